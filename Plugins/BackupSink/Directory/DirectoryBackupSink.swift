@@ -112,7 +112,8 @@ public final class DirectoryBackupSink: BackupSink {
           usage.reserved -= size
           (reserved, isStored) = (0, true)
         }
-        // A concurrent write created the object first. If the object has since been deleted, this write is retried.
+        // If the object was not stored, a concurrent write has created it first. If the object has since been deleted,
+        // this write is retried.
         if !isStored { isStored = try tree.holds(name, bytes) }
       }
     }

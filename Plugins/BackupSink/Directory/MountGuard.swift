@@ -29,7 +29,7 @@ package final class MountGuard: Sendable {
     }
   }
 
-  /// Returns why the directory must not be used now, or nil after noting its current mount point.
+  /// Returns why the directory must not be used now; if it is usable, records its mount point and returns nil.
   package func problem() -> String? {
     state.withLock { state -> String? in
       guard let current = Self.mountPoint(of: directory) else { return nil }

@@ -56,7 +56,7 @@ extension ObjectTree {
     // Ancestors of the root may later hold a server's files, so other users may traverse them but not list them.
     guard mkdir(directory, directory == root ? 0o700 : 0o711) == 0 else {
       // A concurrent write has created the directory, but may not have flushed its entry yet, so it is flushed here
-      // too. A failure is left to the creating write to report.
+      // too. A failure of this flush is ignored, because the other write makes the same flush and reports its failure.
       if errno == EEXIST {
         try? Files.syncDirectory(of: directory)
         return
@@ -104,7 +104,7 @@ extension ObjectTree {
     let number = errno
     guard [EPERM, EOPNOTSUPP, ENOSYS].contains(number) else { return number }
     // USB drives and many network file systems have no hard links. If the rename replaces a concurrently written file,
-    // that is harmless, because the contents are the same.
+    // that is harmless, because all writes of one object name have the same contents.
     if Files.exists(target) { return EEXIST }
     return rename(file.path, target) == 0 ? 0 : errno
   }

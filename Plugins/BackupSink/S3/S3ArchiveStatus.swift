@@ -5,7 +5,8 @@
 
   /// Determines which listed objects are in an S3 archive storage class, where they cannot be read until restored.
   final class S3ArchiveStatus: Sendable {
-    /// Intelligent-Tiering archives an object only after 90 days without access.
+    /// The age in seconds below which an object is not checked, because Intelligent-Tiering archives an object only
+    /// after 90 days without access.
     private static let youngestArchived: TimeInterval = 89 * 86_400
     /// How long the result of a HEAD request is used.
     private static let validity = Duration.seconds(3600)
@@ -21,11 +22,14 @@
 
     /// The additional headers of a listing request.
     ///
-    /// The restore status is requested only from a store that has listed a Glacier class, because others may refuse it.
+    /// The restore status is requested only from a store that has listed a Glacier class, because other S3-compatible
+    /// stores may reject the header.
     var listingHeaders: [String: String] {
       state.withLock { $0.hasSeenGlacier } ? ["x-amz-optional-object-attributes": "RestoreStatus"] : [:]
     }
-    /// Whether these entries have to be listed with their restore status, which `listingHeaders` then requests.
+    /// Returns whether a listing contains Glacier objects, and must therefore be repeated with their restore status.
+    ///
+    /// If so, `listingHeaders` requests that status from now on.
     func needsRestoreStatus(_ entries: [XMLText]) -> Bool {
       guard entries.contains(where: Self.isGlacier) else { return false }
       state.withLock { $0.hasSeenGlacier = true }

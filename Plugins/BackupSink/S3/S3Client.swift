@@ -59,7 +59,7 @@
           let response = try await exchange(request, keys, for: name)
           retryAfter = .seconds(response.headers["retry-after"].flatMap { UInt16($0) } ?? 0)
           guard let refusal = S3Refusal(response, to: request) else { return try interpret(response) }
-          // Both the clock and the credentials may need a correction.
+          // Two corrections are allowed, because the signing time and the credentials may both be wrong.
           guard corrections < 2, try await correct(refusal, keys) else {
             throw refusal.error(for: name, at: address, options, keys)
           }

@@ -47,8 +47,8 @@
         path = scheme == "s3+aws" ? authority + url.path : String(url.path.dropFirst())
         if scheme != "s3+aws" { endpoint = "\(scheme.dropFirst(3))://\(authority)\(endpointPath)" }
       }
-      // This rejects credentials in the form "KEY:SECRET@BUCKET". It looks for the colon, because a slash in the secret
-      // would move the '@' into the prefix.
+      // This rejects credentials in the form "KEY:SECRET@BUCKET". It looks for the colon instead of the '@', because
+      // the bucket ends at the first slash, and a secret can contain a slash.
       guard !bucket.isEmpty, !bucket.contains(":") else { throw invalid }
     }
 

@@ -21,9 +21,10 @@
     init?(_ response: HTTPResponse, to request: S3Client.Request) {
       let isSuccess = [200, 201, 204, 206].contains(response.status)
       if request.method == "GET", isSuccess || response.status == 416 && request.range != nil { return nil }
-      // The response to HEAD has no body that could tell a missing object from other failures.
+      // The response to HEAD has no body that could tell a missing object from other failures, so the caller has to
+      // interpret a 404.
       if request.method == "HEAD", response.status == 404 { return nil }
-      // Some stores send the status 200 early, and their failure after it.
+      // Some stores send the status 200 before they have finished, and then report a failure in the body.
       let document = XMLText(response.body[...]).all("Error").first
       if isSuccess, document == nil { return nil }
       (self.response, self.document, errorCode) = (response, document, document?["Code"] ?? "")

@@ -46,7 +46,7 @@ final class StatementLog: Sendable {
   private let slowNanoseconds = Atomic(UInt64.max)
   private let pending = Mutex(EngineActivity())
 
-  /// Receives each statement that can change the database when it begins.
+  /// Receives each statement that can change the database, at the start of its execution.
   let audit = Callback<@Sendable (String) -> Void>()
 
   /// Passes the statements of a connection to `audit`, if that is set; this log must outlive the connection.
@@ -55,7 +55,8 @@ final class StatementLog: Sendable {
     sqlite3_trace_v2(
       connection, UInt32(SQLITE_TRACE_STMT),
       { _, context, statement, text in
-        // SQLite also calls this for each trigger. Those calls are skipped, and have another text than the statement's.
+        // SQLite also calls this for each trigger. Those calls are skipped, and are recognized by a `text` that is not
+        // the statement's own SQL.
         guard let context, case let statement = OpaquePointer(statement), sqlite3_stmt_readonly(statement) == 0,
           let sql = sqlite3_sql(statement), UnsafeRawPointer(sql) == UnsafeRawPointer(text)
         else { return 0 }
@@ -74,7 +75,7 @@ final class StatementLog: Sendable {
         .init(time: SystemClock.wallClock, nanoseconds: nanoseconds, statement: sql.reported, error: error?.reported))
     }
   }
-  /// Returns a sample that has only the statements, and forgets them.
+  /// Returns the collected statements as a sample without active sessions, and empties the log.
   func take(slowQueryTime: Duration) -> EngineActivity {
     slowNanoseconds.store(UInt64(slowQueryTime / .nanoseconds(1)), ordering: .relaxed)
     return pending.withLock { exchange(&$0, with: EngineActivity()) }
@@ -82,6 +83,6 @@ final class StatementLog: Sendable {
 }
 
 extension String {
-  /// The beginning of a statement, which can have hundreds of megabytes.
+  /// The first 4 KiB of the text, because a whole statement can have hundreds of megabytes.
   fileprivate var reported: String { String(decoding: utf8.prefix(4096), as: UTF8.self) }
 }

@@ -10,7 +10,7 @@ public enum SQLiteIntent: Int32, Sendable {
   /// The connection reads the latest version under the file's write lock, and COMMIT does not wait for durability.
   ///
   /// The caller must not acknowledge the commit or expose any result until `SQLiteVFS.waitUntilDurable` has returned
-  /// for the LSN from the file control `owed`.
+  /// for the LSN that the file control `owed` reports, which is the LSN that those results depend on.
   case write = 2
 }
 
@@ -58,8 +58,9 @@ final class ConnectionScope: @unchecked Sendable {
 
   /// Returns the snapshot that all files of the connection share, from the first lock to the last unlock.
   ///
-  /// If all locked files are write-locked, they cannot change, so the snapshot is safely advanced. Otherwise a
-  /// connection that waits for another file's writer would never see that writer's commit.
+  /// If the connection holds the write lock of every file that it has locked, no other connection can change those
+  /// files, so the snapshot can safely advance. If it never advanced, a connection that waits for another file's writer
+  /// would never see that writer's commit.
   func enter() -> Snapshot {
     sharers += 1
     let old = snapshot

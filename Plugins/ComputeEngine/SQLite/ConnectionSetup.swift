@@ -6,13 +6,15 @@ enum ConnectionSetup {
   /// Sets up a connection that was just opened, if its main database is on a volume.
   static func opened(_ connection: OpaquePointer) {
     guard handle(of: "main", connection) != nil else { return }
-    // Debian's library zeroes every freed page, so DROP TABLE would rewrite the whole table. That protects nothing,
-    // because the earlier log records remain. Attached databases inherit this setting.
+    // Debian's library zeroes every freed page, so DROP TABLE would rewrite the whole table. The zeroing protects
+    // nothing, because the volume's earlier log records still contain the data. Attached databases inherit this
+    // setting.
     if sqlite3_compileoption_used("SECURE_DELETE") != 0 {
       sqlite3_exec(connection, "PRAGMA secure_delete = FAST", nil, nil, nil)
     }
     boundJournals(connection)
-    // Clear any error, which would fail the open. The first statement reports a file that is not a database.
+    // The empty statement clears any error of the pragmas, which would otherwise fail the open. If the file is not a
+    // database, the application's first statement reports that.
     sqlite3_exec(connection, "", nil, nil, nil)
   }
 

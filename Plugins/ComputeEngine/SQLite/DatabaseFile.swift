@@ -13,7 +13,7 @@ final class DatabaseFile: Sendable {
     var lsn: LSN
     /// The LSN of the last commit.
     ///
-    /// A `FileMaintenance` step does not advance it, because it only moves pages.
+    /// A `FileMaintenance` step does not advance this LSN, because such a step only moves pages.
     var changed: LSN
     var layout: FileLayout
     /// Bytes 24...39 of the header, with which SQLite detects changes by other connections.
@@ -58,7 +58,7 @@ final class DatabaseFile: Sendable {
   private static let submissionMilliseconds: UInt64 = 1
   /// The minimum lock timeout while `FileMaintenance` holds the lock, even for a connection without a busy timeout.
   ///
-  /// Background work must not cause `SQLITE_BUSY`. It normally holds the lock for only milliseconds.
+  /// Background work must not cause `SQLITE_BUSY`. `FileMaintenance` normally holds the lock for only milliseconds.
   private static let maintenanceMilliseconds: UInt64 = 5000
 
   /// The file, held open.
@@ -125,7 +125,7 @@ final class DatabaseFile: Sendable {
 
   /// The latest version, which may not be durable yet.
   var head: Version { state.withLock { state in state.versions[state.versions.count - 1] } }
-  /// Returns the version that a snapshot sees, which is empty before the first version.
+  /// Returns the version that a snapshot sees, or an empty file if the snapshot is older than all recorded versions.
   ///
   /// A commit that is being submitted may belong to the snapshot, so this waits for it briefly. Under backpressure a
   /// submission lasts until other transactions are durable, so the layout is then read from the volume instead.

@@ -10,7 +10,8 @@ extension DatabaseHandle {
   func prepare() {
     if holdsWriteLock, !staging.isEmpty { isPrepared = true }
   }
-  /// The second phase of SQLite's commit: the transaction is submitted, with those of the connection's other files.
+  /// Handles the second commit phase, which submits this file's changes together with those of the connection's other
+  /// files.
   ///
   /// SQLite runs the first phase in all files of a connection, and then the second phase in each. The last file to
   /// reach the second phase submits for all. The commits of the others are postponed, and they keep their locks until
@@ -41,7 +42,8 @@ extension DatabaseHandle {
     scope.hasSubmitted = true
     guard !scope.isOwedWaitedFor else { return SQLITE_OK }
     do { try vfs.waitUntilDurable(lsn) } catch { return fail(error, .durability) }
-    // The durable LSN covers everything that the connection has read or written.
+    // Everything that the connection has read or written is at or below `lsn`, and is now durable. The connection
+    // therefore has no LSN left to wait for (`owed`) before it returns results.
     scope.owed = .zero
     return SQLITE_OK
   }
@@ -97,7 +99,8 @@ extension DatabaseHandle {
         ))
       databasePageSize = first[17] == 1 ? 65536 : Int(first[16]) << 8
     } else if staging.contains(0) {
-      // The header page is in the temporary file. Its change counter is not cached, so connections read the page.
+      // The header page was changed, but is staged in a temporary file because the transaction did not fit in memory.
+      // `stamp`, the cached copy of the header's change counter, is cleared so that connections read the page instead.
       stamp = nil
     }
     let (isLarge, isShorter) = (staging.isLarge, attributes.size < layout.size)

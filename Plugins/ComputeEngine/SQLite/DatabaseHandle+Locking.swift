@@ -40,7 +40,8 @@ extension DatabaseHandle {
     if vfs.origin.hasEnded { throw VolumeError(.closed, operation: "lock") }
     if let file, scope.intent == .write, !isTentative {
       guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
-      // If another file was read at an earlier LSN, data that moved between the two files could be seen twice.
+      // Refuse if the connection reads another database file at an LSN before this file's last change. It would
+      // otherwise see rows twice that a commit in between has moved from that file to this one.
       if scope.handles.contains(where: {
         $0 !== self && $0.level > Level.none && $0.readLSN ?? .max < file.head.changed
       }
@@ -56,7 +57,8 @@ extension DatabaseHandle {
       stamp = nil
       scope.owed = max(scope.owed, head.changed)
     } else {
-      // Write-locked files are read at their latest version, possibly above the VDL. The snapshot must not be older.
+      // The connection reads its write-locked files at their latest version, whose LSN `scope.owed` may be above the
+      // VDL. A snapshot is taken at the VDL, so wait until that LSN is durable, or this file would show an older state.
       if scope.owed > .zero, scope.handles.contains(where: \.holdsWriteLock) { try vfs.waitUntilDurable(scope.owed) }
       let now = scope.enter()
       snapshot = now

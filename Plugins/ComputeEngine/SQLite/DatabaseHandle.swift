@@ -78,7 +78,9 @@ final class DatabaseHandle: @unchecked Sendable {
   let path: String
   /// The shared file state, or nil on a read-only instance.
   let file: DatabaseFile?
-  /// The state that the connection's files share; it is private until `SQLITE_FCNTL_PDB` identifies the connection.
+  /// The state that the connection's files share.
+  ///
+  /// The handle has a scope of its own until `SQLITE_FCNTL_PDB` identifies the connection.
   var scope: ConnectionScope
   let pageSize: Int
 
@@ -262,7 +264,8 @@ final class DatabaseHandle: @unchecked Sendable {
   }
   /// Clears WAL mode in a header that SQLite's backup API copies from another database.
   ///
-  /// It also increments the change counter, so that the writing connection invalidates its cache.
+  /// It also increments the change counter, so that the writing connection invalidates its cache, which still has the
+  /// header in WAL mode.
   private static func leaveWAL(_ header: UnsafeMutableRawBufferPointer) {
     guard header.count >= 100, header[18] == 2 || header[19] == 2 else { return }
     header[18] = 1

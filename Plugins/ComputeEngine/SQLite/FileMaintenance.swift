@@ -15,7 +15,8 @@ final class FileMaintenance: Sendable {
     var isRunning = false
     /// Whether work was requested since the thread last checked.
     var isWanted = false
-    /// The period for which work waits, because readers at earlier read points may still need the replaced pages.
+    /// The grace period for which maintenance waits, because transactions at earlier read points may still need the
+    /// pages that a commit has replaced.
     var grace: ReaderGrace?
     /// The fewest free pages that the database has had since its free pages were last discarded.
     var leastFree: UInt32 = 0
@@ -24,7 +25,7 @@ final class FileMaintenance: Sendable {
     /// The record of the free pages that were already discarded, which the next thread continues with.
     var sweep: FreePageSweep?
   }
-  /// The number with which this type takes the write lock of a `DatabaseFile`; no connection uses the same number.
+  /// The owner ID with which this type takes the write lock of a `DatabaseFile`; no connection has this ID.
   static let owner = UInt64.max
   private static let pauseMilliseconds: UInt64 = 50
 

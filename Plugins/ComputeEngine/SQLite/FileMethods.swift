@@ -84,7 +84,8 @@ enum FileMethods {
     let code = perform(file, .read) { handle in
       let target = UnsafeMutableRawBufferPointer(start: buffer, count: Int(count))
       isShort = try handle.read(at: UInt64(offset), into: target) < Int(count)
-      // A cleanly closed WAL database is complete without its WAL, so it is safe to mask the header's WAL flags.
+      // A cleanly closed WAL database is complete without its WAL, so SQLite can safely be shown the rollback-journal
+      // format (1) instead of the unsupported WAL format (2) in header bytes 18 and 19.
       if offset <= 18, offset + Int64(count) >= 20 {
         for place in 18...19 where target[place - Int(offset)] == 2 { target[place - Int(offset)] = 1 }
       }
@@ -113,7 +114,8 @@ enum FileMethods {
       return SQLITE_OK
     case SQLITE_FCNTL_SYNC:
       // An argument names a super-journal, which means that the transaction also changes local databases. SQLite would
-      // commit those even if the volume failed in the second phase, so the commit is rejected now.
+      // commit the local databases even if the commit on the volume then failed in `COMMIT_PHASETWO`. Such a
+      // transaction would not be atomic, so it is rejected now.
       if argument != nil { return SQLITE_IOERR }
       handle.prepare()
       return SQLITE_OK

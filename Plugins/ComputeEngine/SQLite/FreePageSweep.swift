@@ -8,8 +8,8 @@ import BorealisVolumeHost
 /// SQLite's freelist is a chain of *trunk* pages, each of which lists free *leaf* pages. Each step of a sweep discards
 /// the leaves of one or more trunks. The file must have no shadow pages.
 ///
-/// A page is discarded only under the write lock, and only if its trunk is reachable from the header in that same
-/// version. A former trunk may still look valid, but list pages that are in use.
+/// A page is discarded only under the write lock, and only if its trunk is reachable from the header in the version of
+/// the file that the lock protects. A former trunk may still look valid, but list pages that are in use.
 struct FreePageSweep {
   enum Outcome {
     /// More steps remain.
@@ -69,8 +69,8 @@ struct FreePageSweep {
     guard !done.isEmpty else { return end() }
     let lsn = try files.discard(pages, file.lease)
     for (number, lsn) in done { swept[number] = lsn }
-    // The chain is not checked again, or the sweep might never end, because nearly every commit changes the first
-    // trunk.
+    // The sweep ends without looking for trunks that have changed meanwhile. Nearly every commit changes the first
+    // trunk, so the sweep might otherwise never end.
     if plan.isEmpty { return end() }
     return .stepped(lsn)
   }

@@ -167,7 +167,8 @@ public final class SQLiteSession {
     let (code, statement, rest) = SQLiteStatement.prepare(handle, part)
     guard code != SQLITE_OK else { return (nil, statement, rest) }
     guard code == SQLITE_ERROR, let cause = scope?.lastError else { return (error(code, sql), nil, rest) }
-    // SQLite ignores a failure to check its cached schema, and reports a table that was created since as missing.
+    // If SQLite cannot read the database to check its cached schema, it ignores that error and reports a newer table as
+    // missing. Report the read error instead.
     let failure = SQLiteError(
       code: SQLiteErrorCode.code(for: cause, .read), message: "the database schema could not be read", sql: sql,
       volumeError: SQLiteError.volumeError(in: cause))
@@ -259,8 +260,8 @@ public final class SQLiteSession {
         sql: statement.sql)
     }
     declare(statement)
-    // Calls through the raw `handle` declare no intent. They must wait for durability, even when they commit a
-    // transaction that began here.
+    // Reset the declaration afterward. Code that uses the raw `handle` does not call `settle`, so the VFS itself must
+    // wait for durability, even if that code commits a transaction that began here.
     defer {
       scope?.intent = .undeclared
       scope?.isOwedWaitedFor = false
@@ -330,7 +331,8 @@ public final class SQLiteSession {
   package var lastCause: String? { error(SQLITE_FULL, "").cause }
   private func error(_ code: Int32, _ sql: String) -> SQLiteError {
     let cause = SQLiteError.volumeError(in: scope?.lastError)
-    // Waiting for another connection's commit can fail in the same way, so check that this one has submitted.
+    // Waiting for another connection's commit can fail in the same way, so the outcome is unknown only if this
+    // connection has submitted a transaction.
     let isUnknown = scope?.hasSubmitted == true && cause?.outcome == .unknown && code & 0xFF == SQLITE_IOERR
     return SQLiteError(
       code: code, message: String(cString: sqlite3_errmsg(handle)), sql: sql, isOutcomeUnknown: isUnknown,
@@ -406,7 +408,7 @@ public final class SQLiteSession {
   /// Runs a rollback, unless the transaction has ended, and returns false if it failed.
   ///
   /// A cancelled task interrupts its connection repeatedly, which can also hit the rollback. The attempts are limited,
-  /// because an interrupt stays in effect while another statement is active.
+  /// because SQLite keeps an interrupt in effect while another statement is active, in which case every attempt fails.
   @discardableResult private func rollBack(_ sql: String) -> Bool {
     for _ in 0..<16 where !isAutocommit {
       do throws(SQLiteError) {

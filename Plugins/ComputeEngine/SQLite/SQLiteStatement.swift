@@ -23,7 +23,7 @@ final class SQLiteStatement {
     var handle: OpaquePointer?
     var used = 0
     let text = String(sql)
-    // Including the terminator saves SQLite a copy.
+    // The size includes the null terminator, so that SQLite need not copy the text to append one.
     let size = Int32(text.utf8.count + 1)
     let code = text.withCString { start -> Int32 in
       var tail: UnsafePointer<CChar>?
@@ -45,7 +45,9 @@ final class SQLiteStatement {
   }
   deinit { sqlite3_finalize(handle) }
 
-  /// The column names as of the last step, which prepares the statement again after a schema change.
+  /// The column names as of the last call of `step`.
+  ///
+  /// They can change, because SQLite prepares the statement again in the first step after a schema change.
   var columns: [String] {
     let preparation = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0)
     if names.preparation != preparation {
@@ -83,11 +85,14 @@ final class SQLiteStatement {
     }
     return SQLITE_OK
   }
-  /// Returns the value that `bind` gives to the parameter with one of SQLite's numbers.
+  /// Returns the value that `bind` gives to a parameter; `number` is SQLite's own index of the parameter, from 1.
   func value(ofParameter number: Int, in values: [SQLiteValue]) -> SQLiteValue? {
     places.indices.contains(number - 1) ? values[places[number - 1]] : nil
   }
-  /// Whether this is a PRAGMA, which can have side effects, so that Parallel Query and model calls must not repeat it.
+  /// Whether this is a PRAGMA.
+  ///
+  /// Parallel Query and model calls may run a statement more than once, so they skip a PRAGMA, which can have side
+  /// effects.
   private(set) lazy var isPragma = StatementKind.firstWord(of: sql) == "pragma"
   /// Whether the text names a SQL function that calls a machine learning model.
   private(set) lazy var callsModels = sql.withCString { text in
@@ -98,7 +103,7 @@ final class SQLiteStatement {
   var mayScan: Bool { preparationWithoutScan != sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
   func noteHasNoScan() { preparationWithoutScan = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
   var runCount: Int32 { sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_RUN, 0) }
-  /// Makes the progress handler count from the next step on.
+  /// Resets the count of executed bytecode instructions, which determines when SQLite calls the progress handler.
   func resetInstructionCount() { sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 1) }
 
   func step() -> Int32 { sqlite3_step(handle) }

@@ -16,7 +16,6 @@ public struct SQLiteVFSOptions: Sendable {
   /// The number of bytes of changed pages that a connection keeps in memory, from 1 MiB to 256 MiB.
   ///
   /// A transaction up to this size is one mini-transaction, and uses three times its size in memory while it commits. A
-  /// A transaction up to this size is one mini-transaction, and uses three times its size in memory while it commits. A
   /// larger one is buffered in a temporary file and written in several mini-transactions, of which the last makes it
   /// visible.
   public var memoryBytesMax = 16 << 20 {
@@ -269,7 +268,8 @@ public final class SQLiteVFS: Sendable {
     submissions.wrappingAdd(1, ordering: .relaxed)
     defer {
       if let hook = submitHook.current {
-        // The volume sends the records only once something waits for them, and the hook may kill the instance first.
+        // The volume defers sending the records until a caller waits for them. Begin such a wait now, so that the
+        // records are sent even if the hook kills the instance.
         volume.whenDurable(lsn) { _ in }
         hook()
       }
@@ -291,12 +291,14 @@ public final class SQLiteVFS: Sendable {
   }
   /// Publishes a file's layout after a merge step.
   ///
-  /// Snapshots need not wait for this, because the previous layout stays valid until the next commit.
+  /// Unlike after a commit, a snapshot need not wait for the new layout. A merge step only copies pages, so the
+  /// previous layout yields the same contents until the next commit.
   func publishLayout(of file: DatabaseFile, at lsn: LSN) throws(FileSystemError) {
     guard let fileSystem else { return }
     var version = file.head
     (version.lsn, version.layout) = (lsn, try fileSystem.attributes(of: file.file).layout)
-    // Read `floor` before the registry, so that any snapshot that is not registered yet is at or above it.
+    // Read the current LSN (`floor`) before the lowest registered snapshot. A snapshot that is not registered by then
+    // is at or above `floor`, so the version that it needs is kept.
     let floor = origin.current
     file.committed(version, lowest: min(registry.lowest ?? .max, floor))
   }

@@ -73,8 +73,8 @@ final class Snapshot: Sendable {
   func read(_ page: PageID, at readLSN: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     let last =
       if let readLSN, case .writer(let volume) = origin, readLSN == lsn {
-        // This returns the version at `readLSN` or the latest one. Requiring the latter could block, because that may
-        // belong to a commit that is too large for the cache and still awaits a write quorum.
+        // This returns the version at `readLSN` or the latest one. Insisting on the latest version could block: it may
+        // belong to a commit that is too large for the cache, and storage serves it only once that commit is durable.
         try volume.read(page, atOrAfter: readLSN, into: buffer)
       } else {
         try origin.space.read(page, into: buffer)
@@ -82,7 +82,8 @@ final class Snapshot: Sendable {
     guard let readLSN, last > readLSN || last == .zero else { return }
     switch origin {
     case .writer(let volume):
-      // Storage serves only durable versions, so wait for this connection's own commit.
+      // An LSN above the snapshot's comes from this connection's own write transaction. Storage serves only durable
+      // versions, so wait until that LSN is durable.
       if readLSN > lsn, readLSN > volume.vdl { try volume.waitUntilDurable(readLSN) }
       _ = try volume.read(page, at: readLSN, into: buffer)
     case .reader(let reader): try read(page, from: reader, into: buffer)
@@ -147,7 +148,9 @@ private final class SnapshotSpace: PageSpace {
   func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? { nil }
 }
 
-/// Tracks the snapshots of the writer's connections, which determine the file versions to retain.
+/// Tracks the snapshots of the writer's connections.
+///
+/// Each commit records a new layout of the database file, and an old layout is kept while a snapshot can still see it.
 final class SnapshotRegistry: Sendable {
   private struct State {
     var held: [(lsn: LSN, count: Int)] = []

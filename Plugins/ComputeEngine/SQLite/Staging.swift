@@ -108,7 +108,8 @@ final class Staging {
   ) throws(VolumeError) -> UnsafeMutableRawBufferPointer {
     let slot = pages.count
     if slot == slabs.count * pagesPerSlab {
-      // Use malloc's default alignment, because page alignment makes the heap grow with each spill.
+      // Use malloc's default alignment, because repeatedly freeing and allocating page-aligned slabs makes the heap
+      // grow with each spill.
       slabs.append(.allocate(byteCount: pagesPerSlab * pageSize, alignment: 16))
     }
     let target = pointer(slot)

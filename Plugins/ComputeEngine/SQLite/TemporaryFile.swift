@@ -52,6 +52,7 @@ final class TemporaryFile {
       let count = Int32(min(TemporaryFile.partBytes, buffer.count - done))
       let code = file.pointee.pMethods.pointee.xRead(file, start + done, count, Int64(offset) + Int64(done))
       // An encrypted write first reads any cipher block that it changes only in part, even beyond the end of the file.
+      // SQLite then fills the buffer with zeros and returns `SQLITE_IOERR_SHORT_READ`, which is not a failure here.
       let isZeroFilled = cipher != nil && code == SQLITE_IOERR | 2 << 8
       guard code == SQLITE_OK || isZeroFilled else { throw TemporaryFile.error(code) }
     }

@@ -14,7 +14,8 @@ final class VFSRegistration: @unchecked Sendable {
     // This is never freed, because a connection may refer to it until the process ends.
     vfs = .allocate(capacity: 1)
     vfs.initialize(to: sqlite3_vfs())
-    // Third-party code selects the VFS by URI. This call fails if SQLite is already in use; see `readsURIs`.
+    // Third-party code selects this VFS with a URI as the file name, so URIs are enabled for all connections. The call
+    // fails if SQLite is already in use; `SQLiteVFS.readsURIs` reports whether URIs work.
     _ = borealis_sqlite_enable_uris()
     sqlite3_initialize()
     _ = VFSRegistration.setsUpConnections
@@ -66,8 +67,9 @@ final class VFSRegistration: @unchecked Sendable {
   ) -> Int32 {
     guard let owner = owner(vfs), let file else { return SQLITE_MISUSE }
     file.pointee.pMethods = nil
-    // SQLite uses a super-journal to commit several local databases atomically. It is refused, because their crash
-    // recovery could find it neither on the volume nor in a temporary file.
+    // SQLite uses a super-journal to commit several local databases atomically. It is refused, because this VFS could
+    // store it only on the volume or in a temporary file, where the crash recovery of those databases would not find
+    // it.
     if flags & SQLITE_OPEN_SUPER_JOURNAL != 0 { return SQLITE_CANTOPEN }
     // SQLite's own temporary files cannot be encrypted, so with encryption, sorts and temporary tables use
     // `JournalFile`.

@@ -145,7 +145,8 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
 
 /// Reports the original job to the storage node in place of its encrypted copy.
 ///
-/// The node repeats a job that the queue returns by calling `write`, which would encrypt the copy a second time.
+/// If the wrapped backend's queue cannot run a job, the node performs that job itself through
+/// `EncryptedStorageBackend.write`. If the node were given the encrypted copy, the data would be encrypted twice.
 private final class PlaintextLane: LogLane {
   private let job: Guarded<StorageJob?>
   private let lane: any LogLane

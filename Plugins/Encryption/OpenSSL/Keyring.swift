@@ -153,7 +153,7 @@ package final class Keyring: DataEncryption {
     try maintain(folder)
     state.withLock { $0.folders = $0.folders.filter { $0.path != folder.path } + [folder] }
   }
-  /// Checks that the keys open the data key of a folder, if it has one, without any change.
+  /// Checks that this keyring can unwrap a folder's data key, if the folder has one, and changes no file.
   package func verify(_ folder: SecretFolder) throws(KeyProviderError) {
     _ = try envelope(of: folder).map(dataKey(of:))
   }

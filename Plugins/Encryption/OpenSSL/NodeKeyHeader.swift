@@ -36,7 +36,8 @@ struct NodeKeyHeader {
 
   /// Returns the envelope and its data key, which are created if the storage is empty.
   ///
-  /// The data key is wrapped again with the current key, in case that key was rotated while this node was stopped.
+  /// The data key is wrapped again with the user's current key, because the user may have rotated keys while this node
+  /// was stopped.
   func open(with keyring: Keyring) throws(StorageBackendError) -> (envelope: KeyEnvelope, dataKey: [UInt8]) {
     var failure: KeyProviderError?
     var found: (envelope: KeyEnvelope, dataKey: [UInt8])?

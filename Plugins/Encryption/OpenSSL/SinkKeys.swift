@@ -106,7 +106,7 @@ final class SinkKeys: EnvelopeHolder {
     return key
   }
 
-  /// Stores every known data key wrapped with the current key, and returns whether any data key exists.
+  /// Stores every known data key wrapped with the user's current key, and returns whether any data key exists.
   func maintain(isForced: Bool) async throws(BackupSinkError) -> Bool {
     try await exclusively { () async throws(BackupSinkError) in
       let (stored, failure) = try await load()
@@ -121,8 +121,8 @@ final class SinkKeys: EnvelopeHolder {
         for old in copies where old != new && (isForced || old.keyName != new.keyName) {
           try await base.delete(Self.name(of: old))
         }
-        // Other sinks of this process, such as the archiver's, may use the same data key. They get the new envelope, so
-        // that `Keyring.check` no longer needs the former key.
+        // Other sinks of this process, such as the archiver's, may use the same data key. They get the new envelope,
+        // because `Keyring.check` unwraps every envelope in use, and would otherwise still need the user's former key.
         for case let sink as SinkKeys in keyring.users.holders {
           sink.writing.withLock { if $0?.envelope.check == new.check { $0?.envelope = new } }
         }

@@ -70,8 +70,8 @@ final class BlockAssembler: Sendable {
 
   /// Passes all complete blocks to `body` in one call, and buffers the remainder.
   ///
-  /// A remainder that the next write does not continue is discarded, because its writer was killed or received an
-  /// error.
+  /// A remainder that the next write does not continue is discarded, because the process that was writing the block
+  /// must have been killed or have received an error.
   func write(
     at offset: UInt64, _ bytes: UnsafeRawBufferPointer,
     _ body: (UInt64, UnsafeRawBufferPointer) throws(FileSystemError) -> Void

@@ -35,7 +35,8 @@ extension FUSEMount {
         let limit = page.entriesLikely
         var entries = try files.list(directory, after: cookie, limit: limit)
         if let localFiles { entries = localFiles.merge(entries, of: directory, after: cookie, limit: limit) }
-        // The kernel sends no lookup for an entry that comes with attributes, so record its name as `lookup` would.
+        // The kernel sends no lookup for an entry that comes with attributes, so record its name as `lookup` would. The
+        // mount options that select files by path need these names.
         if withAttributes {
           for entry in entries { found(entry.name, in: directory, entry.inode, entry.type) }
         }

@@ -10,7 +10,8 @@ extension FUSEMount {
   }
   /// Finds or creates a local file.
   ///
-  /// Returns nil if the name matches no pattern of `ScratchFiles`, or already exists on the volume.
+  /// Returns nil if the name matches none of the patterns that select local files (`ScratchFiles`), or already exists
+  /// on the volume.
   func makeLocal(
     _ name: FileName, in directory: InodeNumber, _ owner: FileOwner, isExclusive: Bool
   ) throws(FileSystemError) -> LocalFile? {

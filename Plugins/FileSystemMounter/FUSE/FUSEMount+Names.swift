@@ -132,7 +132,8 @@ extension FUSEMount {
     if let held = removed.add(before) { try? files.close(held) }
     return .done
   }
-  /// Runs `body`, which unlinks `before`, and keeps a file without links open until the kernel forgets it.
+  /// Runs `body`, which unlinks `before`, and if that was its last link, keeps the file open until the kernel sends
+  /// FORGET.
   ///
   /// Otherwise a process that has already looked it up would get `ESTALE`. The kernel hides that error by repeating the
   /// lookup, but only once, which is not enough for a name that is replaced frequently.

@@ -155,7 +155,7 @@ final class FUSEMount: MountedFileSystem {
     let isAtItsPath = isAtItsPath
     if point.abort(minor: found.minor, isThere: isAtItsPath) { return }
     // This user may not abort the connection, so close /dev/fuse instead. The connection ends only when no thread is
-    // blocked in a read of that device, so `wake` sends each of them a request.
+    // blocked in a read of that device, so `wake` sends a request to each serving thread.
     session.closeDevice()
     guard isAtItsPath else { return }
     point.wake(found.running + 1)

@@ -22,7 +22,8 @@ extension FUSERequest {
   }
   /// Serves a modifying request, which is never interrupted.
   ///
-  /// An interrupted change could take effect after later changes of other processes.
+  /// If the caller got an early reply, its change would keep running, and could take effect after changes that other
+  /// processes have made since.
   func change(_ body: (FUSEMount) throws(FileSystemError) -> Answer) {
     let mount = mount
     mount.counters.other()

@@ -83,7 +83,7 @@ struct FUSERequest: Sendable {
 
   /// Adds an entry without attributes, and returns its size.
   ///
-  /// If that exceeds the buffer, the entry was not added.
+  /// If the returned size exceeds that of the buffer, the entry was not added.
   func add(
     _ name: UnsafePointer<CChar>, _ inode: InodeNumber, _ type: FileType, next: UInt64,
     to buffer: UnsafeMutableRawBufferPointer
@@ -97,7 +97,7 @@ struct FUSERequest: Sendable {
   }
   /// Adds an entry with attributes.
   ///
-  /// If they are nil, the kernel requests them when needed.
+  /// If the attributes are nil, the kernel requests them when needed.
   func add(
     _ name: UnsafePointer<CChar>, _ inode: InodeNumber, _ type: FileType, _ attributes: FileAttributes?,
     _ caching: KernelCaching, next: UInt64, to buffer: UnsafeMutableRawBufferPointer
@@ -137,7 +137,7 @@ struct KernelCaching: Sendable {
   /// Returns the cache timeout for attributes.
   ///
   /// A reply can reach the kernel after a change that it does not reflect. The kernel detects this for files, but would
-  /// keep a directory's stale timestamp.
+  /// keep a directory's stale timestamp, so a directory's attributes are cached for at most one second.
   func seconds(of type: FileType) -> Double { type == .directory ? min(seconds, 1) : seconds }
   func entry(_ attributes: FileAttributes?) -> fuse_entry_param {
     var entry = fuse_entry_param()

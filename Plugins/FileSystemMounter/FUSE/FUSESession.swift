@@ -106,7 +106,8 @@ final class FUSESession: Sendable {
       let bits = address.exchange(0, ordering: .acquiringAndReleasing)
       guard let session = OpaquePointer(bitPattern: bits) else { return }
       // `fuse_session_unmount` polls the FUSE descriptor, and does nothing if the connection has ended. After
-      // `closeDevice`, that check fails, and it would unmount whatever has since been mounted at the path.
+      // `closeDevice`, the descriptor refers to /dev/null and no longer shows that the connection has ended, so the
+      // function would unmount whatever has since been mounted at the path.
       if !isDeviceClosed.load(ordering: .relaxed) { fuse_session_unmount(session) }
       fuse_session_destroy(session)
     }

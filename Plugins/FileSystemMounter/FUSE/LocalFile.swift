@@ -4,8 +4,8 @@ import Synchronization
 
 /// A temporary file of a mount, whose contents are stored on the local disk instead of the volume.
 ///
-/// All such files share one backing file, the `ScratchSpace`. They allocate it in pieces (`Extent`), which are
-/// unrelated to the extents of a volume.
+/// All such files share one backing file, the `ScratchSpace`. They allocate space in that file in pieces (`Extent`),
+/// which are unrelated to the extents of a volume.
 final class LocalFile: Sendable {
   private struct State: Sendable {
     var attributes: FileAttributes
@@ -152,7 +152,8 @@ final class LocalFile: Sendable {
   }
   /// Writes within one extent.
   ///
-  /// After a failure, it zeroes what it has written beyond the end of the file, which a later extension would expose.
+  /// After a failure, it zeroes the bytes that it may have written beyond the end of the file, because they would
+  /// become visible if the file grew later.
   private func write(
     _ bytes: UnsafeRawBufferPointer, at offset: UInt64, _ extent: Extent, _ state: inout State
   ) throws(FileSystemError) {

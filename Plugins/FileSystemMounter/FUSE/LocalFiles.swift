@@ -88,7 +88,7 @@ final class LocalFiles: Sendable {
   func isEmpty(_ directory: InodeNumber) -> Bool { state.withLock { $0.directories[directory] == nil } }
   /// Returns whether all local files would still be in directories that `ScratchFiles` selects after these renames.
   ///
-  /// Files elsewhere are expected to survive a restart.
+  /// Programs expect the files in all other directories to survive a restart, which local files do not.
   func stay(after moves: [(name: FileName, directory: InodeNumber, inode: InodeNumber)]) -> Bool {
     state.withLock { state in
       guard !moves.isEmpty, !state.directories.isEmpty else { return true }

@@ -189,8 +189,8 @@ struct MountPoint: Sendable {
   }
   /// Sends `count` concurrent `statfs` requests to wake the threads that are blocked reading /dev/fuse.
   ///
-  /// The caller must have closed the device, so that the connection ends once they wake. The call returns when that has
-  /// made all the requests fail.
+  /// The caller must have closed the device, so that the FUSE connection ends once those threads wake. The end of the
+  /// connection makes all the requests fail, and the call then returns.
   func wake(_ count: Int) {
     let workers = (0..<count).map { _ in
       WorkerThread { [path] in

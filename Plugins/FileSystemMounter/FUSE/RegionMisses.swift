@@ -4,8 +4,8 @@ import BorealisFileSystem
 /// Counts the misses of the kernel's cache in each region of a file, and decides which regions to read as a whole.
 ///
 /// A region here is an aligned range of `regionBytes`, and reading it costs about as much as 80 single misses. It is
-/// first read after only `firstMisses`, because nearly all of it is then uncached. Reading it again gains less, so that
-/// takes `laterMisses`, which together cost more than the read.
+/// first read after only `firstMisses`, because nearly all of it is then uncached. Reading the region again gains less,
+/// so a later read requires `laterMisses` misses, which together cost more than that read.
 struct RegionMisses: Sendable {
   struct Region: Hashable, Sendable {
     var inode: InodeNumber

@@ -5,10 +5,11 @@ import CBorealisFUSE
 import CBorealisSystem
 import Synchronization
 
-/// Prefetches 8 MiB ranges of files (*regions*) into the kernel's page cache when random reads in them keep missing it.
+/// Prefetches 8 MiB ranges of files (*regions*) into the kernel's page cache when random reads in them keep causing
+/// cache misses.
 ///
-/// A page that is read from storage by itself costs more than ten times as much as one of a sequential read. Without
-/// prefetching, a new reader or a promoted writer would take minutes to reach its normal throughput.
+/// Reading a single page from storage costs more than ten times as much as reading it as part of a sequential range.
+/// Without prefetching, a new reader or a promoted writer would take minutes to reach its normal throughput.
 ///
 /// The regions are read through the mount with ordinary system calls, so the kernel keeps them coherent with concurrent
 /// writes.
@@ -77,8 +78,8 @@ final class RegionPrefetcher: Sendable {
   /// descriptors.
   private func readThroughMount(_ region: RegionMisses.Region, at path: [CChar]) {
     // Give this thread a private descriptor table without /dev/fuse. A thread that waits for a FUSE reply cannot be
-    // killed until the connection ends, which happens when that descriptor is closed. If this thread shared it, the
-    // process would never end after kill -9.
+    // killed until the connection ends, which happens when that descriptor is closed. If this thread kept that
+    // descriptor open while it waited, the process would never end after kill -9.
     guard borealis_leave_descriptors() == 0 else { return stop() }
     let file = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
     guard file >= 0 else { return }

@@ -45,8 +45,8 @@
     package let members: Set<String>
     /// Returns whether an output shows a change in progress.
     ///
-    /// If so, the response to an AWS SDK's polling loop (a *waiter*) is delayed, so that it sees the end of the change
-    /// without sleeping until its next request.
+    /// If so, and the request comes from an AWS SDK's polling loop (a *waiter*), the response is delayed. The waiter
+    /// can then learn of the end of the change from this response, instead of sleeping until its next request.
     package let isPending: (@Sendable (AWSValue) -> Bool)?
     package let handler: Handler
 

@@ -24,7 +24,9 @@ import BorealisParsing
     package init(_ values: [String]?) { self = values.map { .list($0.map(Self.string)) } ?? .null }
     package init(nanoseconds: UInt64?) { self = nanoseconds.map { .timestamp(Double($0) / 1e9) } ?? .null }
 
-    /// The member of a structure, or `.null` if it is absent; setting a member of `.null` turns that into a structure.
+    /// The member of a structure, or `.null` if it is absent.
+    ///
+    /// If this value is itself `.null`, setting a member turns the value into a structure.
     package subscript(member: String) -> AWSValue {
       get { object?[member] ?? .null }
       set {

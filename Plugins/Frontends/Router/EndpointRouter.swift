@@ -77,8 +77,9 @@
     deinit { watch.cancel() }
     /// Retries failed terminations of kernel-forwarded connections whose instance has failed or changed its role.
     ///
-    /// It runs every second, because the next cluster event may be hours away. It also reports new clients to the
-    /// cluster, which would otherwise miss those that connect only between two health checks, and pause.
+    /// It runs every second, because the next cluster event may be hours away. It also reports new kernel-forwarded
+    /// clients to the cluster. Otherwise, a serverless cluster would miss clients that connect and disconnect between
+    /// two health checks, and would pause although it is in use.
     private static func monitorKernel(
       _ kernel: KernelForwarding?, _ table: RouteTable, _ cluster: Cluster, _ onError: @Sendable (RouterError) -> Void
     ) async {
@@ -263,7 +264,7 @@
     public func stop() async {
       watch.cancel()
       let (listeners, relays) = table.end()
-      // The task may be opening a port, so it must finish before the event loops shut down.
+      // The task `watch` may be opening a port, so it must finish before the event loops shut down.
       await watch.value
       for listener in listeners { try? await listener.close() }
       for relay in relays { relay.end() }
@@ -348,7 +349,7 @@
   /// Reports why clients cannot be accepted, and pauses the listener until they can, for at least one second.
   ///
   /// NIO's `AcceptBackoffHandler` cannot be used, because it only suppresses new read requests. The listener already
-  /// has one pending, so it would call accept(2) in a busy loop.
+  /// has a pending read request, so it would call accept(2) in a busy loop.
   private final class AcceptThrottle: ChannelInboundHandler {
     typealias InboundIn = any Channel
     private static let pause = TimeAmount.seconds(1)

@@ -14,7 +14,10 @@
     ///
     /// They do not conflict with the routing rules of Kubernetes, Cilium, Calico and Tailscale, which use higher bits.
     static let marks = UInt32(0x80)...0xff
-    /// A process-wide counter, because two routers can forward to the same server, which has only one mark.
+    /// The counter from which new marks are derived.
+    ///
+    /// A socket has only one mark, even if two routers forward to it. All routers of the process therefore share the
+    /// counter, so that they do not give the same mark to different servers.
     private static let nextMark = Atomic<UInt32>(0)
 
     /// A server's listening socket.
@@ -66,8 +69,8 @@
     mutating func follow(_ routes: [Route]) -> RouterError? {
       for i in entries.indices {
         let entry = entries[i]
-        // Each instance is checked only once, because its role can change concurrently and it must end up in exactly
-        // one of the two lists. The next update checks again.
+        // Each instance is checked only once, because its role can change concurrently and it must end up in either
+        // `targets` or `stale`, but not both. The next update checks again.
         let isCurrent = entry.targets.map { entry.endpoint.isCurrent($0.target) }
         entries[i].targets = zip(entry.targets, isCurrent).filter { $1 }.map(\.0)
         stale += zip(entry.targets, isCurrent).filter { !$1 }

@@ -11,10 +11,9 @@
       case connect(EngineAddress)
       /// The client stays connected, and `decide` is called again shortly.
       case wait
-      /// The client gets an error in its database protocol from the closure's result, or is disconnected if that is
-      /// nil.
+      /// The client is refused with an error in its database protocol.
       ///
-      /// The closure may block.
+      /// The closure returns the dialogue that sends the error, or nil to disconnect the client at once. It may block.
       case refuse(@Sendable () -> (any RefusalDialogue)?)
     }
     /// A client, with the address to which it has connected.
@@ -47,7 +46,7 @@
     package func listen(on addresses: Set<EngineAddress>) -> [String] {
       listeners.withLock { listeners in
         for (address, channel) in listeners where !addresses.contains(address) {
-          // A listener that has failed is closed already.
+          // An error is ignored, because a listener that has failed is already closed.
           try? channel.close().wait()
           listeners[address] = nil
         }

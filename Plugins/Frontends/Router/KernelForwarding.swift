@@ -11,9 +11,10 @@
   /// For a new connection to an endpoint's address, the kernel selects the server's own listening socket. The result is
   /// an ordinary connection with no forwarding overhead.
   ///
-  /// The router's user-space relay keeps listening, and receives the clients that the kernel does not forward. That
-  /// happens if the endpoint has no instance, if its instance has just exited, or if it has several instances and does
-  /// not use round robin. A connection is *stale*, and is terminated, once its instance has failed or changed its role.
+  /// The router's user-space relay keeps listening, and receives the clients that the kernel does not forward. The
+  /// kernel does not forward a client if the endpoint has no instance, if the endpoint's instance has just exited, or
+  /// if the endpoint has several instances and does not use round robin. A connection is *stale*, and is terminated,
+  /// once its instance has failed or changed its role.
   final class KernelForwarding: Sendable {
     /// The forwarding table, or nil after `end()`.
     ///

@@ -24,7 +24,8 @@
 
     private static func areLeft(_ count: Int) -> Bool {
       let limit = sysconf(Int32(_SC_OPEN_MAX))
-      // `open` returns the lowest free descriptor, so the reserve consists of the highest descriptor numbers.
+      // `open` returns the lowest free descriptor number, so all lower numbers are in use. That number serves as an
+      // estimate of the descriptors in use, and must stay below the limit minus the reserve.
       let next = open("/dev/null", O_RDONLY | O_CLOEXEC)
       guard next >= 0 else { return errno != EMFILE && errno != ENFILE }
       close(next)

@@ -32,7 +32,7 @@
     private var isReadWanted = false
     /// The input that arrived before there was a partner, or while `isHeld` returned true.
     ///
-    /// Reading pauses meanwhile, so it is bounded by what the socket had buffered.
+    /// Reading pauses meanwhile, so the size of this buffer is bounded by what the socket had buffered.
     private var buffered: [NIOAny] = []
     private var hasInputEnded = false
     /// Whether nothing more will be written to this channel.
@@ -170,7 +170,8 @@
     private func endOutput() {
       guard !isOutputEnding, !isClosed, let context else { return }
       isOutputEnding = true
-      // The close waits for an empty write, because it would drop pending output if the input is already closed.
+      // An empty write completes after all earlier writes. The close waits for that, because closing the output would
+      // drop pending data if the input is already closed.
       let flushed = context.eventLoop.makePromise(of: Void.self)
       flushed.futureResult.assumeIsolated().whenSuccess { [self] in
         hasOutputEnded = true

@@ -15,7 +15,8 @@
       /// Whether clients can try other hosts.
       ///
       /// If so, and the endpoint has had no instance for longer than `Route.waitMilliseconds`, new clients are refused
-      /// after one second. They would otherwise reach their own timeout on every host, and never see the reason.
+      /// after waiting for only one second. With the full wait, a client would reach its own timeout on every host, and
+      /// never see the reason for the refusal.
       package var hasOtherHosts = false
 
       package init(dialogue: @escaping @Sendable () async -> (any RefusalDialogue)?) { self.dialogue = dialogue }

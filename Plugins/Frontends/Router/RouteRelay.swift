@@ -232,7 +232,8 @@
 
     /// Registers a connection, and returns false if the relay is stopped or full, or the instance is no longer current.
     ///
-    /// The instance is checked after the registration, because `follow()` may already have processed its change.
+    /// The instance is checked after the registration. If it were checked first, it could fail or change its role
+    /// between the two steps, and `follow()` would miss this connection.
     private func register(_ link: Link, of client: AnyObject) -> Bool {
       let (endpoint, isAdmitted) = state.withLock { state in
         state.links[ObjectIdentifier(client)] = link
@@ -263,7 +264,7 @@
       wake()
     }
     private func cut(_ condition: (EndpointTarget) -> Bool) {
-      // The condition takes the endpoint's lock, so it is evaluated outside this one.
+      // The condition takes the endpoint's lock, so it is evaluated outside the lock of `state`.
       let links = state.withLock { $0.links }
       for (id, link) in links where condition(link.target) {
         let isFound = state.withLock { state in

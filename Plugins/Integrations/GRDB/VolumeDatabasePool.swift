@@ -248,9 +248,10 @@
       }
       let isolated = DispatchSemaphore(value: 0)
       readers.take { [readers] reader in
-        // The pool cannot be closed, because the caller is running on its writing connection.
+        // There is no need to check that the pool is still open, because the caller is running on its writing
+        // connection.
         reader.queue.asyncRead { result in
-          // Reading the schema version starts the snapshot before the writer continues.
+          // `refreshed` reads the schema version, which starts the snapshot before the writing connection continues.
           let result = result.refreshed(reader)
           isolated.signal()
           value(result)

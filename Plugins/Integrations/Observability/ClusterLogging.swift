@@ -16,7 +16,8 @@
     /// `instance` names the source. They may contain SQL statements.
     public nonisolated func log(to logger: Logger) async {
       async let servers: Void = logServers(to: logger)
-      // Subscribing before reading the history ensures that no event is missed. An event in both is written once.
+      // Subscribing before reading the history ensures that no event is missed. An event that is both in the history
+      // and in the stream is written only once.
       let stream = events
       let past = recentEvents
       for event in past { write(event, to: logger) }

@@ -16,7 +16,8 @@
 
     /// Uses the key with an ID, an ARN or an alias such as `alias/orders`.
     ///
-    /// To rotate keys, prefer an ID or an ARN, because a reassigned alias can no longer unwrap earlier data keys.
+    /// Prefer an ID or an ARN if you rotate keys. Once an alias points to another key, the data keys that were wrapped
+    /// through it earlier can no longer be unwrapped through it.
     public init(_ key: String, environment: [String: String] = ProcessInfo.processInfo.environment) {
       (self.key, client) = (key, ServiceClient(environment: environment, timeout: .seconds(4)))
     }

@@ -47,7 +47,7 @@
       return "\(given ?? scheme[...])://\(host):\(port)"
     }
 
-    /// Splits the bundle, because libcurl would otherwise trust the client's own certificate as a CA.
+    /// Splits a bundle into its parts, because libcurl would trust every certificate in it as a CA, even the client's.
     private static func credentials(at path: String) throws(MetadataStoreError) -> Credentials {
       guard let text = Files.text(of: path) else {
         throw MetadataStoreError(.unavailable, "could not read the etcd certificate bundle \(path)")

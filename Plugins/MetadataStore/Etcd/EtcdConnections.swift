@@ -17,8 +17,8 @@
     var usesFullTimeout = false
     /// Whether libcurl was initialized.
     ///
-    /// This must be evaluated early, because only the first user of OpenSSL can disable its cleanup at exit, which
-    /// would free state that other threads still use.
+    /// This must be evaluated early, because only the call that first initializes OpenSSL can disable OpenSSL's cleanup
+    /// at process exit. That cleanup would free state that other threads still use.
     static let isReady = borealis_etcd_begin() == CURLE_OK
 
     init?(_ access: EtcdAccess) {

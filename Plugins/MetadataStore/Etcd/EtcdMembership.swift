@@ -23,8 +23,8 @@
 
     /// Returns the members, including every change that was acknowledged before the call.
     package func members() throws(MetadataStoreError) -> [Member] {
-      // An etcd member answers the list request from its local state, which may be stale. A linearizable read first
-      // makes it catch up, and `store` sends the next call to the same member.
+      // An etcd member answers the list request from its local state, which may be stale. This probe is a linearizable
+      // read, which makes the member catch up, and `store` sends the next call to the same member.
       _ = try store.call(.probe(Self.key), about: Self.key)
       return try post("list", "{}").members ?? []
     }

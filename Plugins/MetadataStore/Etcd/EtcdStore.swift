@@ -26,7 +26,8 @@
     package var preferredMember: Int { lastMember.load(ordering: .relaxed) }
     /// Whether the last call failed, in which case the next call does not use the short timeouts.
     ///
-    /// Overloaded members would never recover if every handshake were abandoned and repeated.
+    /// An overloaded member may need longer than the short timeouts to accept a connection. Abandoning and repeating
+    /// every handshake would add to its load, so that it would never recover.
     private let hasFailed = Atomic(false)
     private let idle = Mutex<[EtcdConnections]>([])
 
@@ -65,7 +66,8 @@
     /// - Throws: `.unavailable` if etcd cannot serve the request, or `.corrupt` if the value is not valid UTF-8.
     public func value(of key: String) throws(MetadataStoreError) -> String? {
       guard let entry = try call(.read(key), about: key).kvs?.first else { return nil }
-      // A string with replacement characters would never match, so a caller would retry its compare-and-swap forever.
+      // Invalid UTF-8 is an error. If it were decoded with replacement characters, the string would never equal the
+      // stored value, and a caller that passes it to `replace` would retry forever.
       guard let text = String(validating: entry.value ?? Data(), as: UTF8.self) else {
         throw MetadataStoreError(.corrupt, "the value of the etcd key \(key) is not valid UTF-8")
       }
@@ -74,8 +76,9 @@
 
     /// Atomically sets a key to `new` if its value is `old`, and returns whether it did.
     ///
-    /// If a response is lost, the store repeats the request, and returns false if the first attempt had succeeded.
-    /// Finding `new` is not treated as success, because another caller may have written the same value.
+    /// If a response is lost, the store repeats the request, and returns false if the first attempt had succeeded. The
+    /// store does not infer success from the key already having the value `new`, because another caller may have
+    /// written the same value.
     public func replace(_ key: String, expecting old: String?, with new: String) throws(MetadataStoreError) -> Bool {
       try call(.swap(key, from: old, to: new), about: key).succeeded ?? false
     }

@@ -17,8 +17,8 @@ final class DataFile: Sendable {
   let descriptor: Descriptor
   /// The descriptor for reserving space.
   ///
-  /// Linux reports a writeback error once per open file, so sharing the log's descriptor could hide an error from a
-  /// concurrent commit.
+  /// Linux reports a writeback error once per open file, so a flush that `reserve` made through `descriptor` could
+  /// receive an error that the flush of a concurrent commit would then miss.
   private let reserving: Descriptor
   private let flush: FileStorageOptions.Flush
   private let isInMemory: Bool
@@ -48,7 +48,7 @@ final class DataFile: Sendable {
 
   /// The direct I/O path of the log, or nil if all writes use the page cache.
   private let direct: DirectWrites?
-  /// Counts changes that need a flush, each before its call returns.
+  /// The number of changes that need a flush; a call that changes the file increments it before returning.
   ///
   /// It starts above `flushed`, because an earlier process may have left dirty pages in the page cache.
   private let changes: Atomic<UInt64> = Atomic(1)
@@ -140,7 +140,10 @@ final class DataFile: Sendable {
     return StorageBackendError(failure.code, operation: "write", file: file, detail: failure.detail)
   }
 
-  /// Keeps device flushes effective; see `Descriptor.renewAsDeviceFile`.
+  /// Changes the helper file that is synced in order to flush the device's write cache.
+  ///
+  /// ext4 skips that flush for a file that has not changed for 2^31 journal commits; see
+  /// `Descriptor.renewAsDeviceFile`.
   ///
   /// A failure is ignored, because the call is repeated every hour and needs to succeed only once in 2^31 commits of
   /// the file system's journal.

@@ -7,7 +7,9 @@ import CBorealisSystem
 /// A device file is an ordinary file or directory that is synced only to flush the disk's write cache. One such flush
 /// makes the direct writes of several storage nodes' logs durable.
 struct DeviceFileRenewal {
-  /// One hour in nanoseconds, within which a wraparound would take 600,000 journal commits per second.
+  /// The time between renewals, which is one hour, in nanoseconds.
+  ///
+  /// The commit numbers could wrap around within that time only at 600,000 journal commits per second.
   static let interval: UInt64 = 3600 * 1_000_000_000
   private var last: Instant
 
@@ -28,9 +30,10 @@ extension Descriptor {
   ///
   /// - With a journal, it must be a regular file. For a directory, ext4 only commits the journal, and skips the device
   ///   flush if there is nothing to commit.
-  /// - Without a journal, it is the file system's top directory. ext4 first writes the file's inode block if that is
-  ///   dirty, and `lock` shares its block with logs, whose timestamps change every few milliseconds. Before Linux 6.5
-  ///   no file is suitable, because ext4 flushes the device only for a file that has changed.
+  /// - Without a journal, it is the file system's top directory. The file `lock` would be slower, because ext4 first
+  ///   writes a file's inode block if that is dirty. `lock` shares that block with logs, whose timestamps change every
+  ///   few milliseconds. Before Linux 6.5 no file is suitable, because ext4 flushes the device only for a file that has
+  ///   changed.
   ///
   /// - Parameter directory: The backend's directory, which contains the lock file, `lock`.
   func deviceFile(in directory: Descriptor) -> Descriptor? {
@@ -69,7 +72,7 @@ extension Descriptor {
     Descriptor(number: try retrying { openat(number, name, flags | O_CLOEXEC) })
   }
 
-  /// Keeps flushes of this file reaching the device for another 2^31 journal commits.
+  /// Ensures that syncing this file still flushes the device during the next 2^31 commits of ext4's journal.
   ///
   /// For each file, ext4 records the commit in which it was last changed or opened, and flushes the device itself if
   /// that commit has finished. Commit numbers have 32 bits and wrap around. After 2^31 commits (50 days at 500 per

@@ -15,7 +15,7 @@ final class DirectWrites: @unchecked Sendable {
 
   /// The number of written bytes that are read back into the page cache in one asynchronous request.
   ///
-  /// Coalescing soon reads them record by record.
+  /// Coalescing soon reads these bytes record by record, which would otherwise take one disk read for each record.
   private static let fetchLength: UInt64 = 256 << 10
   /// The size of the ranges that are evicted from the page cache before the first write to each.
   private static let evictionLength: UInt64 = 1 << 20
@@ -26,7 +26,7 @@ final class DirectWrites: @unchecked Sendable {
   private static let largeLength = 1 << 20
   /// The required alignment of offsets and lengths.
   ///
-  /// If a device needs a larger one, its first rejection disables direct writes.
+  /// If a device needs a larger alignment, direct writes are disabled as soon as the kernel rejects one.
   static let sector: UInt64 = 512
 
   enum Outcome {
@@ -37,7 +37,9 @@ final class DirectWrites: @unchecked Sendable {
   }
 
   let descriptor: Descriptor
-  /// A descriptor without O_DSYNC, or nil unless a flush of `device` would make its writes durable.
+  /// A descriptor without O_DSYNC, whose writes become durable with the next flush of `device`.
+  ///
+  /// It is nil if such a flush is not known to make them durable.
   let unflushed: Descriptor?
   /// A file whose fdatasync flushes the write cache of the log's disk, or nil if none is known.
   let device: Descriptor?

@@ -56,7 +56,7 @@ struct FileNames: Sendable {
   private func remake(_ lock: Descriptor) {
     guard let new = try? Descriptor.open("\(directory)/lock", flags: O_RDWR | O_CREAT, mode: 0o600) else { return }
     defer { new.close() }
-    // Another process may have locked the new file in the meantime.
+    // The lock fails if another process has locked the new file in the meantime.
     guard (try? new.lock()) == true else { return }
     lock.become(new)
   }

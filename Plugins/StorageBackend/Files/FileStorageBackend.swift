@@ -59,7 +59,7 @@ public final class FileStorageBackend: StorageBackend {
             if options.flush == .device { try descriptor.forgetLostWrites() }
             let isDirect = file == .log && options.flush == .device
             let direct = isDirect ? DirectWrites(path, device: descriptor.deviceFile(in: place)) : nil
-            // Reservations run concurrently with commits, and Linux reports a writeback error once per open file.
+            // Linux reports a writeback error once per open file, so `reserve` must not consume a commit's error.
             let reserving = file == .log ? try Descriptor.open(path, flags: O_RDWR) : descriptor
             if file == .log { opened.append(reserving) }
             return try DataFile(file, descriptor, reserving: reserving, flush: options.flush, direct: direct)
@@ -184,8 +184,9 @@ public final class FileStorageBackend: StorageBackend {
   }
   /// Checks whether any file was deleted, moved, replaced or truncated.
   ///
-  /// The call also recreates a deleted `lock` file, and periodically changes that file's length, which ext4 needs so
-  /// that syncing it keeps flushing the disk's write cache.
+  /// The call also recreates a deleted `lock` file, and periodically changes that file's length. On ext4 with a
+  /// journal, the backend syncs `lock` in order to flush the disk's write cache, and ext4 eventually skips that flush
+  /// for a file that never changes.
   public func findLoss() -> StorageBackendError? {
     guard use.enter() else { return nil }
     defer { use.leave() }
@@ -201,7 +202,7 @@ public final class FileStorageBackend: StorageBackend {
     }
   }
 
-  /// Calls `Descriptor.renewAsDeviceFile` for the log's device if that is due, and returns whether it was.
+  /// Makes the periodic change to `lock` that `findLoss` describes, and returns false if the change is not due yet.
   @discardableResult func renewDeviceFile(now: Instant) -> Bool {
     guard renewal.withLock({ $0.isDue(now) }) else { return false }
     files[Int(StorageFile.log.rawValue)].renewDeviceFile()

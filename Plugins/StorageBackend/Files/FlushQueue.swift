@@ -14,7 +14,8 @@ import Synchronization
 /// 480 us for six logs. Each device has its own thread, so a stalled device does not delay others.
 ///
 /// When the queue is idle, a committing client flushes on its own thread, and is then called the leader
-/// (`FlushLeadership`). A write's lane (`LogLane`) is the storage node's receiver of its outcome.
+/// (`FlushLeadership`). Each write has a lane (`LogLane`), which is the object that receives the write's outcome on
+/// behalf of the storage node.
 final class FlushQueue: FlushLeadership {
   /// The queues by device number, with nil if io_uring is unavailable.
   private static let queues = Mutex<[UInt64: FlushQueue?]>([:])
@@ -88,8 +89,8 @@ final class FlushQueue: FlushLeadership {
       let isMore = inbox.withLock { !$0.isEmpty }
       if isMore { isAsleep.store(false, ordering: .sequentiallyConsistent) }
       isIdle.store(!isMore && ring.count == 0, ordering: .relaxed)
-      // Wait for all writes, because none can be acknowledged before the shared flush. A wake-up also counts as a
-      // completion, so a late request waits at most for the writes in progress.
+      // Wait for all writes, because none can be acknowledged before the shared flush. A wake-up from `put` also counts
+      // as a completion, so a write that is queued meanwhile waits at most for the writes in progress.
       ring.take(least: isMore ? 0 : max(1, ring.writing))
       isIdle.store(false, ordering: .relaxed)
       isAsleep.store(false, ordering: .sequentiallyConsistent)
@@ -119,7 +120,8 @@ final class FlushQueue: FlushLeadership {
       for logWrite in rest { put(logWrite) }
     }
     leaderRing.begin(takeLeaderWrites())
-    // A completed write may submit a flush of its file, and the ring must be left empty.
+    // The ring must be left empty. That can take several rounds, because a completed write may submit a flush of its
+    // file.
     while leaderRing.count > 0 { leaderRing.take(least: leaderRing.count) }
     // Release leadership before the lanes are notified, so that their next writes go to the queue's thread.
     leaderRing.flush(then: releaseLeadership)

@@ -77,7 +77,8 @@ final class FlushRing: @unchecked Sendable {
 
   /// Flushes the device once all writes have completed, and calls `then` before notifying their storage nodes.
   ///
-  /// The flush cannot be postponed indefinitely, because each node has at most one write in progress.
+  /// New writes cannot postpone the flush indefinitely, because a node begins no further write until its previous write
+  /// has been flushed.
   func flush(then: () -> Void = {}) {
     guard writing == 0, let first = written.first else { return }
     let failure = first.flushDevice()
@@ -113,7 +114,8 @@ final class FlushRing: @unchecked Sendable {
   }
   private func enter(least: UInt32) {
     let code = borealis_flush_ring_enter(ring, least)
-    // The pending commits could be neither completed nor failed, so crash instead of hanging.
+    // After any other error, the results of the pending writes cannot be obtained. The process crashes, because the
+    // commits that wait for those writes would otherwise hang.
     precondition(
       code == 0 || code == EINTR || code == EAGAIN || code == EBUSY,
       "io_uring_enter failed: \(String(cString: strerror(code)))")

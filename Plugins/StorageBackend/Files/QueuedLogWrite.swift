@@ -5,8 +5,8 @@ import Synchronization
 
 /// The state of one commit's log write while it passes through a `FlushQueue`.
 ///
-/// Each log reuses one instance, because a node has at most one such write in progress. The lane (`LogLane`) is the
-/// node's receiver of the outcome.
+/// Each log reuses one instance, because a node has at most one such write in progress. In this file, a *lane* is the
+/// `LogLane` object through which the node is notified of the outcome.
 final class QueuedLogWrite: @unchecked Sendable {
   // @unchecked: the mutable state belongs to the thread that sets `isTaken`. From `FlushQueue.put` on, it belongs to
   // the flushing thread, until that clears `isTaken`.
@@ -44,7 +44,8 @@ final class QueuedLogWrite: @unchecked Sendable {
 
   /// Prepares a job's write, or returns false if another is in progress.
   ///
-  /// The caller must have entered the `UseLock` that keeps the file open, which is left when the write completes.
+  /// The caller must have entered the `UseLock` that keeps the file open. This object leaves that lock when the write
+  /// completes.
   func take(
     _ bytes: [UInt8], at offset: UInt64, of job: StorageJob, in file: DataFile, _ direct: DirectWrites,
     for lane: any LogLane

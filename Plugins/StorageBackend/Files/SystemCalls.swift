@@ -107,7 +107,7 @@ struct Descriptor: Sendable {
   var isInMemory: Bool { borealis_is_in_memory(number) == 1 }
   /// Fills `buffer` from the page cache, or returns false if some of the data is not cached.
   ///
-  /// A short count does not show the end of the file: Linux 5.9 and 5.10 also return 0 where they would have to wait.
+  /// A short read is not treated as the end of the file, because Linux 5.9 and 5.10 also return 0 for uncached data.
   func readCached(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
     borealis_read_cached(number, buffer.baseAddress, buffer.count, offset) == Int64(buffer.count)
   }

@@ -29,7 +29,7 @@ final class UseLock: Sendable {
   }
   /// Rejects new calls, waits for current ones and runs `body`.
   ///
-  /// Later calls do nothing.
+  /// Later calls of `end` do nothing.
   func end(_ body: () -> Void) {
     if isEnded.exchange(true, ordering: .sequentiallyConsistent) { return }
     while count.load(ordering: .sequentiallyConsistent) > 0 { isEmpty.wait() }

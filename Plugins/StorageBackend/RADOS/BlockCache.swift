@@ -5,8 +5,8 @@
 
   /// Caches the blocks that a storage node has recently read or written, as the page cache does for local files.
   ///
-  /// Each block tracks its valid bytes. Data from Ceph only fills the gaps, so a slow fetch cannot overwrite a newer
-  /// write. The lock is never held during a Ceph request.
+  /// Each block tracks its valid bytes. Data from Ceph is copied only to the bytes that are not valid yet, so a slow
+  /// fetch cannot overwrite a newer write. The lock is never held during a Ceph request.
   final class BlockCache: Sendable {
     /// The size of a block in bytes, which divides the size of a Ceph object.
     static let blockBytes: UInt64 = 64 << 10
@@ -20,9 +20,10 @@
     private final class Block: @unchecked Sendable {
       // @unchecked: only touched under the cache's lock.
       var key: Key
-      /// The data, in a separate mapping.
+      /// The data, in memory that is allocated with `mmap` for this block alone.
       ///
-      /// Memory from `malloc` returns to a per-thread arena, and each arena could grow to the size of the cache.
+      /// `malloc` is avoided because it keeps freed memory in per-thread arenas. Many threads allocate blocks, so each
+      /// arena could grow to the size of the whole cache.
       let bytes: UnsafeMutableRawPointer
       /// The file offsets whose bytes are valid.
       var known = ByteRanges()
@@ -95,7 +96,8 @@
       fetch: (UInt64, UnsafeMutableRawBufferPointer) throws(RADOSFailure) -> Void
     ) throws(RADOSFailure) {
       let wanted = offset..<offset + UInt64(buffer.count)
-      // Retain the blocks even if they are evicted during the fetch, because they may hold writes that are unsent now.
+      // Keep references to the blocks during the fetch. A block may hold a write that Ceph does not have yet, and that
+      // the fetched data therefore lacks. That write could be sent and its block evicted before the fetch returns.
       let (blocks, lacking) = state.withLock { state in
         let blocks = Self.indices(wanted).map { block(Key(file: file, index: $0), &state) }
         let lacking = blocks.filter { !$0.known.covers(wanted.clamped(to: $0.range)) }
@@ -116,7 +118,7 @@
       state.withLock { _ in for block in blocks { block.copy(wanted, into: buffer) } }
     }
 
-    /// Allocates read-ahead blocks, nearly as many as are cached consecutively before `key`.
+    /// Allocates read-ahead blocks after `key`, at most one fewer than the consecutive cached blocks just before `key`.
     ///
     /// Sequential scans therefore soon use large requests, while random reads rarely read ahead.
     private func blocksAhead(of key: Key, limit: UInt64, _ state: inout State) -> [Block] {
@@ -153,7 +155,8 @@
       }
     }
 
-    /// Drops the blocks that a range touches, after Ceph has changed it; the file must have no unsent writes.
+    /// Drops the blocks that a range touches, after that range was changed in Ceph; the file must have no unsent
+    /// writes.
     func forget(_ file: StorageFile, _ range: Range<UInt64>) {
       guard !range.isEmpty else { return }
       let indices = Self.indices(range)

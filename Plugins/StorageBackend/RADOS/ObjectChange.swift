@@ -33,7 +33,8 @@
     /// Frees a range of an object of `size` bytes, and leaves that size as it is.
     func zero(_ range: Range<UInt64>, ofSize size: UInt64) -> ObjectChange {
       // Ceph truncates an object whose end is zeroed, and extending it again in the same operation crashes the OSDs of
-      // an erasure-coded pool. The last byte is therefore written instead.
+      // an erasure-coded pool. The last byte is therefore excluded from the zeroed range, and cleared with an ordinary
+      // write.
       let end = min(range.upperBound, size - 1)
       if end > range.lowerBound { rados_write_op_zero(operation, range.lowerBound, end - range.lowerBound) }
       if range.upperBound == size { rados_write_op_write(operation, [0], 1, size - 1) }

@@ -14,7 +14,9 @@
     // @unchecked: librados lets any thread use `cluster`, which lives as long as this object.
     let cluster: rados_t
     let options: RADOSOptions
-    /// The locks that this connection holds or is acquiring, which Ceph would not stop it from acquiring twice.
+    /// The locks that this connection holds or is acquiring.
+    ///
+    /// They are tracked here, because Ceph does not stop a connection from acquiring the same lock twice.
     let locks = Guarded<Set<String>>([])
     /// The addresses of the clients that this connection has blocklisted.
     private let fencedClients = Guarded<Set<String>>([])
@@ -115,9 +117,9 @@
 
     /// Blocklists the client at `address`.
     ///
-    /// After the return, that client cannot write to an object once this connection has accessed it. The blocklist is
-    /// part of Ceph's OSD map. Each request carries the version of its sender's map, and an OSD (a Ceph storage daemon)
-    /// catches up to that version before it responds.
+    /// After this call returns, every object that this connection accesses rejects all further writes of that client.
+    /// The blocklist is part of Ceph's OSD map. Each request carries the version of its sender's map, and an OSD (a
+    /// Ceph storage daemon) catches up to that version before it responds.
     func addToBlocklist(_ address: String) throws(RADOSFailure) {
       // The monitors ignore an expiry without a decimal point, so the JSON is built by hand.
       let order = #"{"prefix": "osd blocklist", "blocklistop": "add", "addr": "\#(address)", "#

@@ -5,8 +5,8 @@
   /// Prevents the threads of librados from crashing the process during `exit`.
   ///
   /// `exit` destroys the static objects of librados, and any librados thread that runs afterward crashes the process.
-  /// That nearly always happens while a connection is being shut down. With an idle connection, it happens only if one
-  /// of its timers fires at that moment.
+  /// The crash is nearly certain if a connection is being shut down during `exit`. An idle connection causes the crash
+  /// only if one of its timers fires at that moment.
   package enum RADOSExit {
     private struct State: Sendable {
       var isWatched = false

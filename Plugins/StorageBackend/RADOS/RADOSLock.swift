@@ -9,7 +9,7 @@
   ///
   /// Ceph's object lock is only advisory. The holder also watches the object and acknowledges notifications. A holder
   /// that does not respond for `RADOSOptions.patience` is blocklisted before its lock is broken, so a takeover is safe
-  /// whether it is dead, suspended or partitioned.
+  /// whether the holder is dead, suspended or partitioned.
   final class RADOSLock: Sendable {
     private let objects: RADOSObjects
     private let object: String
@@ -140,7 +140,8 @@
     private func beginWatch() throws(RADOSFailure) {
       var number: UInt64 = 0
       let answer: rados_watchcb2_t = { argument, call, watch, _, _, _ in
-        // The lock's thread, and then `release`, retain the object until all callbacks have finished.
+        // The unretained pointer stays valid: `watchThread` retains the lock until `release` ends that thread, and
+        // `release` then waits for all callbacks to finish.
         guard let lock = argument.map({ Unmanaged<RADOSLock>.fromOpaque($0).takeUnretainedValue() }) else { return }
         let words = RADOSLock.holderDescription
         rados_notify_ack(lock.objects.context, lock.object, call, watch, words, Int32(words.utf8.count))

@@ -59,7 +59,8 @@
       for _ in 0..<Self.attemptsMax {
         let (bytes, found) = try read()
         let new = try change.applied(to: found, in: place)
-        // A record ends with its checksum, so a matching prefix implies an identical record.
+        // Ceph compares only the beginning of the object with `bytes`. That suffices, because the stored metadata ends
+        // with its checksum, so no other valid metadata begins with the same bytes.
         let condition = found == nil ? ObjectChange().ifMissing() : ObjectChange().ifPresent().ifBeginning(with: bytes)
         let swap = condition.replace(with: new.record.text)
         do throws(RADOSFailure) {

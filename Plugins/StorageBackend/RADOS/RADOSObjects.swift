@@ -74,7 +74,7 @@
       return size
     }
 
-    /// Fills `buffer` from `offset`, with zeros for what the object lacks; returns how many bytes it had.
+    /// Fills `buffer` from `offset`, with zeros beyond the object's end, and returns the number of bytes read.
     @discardableResult
     func read(_ object: String, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(RADOSFailure)
       -> Int

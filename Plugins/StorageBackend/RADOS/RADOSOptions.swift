@@ -18,8 +18,9 @@
     public var zonePools: [String]
     /// The path of Ceph's configuration file, or nil to use `CEPH_CONF` and then `/etc/ceph/ceph.conf`.
     public var configurationFile: String?
-    /// The Ceph user without the prefix `client.`, or nil to use `--id`, `--user` or `--name` in `CEPH_ARGS`, or
-    /// `admin`.
+    /// The Ceph user without the prefix `client.`.
+    ///
+    /// If it is nil, the user is taken from `--id`, `--user` or `--name` in `CEPH_ARGS`, and defaults to `admin`.
     public var user: String?
     /// The maximum size of each storage node's cache of recently read and written data, which is allocated on demand.
     public var cacheBytes = ByteCount.mebibytes(256)

@@ -66,7 +66,7 @@
       (self.objects, self.lock, self.cache, self.space) = (objects, lock, cache, space)
     }
 
-    /// Runs an operation on a file, unless the backend is closed or blocklisted.
+    /// Runs an operation on a file, unless the backend is closed or Ceph has blocklisted (fenced) this process.
     private func call<T>(
       _ operation: String, _ file: StorageFile, _ body: (StripedFile) throws(RADOSFailure) -> T
     ) throws(StorageBackendError) -> T {
@@ -98,7 +98,8 @@
     {
       (try? call("read", file) { $0.readIfReady(at: offset, into: buffer) }) ?? false
     }
-    /// Writes immediately if an object grows, and with the next `sync` otherwise.
+    /// Sends the data to Ceph immediately if the write extends an object, and otherwise buffers it until the next
+    /// `sync`.
     public func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer)
       throws(StorageBackendError)
     {

@@ -9,8 +9,8 @@
 
   /// Gives one process access to a volume's lock, metadata and nodes in Ceph, over a single connection.
   ///
-  /// The lock of the whole volume is taken before that of any node, so two processes that start at once never get some
-  /// nodes each. All calls block.
+  /// The lock of the whole volume is taken before that of any node, so two processes that start at once cannot each
+  /// lock a part of the nodes. All calls block.
   package final class RADOSVolume: Sendable {
     private let objects: RADOSObjects
     private let space: PoolSpace
@@ -34,7 +34,7 @@
 
     package var options: RADOSOptions { objects.connection.options }
 
-    /// The metadata of the volume; nil unless one was created here.
+    /// The metadata of the volume; nil if no volume has been completely created at this address.
     package func metadata() throws(StorageBackendError) -> VolumeMetadata? {
       do throws(MetadataStoreError) {
         return try RADOSMetadataStore(objects).load().flatMap { $0.isBeingCreated ? nil : $0 }
@@ -46,7 +46,8 @@
     /// Checks that the policy and pools match the existing volume, or are compatible for a new one.
     package func check(_ policy: any ReplicationPolicy) throws(StorageBackendError) {
       let (layout, known) = (try VolumeLayout.load(from: objects), try metadata())
-      // A policy with more nodes would create them and leave them orphaned.
+      // Refuse a different policy before any node starts. If that policy had more nodes, their objects would be created
+      // in Ceph and never be used.
       if let known, known.policy != policy.name {
         throw .refusal(
           "\(options.address) was created with the policy '\(known.policy)', not '\(policy.name)'",
@@ -99,7 +100,7 @@
       }
     }
 
-    /// Whether another process has taken over the volume, so that Ceph rejects this object's writes.
+    /// Whether another process has taken over the volume, so that Ceph rejects all writes over this connection.
     package var isTaken: Bool { objects.connection.isFenced }
     /// Calls `listener` once, on a new thread, when a takeover is detected.
     package func onTaken(_ listener: @escaping @Sendable () -> Void) { objects.connection.onFenced(listener) }

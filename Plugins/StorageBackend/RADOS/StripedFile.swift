@@ -9,7 +9,8 @@
   ///
   /// 1. No object exists beyond the last one in the header: the header is updated first when growing, and last when
   ///   shrinking. A crash leaves a size between the old and the new one, and truncated bytes never reappear.
-  /// 2. Only extending an object can fail on a full pool. It is done immediately, so that the caller gets the error.
+  /// 2. Only extending an object can fail on a full pool. Extensions are sent at once, so that the caller gets the
+  ///   error.
   /// 3. Other writes stay in the cache until the next sync sends one change per object, because even a small change
   ///   takes milliseconds.
   final class StripedFile: Sendable {
@@ -135,7 +136,7 @@
     func reserve(upTo wanted: UInt64) throws(RADOSFailure) {
       try checkEnd(wanted)
       try changing { state throws(RADOSFailure) in
-        // Extend the objects in order, so that the file ends with the reserved space if the pool fills up.
+        // Extend the objects in ascending order, so that the space reserved so far has no holes if the pool fills up.
         for piece in Self.pieces(min(size, wanted)..<wanted) {
           let length = piece.inner.upperBound
           try lengthen(piece.object, to: length, by: ObjectChange().resize(to: length), &state)

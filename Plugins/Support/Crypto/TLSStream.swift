@@ -17,7 +17,7 @@ package final class TLSStream {
           && SSL_CTX_use_PrivateKey_file($0, key, X509_FILETYPE_PEM) == 1
       }
     }
-    /// Creates the context of a client that accepts each certificate from the authorities in a PEM file; blocks.
+    /// Creates the context of a client that accepts any certificate issued by the authorities in a PEM file; blocks.
     package convenience init?(authority: String) {
       self.init(isServer: false) {
         SSL_CTX_set_verify($0, SSL_VERIFY_PEER, nil)

@@ -18,7 +18,7 @@ package struct CommitCounter: Sendable {
 
   /// Forgets the position, because another server has started; the totals continue.
   package mutating func restart() { (position, quorums) = (nil, (0, 0)) }
-  /// Adds the commits between two positions, unless another check has already advanced past `old`.
+  /// Adds the commits between two positions, unless another health check has already advanced past `old`.
   package mutating func add(_ count: UInt64, from old: String?, to new: String, _ volume: VolumeWriterStatistics) {
     guard position == old else { return }
     position = new

@@ -82,8 +82,8 @@ extension DatabaseServerEngine {
   ) throws(MountError) -> any MountedFileSystem {
     let path = directory + "/data-mount"
     if !SystemFiles.exists(path) || SystemFiles.names(in: path).isEmpty {
-      // This can fail on a dead mount that a killed process has left, which the mounter removes. If the directory is
-      // still missing, the mounter reports that.
+      // Creating the directory can fail if a killed process has left a mount there. The error is ignored, because the
+      // mounter removes such a mount, and reports a directory that is still missing.
       try? SystemFiles.makeDirectory(path, mode: 0o755)
     }
     var options = MountOptions()
@@ -120,7 +120,7 @@ extension DatabaseServerEngine {
     }
   }
 
-  /// Refuses a new database that would not fit, because its first flush would wait for space without a message.
+  /// Throws if a new database would not fit, because its first flush would otherwise wait silently for free space.
   package func checkFreeSpace(of cluster: String, mebibytes needed: UInt64) throws(ServerError) {
     guard let free = serverOptions.freeSpace.map({ $0().free.value >> 20 }), free < needed else { return }
     throw ServerError(

@@ -12,7 +12,7 @@ package final class LiveParameters: Sendable {
     var pending: [String] = []
   }
   private let state: Guarded<(parameters: [String: String], entries: [Entry])>
-  /// Held during a reload, so that a configuration file has one writer at a time.
+  /// Held during a reload, so that only one thread at a time writes a server's configuration file.
   private let reloading = Guarded(())
   private let check: Check
 

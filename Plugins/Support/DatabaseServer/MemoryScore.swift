@@ -2,11 +2,11 @@ import BorealisSystem
 
 /// Controls which process Linux kills first when memory runs out.
 ///
-/// By default it kills the largest process. A large query could thus get the Borealis process killed instead of the
-/// database server, and with it the storage nodes that it runs.
+/// By default, Linux kills the largest process. A large query could thus get the Borealis process killed instead of the
+/// database server, which would also end the storage nodes that run in the Borealis process.
 public enum MemoryScore {
   private static let file = "/proc/self/oom_score_adj"
-  /// Debian gives PostgreSQL's postmaster the same score.
+  /// The OOM score adjustment of a protected process, which is the value that Debian gives PostgreSQL's postmaster.
   private static let protected = -900
 
   /// Makes the system kill other processes before this one, if this one runs as root.

@@ -8,8 +8,8 @@ import Synchronization
 /// process has its own session. With 32 clients, this process would get one share in 33, although it serves the I/O of
 /// all of them. A negative nice value for its session increases the share.
 ///
-/// However, if other programs are busy in the same session, Linux 6.18 can then delay threads for up to a second. The
-/// nice value is therefore reset to 0 when a server's health check times out.
+/// However, with a negative nice value, Linux 6.18 can delay threads for up to a second if other programs are busy in
+/// the same session. The nice value is therefore reset to 0 when a server's health check times out.
 package final class ProcessorShare: Sendable {
   /// The share of this process.
   package static let own = ProcessorShare { nice in

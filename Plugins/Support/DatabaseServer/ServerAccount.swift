@@ -4,8 +4,8 @@ import BorealisSystem
 /// The operating-system identity of one cluster's servers, when this process runs as root.
 ///
 /// A database superuser can do whatever the server's user can. Each cluster directory therefore gets its own user ID
-/// and group ID, which cannot access the files, sockets, shared memory and processes of other servers. The ID needs no
-/// account, so a temporary cluster leaves nothing in `/etc/passwd`.
+/// and group ID, which cannot access the files, sockets, shared memory and processes of other servers. These IDs work
+/// without a user account, so a temporary cluster leaves nothing in `/etc/passwd`.
 package struct ServerAccount: Sendable {
   /// IDs above the ranges of `useradd`, systemd and SSSD, and below 2^31, which some programs mishandle.
   package static let range: Range<UInt32> = 2_001_000_000..<2_147_000_000
@@ -23,8 +23,9 @@ package struct ServerAccount: Sendable {
   package var isPrivate: Bool { user.user != named.user }
   /// The user that runs `initdb`.
   ///
-  /// It combines the user ID of `named` with the cluster's own group ID, so that other processes of that account can
-  /// neither trace `initdb` nor reach its files.
+  /// It combines the user ID of `named` with the cluster's own group ID, which other processes of the account `named`
+  /// do not have. They cannot attach a debugger to `initdb`, because that requires the same group ID, and they cannot
+  /// enter the directory that `restrict` has limited to the group.
   package var initializer: ServiceUser { ServiceUser(name: named.name, user: named.user, group: user.group) }
 
   /// Chooses the identity for a cluster's directory, and returns nil unless this process runs as root.
@@ -66,8 +67,8 @@ package struct ServerAccount: Sendable {
     // FNV-1a, which is the same in every process.
     let hash = path.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
     var id = range.lowerBound + UInt32(hash % UInt64(range.count))
-    // If the reservation cannot be written, the ID is used without one. It is then shared only if two paths have the
-    // same hash, out of 146 million values.
+    // If the reservation cannot be written, the ID is used without one. Two clusters then share an ID only if their
+    // paths hash to the same one of the 146 million IDs.
     mkdir(reservations, 0o700)
     while symlink(path, "\(reservations)/\(id)") != 0, errno == EEXIST,
       SystemFiles.target(of: "\(reservations)/\(id)") != path

@@ -91,7 +91,7 @@ package final class ServerConnection<
       throw lost("the instance has stopped", sql, isOutcomeUnknown: true)
     } catch let error as SQLError { throw callerError(error, isEnded) }
   }
-  /// Returns the error for the caller; if the instance has ended, that replaces any other error.
+  /// Returns the error for the caller; if the instance has ended, every error becomes `.connectionLost`.
   private func callerError(_ error: SQLError, _ isEnded: Bool) -> SQLError {
     guard isEnded, error.code != .connectionLost else { return error }
     return SQLError(

@@ -23,7 +23,7 @@ package final class ServerDirectories: Sendable {
   private let root: String
   /// The directories of current runs, and the directory `INSTANCE` of each instance that has run in this process.
   private let taken = Mutex<Set<String>>([])
-  /// The identity of each cluster's servers, once one has started here.
+  /// The operating-system user of each cluster's servers, for the clusters that have started a server in this process.
   private let accounts = Mutex<[String: ServerAccount]>([:])
   /// Serializes the creation of secrets.
   private let secretsLock = Mutex<Void>(())
@@ -48,7 +48,8 @@ package final class ServerDirectories: Sendable {
   package func secrets(of cluster: String) -> String { "\(root)/\(cluster)/secrets" }
   /// Returns the folder of a cluster, which encrypts its secrets and logs if the cluster is encrypted.
   package func folder(of cluster: String) -> SecretFolder { SecretFolder("\(root)/\(cluster)") }
-  /// Returns the path of the file that lists the instances of a managed cluster; no instance can have its name.
+  /// Returns the path of the file that lists the instances of a managed cluster; the leading dot keeps its name apart
+  /// from the directories of instances.
   package func topologyFile(of cluster: String) -> String { "\(root)/\(cluster)/.topology" }
   /// Replaces `topologyFile(of:)` atomically but without a sync, and returns whether that has succeeded.
   package func write(topology text: String, of cluster: String) -> Bool {
@@ -61,7 +62,7 @@ package final class ServerDirectories: Sendable {
   }
   package func home(_ cluster: String, _ instance: InstanceIdentifier) -> String { "\(root)/\(cluster)/\(instance)" }
 
-  /// Returns the identity of a cluster's servers, or nil unless this process runs as root; blocks.
+  /// Returns the operating-system user of a cluster's servers, or nil unless this process runs as root; blocks.
   package func account(
     of cluster: String, _ options: any ServerOptions, _ mounter: any FileSystemMounter
   ) throws(ServerError) -> ServerAccount? {
@@ -103,8 +104,9 @@ package final class ServerDirectories: Sendable {
   }
   /// Removes what a killed process has left in a directory that this process may never use.
   private func clean(_ path: String, _ mounter: any FileSystemMounter) {
-    // Before it mounts, the mounter removes a dead mount and refuses a live one, so mounting an empty file system
-    // briefly is enough. After a failure the directory may still be in use, so its files stay.
+    // Mounting an empty file system briefly removes a stale mount: the mounter first unmounts a mount whose process has
+    // died, and fails if the mount is still served. After a failure the directory may still be in use, so its files
+    // stay.
     guard let nothing = try? VolumeFileSystem.format(on: InMemoryPageSpace()),
       let mount = try? mounter.mount(nothing, at: path + "/data-mount", options: MountOptions())
     else { return }
@@ -186,7 +188,7 @@ package final class ServerDirectories: Sendable {
       return try ServerCertificates.make(in: path, authority: secrets(of: cluster), names: names, owner: owner)
     }
   }
-  /// Takes a step of replacing the cluster's authority.
+  /// Performs one step of the rotation of the cluster's certificate authority.
   package func rotateAuthority(_ step: String, of cluster: String) throws(ServerError) {
     try secretsLock.withLock { _ throws(ServerError) in
       try ServerCertificates.rotateAuthority(step, in: secrets(of: cluster), cluster: cluster)

@@ -28,8 +28,8 @@ package struct ServerMeter: Sendable {
 
   /// Measures memory use, and the CPU time of the server's running and exited processes and of its mount's threads.
   package mutating func measure(_ server: pid_t, mountThreads: [Int32], sharedBytes: UInt64) -> EngineUsage {
-    // The total of the exited children is read first, so a child that exits during this measurement is missed once and
-    // never counted twice.
+    // When a child exits, its CPU time moves to the server's total for exited children. That total is read first, so a
+    // child that exits during this measurement is missed once and never counted twice.
     var time = Self.endedNanoseconds(below: server)
     let processes = [server] + children(of: server)
     for pid in processes { time += ProcessorTime.ofProcess(pid) ?? 0 }

@@ -4,7 +4,8 @@ import CBorealisTCP
 
 /// The certificate authority of one cluster, which issues the bundles with which processes authenticate each other.
 ///
-/// The authority's file lets its holder join the cluster in any role, so keep it secret. No process needs it to run.
+/// The authority's file lets its holder join the cluster in any role, so keep it secret. The cluster's processes need
+/// only their bundles, and run without this file.
 public struct ClusterAuthority: Sendable {
   /// The roles that give full access to the cluster.
   ///

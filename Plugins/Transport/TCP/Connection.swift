@@ -20,7 +20,8 @@ struct Connection {
   private let exchange: Exchange
   /// The address and the lane of an outgoing connection, or nil for an incoming one.
   ///
-  /// Two processes have one connection for each `Lane`, so that bulk data does not delay small messages.
+  /// A `Lane` is a class of traffic, and is unrelated to the lanes of a storage node. Two processes have one connection
+  /// for each lane, so that bulk data does not delay small messages.
   private let dialled: (address: TCPAddress, lane: Lane)?
   private var reader = FrameReader()
   private var hasSentHello = false
@@ -38,7 +39,8 @@ struct Connection {
 
   /// Takes ownership of the socket, and blocks until the connection ends.
   ///
-  /// - Returns: The reason, and whether the connection had become ready and ended without a refusal.
+  /// - Returns: The reason why the connection ended, and whether the connection had become ready and ended without a
+  ///   refusal.
   static func run(_ socket: Int32, dialled: (address: TCPAddress, lane: Lane)?, _ exchange: Exchange)
     -> (reason: TCPError, wasReady: Bool)
   {
@@ -111,7 +113,7 @@ struct Connection {
     }
   }
 
-  /// Ends the connection if a new bundle revokes the other end's certificate, or no longer has its authority.
+  /// Ends the connection if a new bundle revokes the other end's certificate, or no longer trusts its issuer.
   private mutating func verifyAgain() throws(FrameError) {
     guard isGreeted, let context = exchange.bundle?.refreshed(), context !== verifiedBy else { return }
     verifiedBy = context

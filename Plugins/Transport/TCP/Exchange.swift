@@ -7,8 +7,8 @@ import Synchronization
 /// The state that the threads of one transport share: its local peers, its connections and the routes to remote peers.
 ///
 /// Each connection starts with a *greeting* (`Hello`), after which both ends announce their peers. An `Outlet` is a
-/// connection's sending half. Two processes have one connection for each *lane*, so that bulk data does not delay small
-/// messages.
+/// connection's sending half. Two processes have two connections, called *lanes*: one for bulk data and one for small
+/// messages, so that the former does not delay the latter.
 final class Exchange: Sendable {
   /// The outcome of the last attempt to connect to an address.
   enum Dialling: Sendable {
@@ -26,7 +26,7 @@ final class Exchange: Sendable {
     /// The connection's lane, or nil until the greeting has arrived.
     var lane: Lane?
     var peers: Set<PeerID> = []
-    /// The name in the other end's certificate, if that is an application's.
+    /// The name in the other end's certificate, or nil unless that certificate belongs to an application.
     var application: String?
     /// The common name of the other end's certificate.
     var certificateName: String?
@@ -66,7 +66,8 @@ final class Exchange: Sendable {
   }
   /// The maximum number of incoming connections that have sent no greeting yet.
   ///
-  /// Beyond it, the oldest is closed, so that idle unauthenticated connections cannot lock out valid peers.
+  /// Above this limit, the oldest such connection is closed, so that idle unauthenticated connections cannot lock out
+  /// valid peers.
   private static let handshakesMax = 64
   private static let (connectionsMax, peersMax) = (1024, 4096)
   /// The maximum number of connections from applications, which leaves some for the cluster's own processes.

@@ -16,7 +16,7 @@ struct Frame: Hashable, Sendable {
     case ping
     /// The last frame, with a human-readable reason why the sender closes the connection.
     case refuse
-    /// The next message is also for `peer`, so that the nodes of one process need only one copy of it.
+    /// The next message is also for `peer`, so that a message for several nodes of one process is sent only once.
     case recipient
   }
   static let headerBytes = 20
@@ -163,7 +163,7 @@ struct Hello: Hashable, Sendable {
   var cluster: String
   /// The sender's release.
   ///
-  /// Release 0.2.0 sends none, and ignores it.
+  /// Release 0.2.0 does not send this field, and ignores it in the greetings that it receives.
   var release: String?
 
   var frame: Frame {

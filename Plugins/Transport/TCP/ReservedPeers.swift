@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// The peer IDs that an application must not use, because it could then impersonate another process.
+/// The peer IDs that an application must not use, because they would let it impersonate another process.
 ///
 /// An ID stays reserved after its process has disconnected, because other processes may still send replies to it.
 struct ReservedPeers: Sendable {

@@ -59,7 +59,7 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
   package func outwardHost(to others: [TCPAddress]) -> String {
     guard ownLoopback != nil else { return host }
     var text = [CChar](repeating: 0, count: 128)
-    // The last address is reserved for documentation (RFC 5737), so only a default route matches it.
+    // The address 203.0.113.1 is reserved for documentation (RFC 5737), so only a default route matches it.
     for other in others.map(\.host) + ["203.0.113.1"] where borealis_tcp_source(other, &text, 128) != 0 {
       return String(terminated: text)
     }
@@ -129,7 +129,8 @@ public struct TCPOptions: Sendable {
   package var versions = UInt16(FormatLevel.first)...UInt16(FormatLevel.supported)
   /// The interval between heartbeats on a connection, in milliseconds.
   ///
-  /// A connection is closed after five intervals without input, or if its greeting has not arrived by then.
+  /// A connection is closed after five intervals without input, or if the other end's first message has not arrived
+  /// five intervals after connecting.
   package var pingMilliseconds: UInt64 = 1000
   /// Whether this process can do its work with an application's bundle, provided that it does not listen.
   package var allowsApplicationBundle = true

@@ -110,7 +110,7 @@ public final class TCPTransport: Transport {
   package func flush(through nodes: any Transport) { exchange.flusher.withLock { $0 = nodes } }
   /// Returns the peers of all connected processes, or only those of the process that was dialed at `address`.
   package func peers(at address: TCPAddress? = nil) -> [PeerID] { exchange.peers(at: address) }
-  /// Sends an RPC message to another process; returns false if they certainly will not arrive.
+  /// Sends an RPC message to another process; returns false if the message certainly will not arrive.
   @discardableResult
   package func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool = false) -> Bool {
     count(bytes)

@@ -75,7 +75,8 @@
     func replace(_ rejected: AWSCredentials, isExpired: Bool) async throws(BackupSinkError) -> Bool {
       let lease = state.withLock { $0.lease }
       guard lease.credentials == rejected else { return true }
-      // A missing permission must not cause a request to the source for each request to the service.
+      // If the credentials lack a permission, the service rejects every request. Recent credentials are therefore not
+      // renewed, or each rejection would also cause a request to their source.
       let isForced = isExpired || !isAutomatic || !lease.isRecent
       return try await lookup.value(renewal(of: lease, isForced: isForced)) != rejected
     }

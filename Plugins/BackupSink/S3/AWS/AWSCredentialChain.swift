@@ -70,7 +70,7 @@
     private func fromProfile(_ name: String, sourceOf roles: [String]) throws(BackupSinkError) -> AWSLease? {
       let profile = settings.profile(name) ?? [:]
       // A profile that is named in `source_profile` supplies its static keys, if it has any, instead of assuming its
-      // role. This allows a profile to name itself.
+      // role. A profile can therefore be its own `source_profile`, and assume its role with its own keys.
       let suppliesKeys = !roles.isEmpty && keys(in: profile) != nil
       if let role = profile["role_arn"], profile["web_identity_token_file"] == nil, !suppliesKeys {
         return try assume(role, profile, with: try source(ofRoleIn: name, profile, sourceOf: roles))
@@ -152,7 +152,7 @@
   }
 
   extension BackupSinkError {
-    /// An error about the credentials, which concerns the whole destination.
+    /// An error about the credentials, which concerns the whole backup destination and therefore names no object.
     static func credentials(_ detail: String) -> BackupSinkError { BackupSinkError(.denied, "", detail.asOneLine) }
   }
 

@@ -30,7 +30,7 @@
     var onCommitSent: (() -> Void)?
     /// Called after a statement that may have changed session state.
     ///
-    /// The argument is the statement if that has only set the SQL mode, and nil otherwise.
+    /// The argument is the statement's text if the statement has only set the SQL mode, and nil otherwise.
     var onSessionChange: ((_ modeStatement: String?) -> Void)?
     /// Asks the server to end the running statement.
     var cancel: (() -> Void)?
@@ -45,7 +45,7 @@
     /// Statements fail with it until the caller ends the transaction, because they would otherwise run in autocommit
     /// mode.
     private var abort: SQLError?
-    /// Whether DDL has committed the first part of that transaction.
+    /// Whether DDL has committed the first part of the transaction that `begin` started.
     private var hasCommittedPart = false
 
     /// Connects to a server.
@@ -180,7 +180,8 @@
     }
     private func failure(of sql: String, mayCommit: Bool) -> SQLError {
       let failure = ServerFailure(of: connection)
-      // An error does not report whether the transaction is still open, but the result of the next statement does.
+      // An error does not report whether the transaction is still open, so a statement that does nothing is sent to
+      // fetch that status.
       isLost = failure.endsConnection || mysql_query(connection, "DO 0") != 0
       return failure.error(
         failure.code, sql: sql, instance: instance, isOutcomeUnknown: mayCommit && failure.leavesOutcomeUnknown)

@@ -50,7 +50,8 @@
       var output = UserResult(limit: limit)
       let cancelsExcess = !isInTransaction
       let onExcess = { if cancelsExcess { self.cancel() } }
-      // Some statements cannot be prepared. None of those has parameters, so the text protocol is used for that case.
+      // Some statements cannot be prepared. None of those has parameters, so every statement without parameters uses
+      // the text protocol.
       let failure =
         parameters.isEmpty
         ? query(sql, into: &output, onExcess: onExcess)

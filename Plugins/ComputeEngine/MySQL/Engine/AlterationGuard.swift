@@ -6,10 +6,10 @@
 
   /// Stops a reader before an `ALTER TABLE` that could give its rows other values than the writer's.
   ///
-  /// The binary log has only the text of DDL, which a reader runs again, so a default such as `UUID()` would differ. A
-  /// server creates a file before it rebuilds a table. Whenever an empty file is about to grow, the guard therefore
-  /// checks the statements that replication is running. Refusing the write stops replication, and the reader gets a new
-  /// server.
+  /// The binary log has only the text of DDL, which a reader runs again, so a default such as `UUID()` would differ. To
+  /// fill in such values, the server rebuilds the table in a new, initially empty file. Whenever an empty file is about
+  /// to grow, the guard therefore checks the statements that replication is running. Refusing the write stops
+  /// replication, and the reader gets a new server.
   final class AlterationGuard: Sendable {
     private struct State: Sendable {
       var connection: KeptConnection?

@@ -20,7 +20,7 @@
       defer { try? files.close(file) }
       return try DatabaseRecord(String(decoding: try files.read(file, at: 0, count: 4096), as: UTF8.self))
     }
-    /// Replaces the metadata file atomically; it and all earlier changes are durable on return.
+    /// Replaces the metadata file atomically, and returns when the new file and all earlier changes are durable.
     func write(_ record: DatabaseRecord) throws {
       let file = try files.file(at: recordPath + ".new", .openExisting)
       defer { try? files.close(file) }

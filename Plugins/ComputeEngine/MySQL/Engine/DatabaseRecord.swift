@@ -13,7 +13,8 @@
     var volume: UInt64 = 0
     /// The number that identifies the last restore, clone or backtrack of that volume, or 0 if there was none.
     var generation: UInt64 = 0
-    /// The `SystemObjects.version` that is installed, or 0 before the database is set up.
+    /// The installed version of the procedures and tables that the cluster adds (`SystemObjects`), or 0 before the
+    /// database is set up.
     var setup = 0
 
     init(series: String) { self.series = series }

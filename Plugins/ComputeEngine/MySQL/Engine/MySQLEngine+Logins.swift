@@ -4,9 +4,10 @@
   import BorealisDatabaseServer
 
   extension MySQLEngine {
-    /// Returns the accounts of a server, for a writer with any statements that reset the master user's password.
+    /// Returns the accounts of a server.
     ///
-    /// A restore or a backtrack can bring back an old password, which must be replaced before clients can connect.
+    /// For a writer, the result includes the statements that reset the master user's password, if that is necessary. A
+    /// restore or a backtrack can bring back an old password, which must be replaced before clients can connect.
     func accounts(of cluster: String, for role: InstanceRole) throws(ServerError) -> Accounts {
       var accounts = try self.accounts(of: cluster)
       guard role == .writer else { return accounts }

@@ -78,7 +78,8 @@
           flavor: options.flavor, master: options.superuser, clusterPassword: ServerDirectories.randomPassword()),
         directory: path, address: EngineAddress(host: "127.0.0.1", port: port), serverID: 1, account: account,
         capacity: capacity)
-      // Without TLS, a server ignores invalid values of parameters such as `tls_version`.
+      // The trial server gets certificates, because a server without TLS ignores invalid values of parameters such as
+      // `tls_version`.
       configuration.certificates = try directories.certificates(
         of: cluster, names: [], in: path + "/certificates", owner: account?.user)
       return configuration

@@ -6,7 +6,8 @@
   extension MySQLEngineInstance: ActivityReportingEngineInstance {
     /// Lists the threads that are running a statement, with their thread state as the wait event.
     ///
-    /// Thread states do not distinguish computation from page reads, so all that are not a known wait count as CPU.
+    /// Thread states do not distinguish computation from page reads, so every state that is not a known wait counts as
+    /// CPU.
     private static let activityQuery = """
       SELECT CASE WHEN state LIKE '%commit%' OR state = 'query end' THEN 'IO' \
       WHEN state LIKE 'Waiting for %lock%' OR state = 'User lock' THEN 'Lock' \

@@ -3,7 +3,7 @@
   import BorealisDatabaseServer
   import BorealisVolumeHost
 
-  // Counting the commits of all clients by their GTIDs, which only transactions that write have.
+  // Counts the commits of all clients by their GTIDs. Read-only transactions get no GTID, and are not counted.
   extension MySQLEngineInstance {
     /// Counts the commits since the last health check.
     ///

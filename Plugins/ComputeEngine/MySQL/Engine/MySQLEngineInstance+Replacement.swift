@@ -5,8 +5,8 @@
   import BorealisSystem
 
   // Replacing the server of a reader, for example because its overlay has grown too large or its replication has
-  // stopped. A second server starts on a new view and takes the new connections, while the old one serves those that it
-  // has.
+  // stopped. A second server starts on a new view and takes the new connections, while the old server keeps serving its
+  // existing connections.
   extension MySQLEngineInstance {
     /// The time for which a new server may try to reach the position of the old one.
     private static let catchUpMilliseconds: UInt64 = 60_000
@@ -64,8 +64,9 @@
     {
       let new = try ServedDatabase(starter)
       let deadline = SystemClock.now.advanced(byMilliseconds: catchUpMilliseconds)
-      // The wait is skipped if the old server's replication has failed, because the writer may no longer have its
-      // GTIDs, or if the old server cannot report its position.
+      // The wait is skipped if the old server cannot report its position. It is also skipped if the old server's
+      // replication has failed, because that position may then contain GTIDs that the writer no longer has, and that
+      // the new server would never reach.
       while old.replica?.condition.replicationError == nil,
         let position = (try? old.server.admin.query(old.server.flavor.appliedPosition))?.first?[0],
         new.replica?.wait(for: position, milliseconds: 100) == false

@@ -92,7 +92,7 @@
       database?.terminate()
       database?.storage.close()
     }
-    /// Terminates the instance unless it has another server by now, and returns whether it did.
+    /// Terminates the instance if `attachment` is current and not being replaced, and returns whether it did so.
     func terminate(ifStill attachment: Attachment) -> Bool {
       let isSame = state.withLock { !$0.own.isChanging && $0.attachment?.generation == attachment.generation }
       if isSame { terminate() }

@@ -48,9 +48,11 @@
       var otherConnections = 0
       /// The commits of all clients, as of the last health check.
       var commits = CommitCounter()
-      /// The server that a reader had before its current one, while that still has clients.
+      /// The server that a reader had before its current one, for as long as the former server has clients.
       var retiring: ServedDatabase?
-      /// The earliest time at which a reader's server may be replaced again; the largest value during a replacement.
+      /// The earliest time at which a reader's server may be replaced again.
+      ///
+      /// During a replacement, it is the largest `Instant`, so that no second replacement begins.
       var replaceableAt = Instant.zero
       var onEnd: (@Sendable () -> Void)?
     }
@@ -84,7 +86,8 @@
 
     func connect() async throws(SQLError) -> any SQLConnection {
       // When a reader's server is replaced, the connection opens a new session and restores its SQL mode with this
-      // statement. It becomes nil once the session has other state, which cannot be restored.
+      // statement. `setMode` becomes nil once the client has set any other session state, because such state cannot be
+      // restored.
       let setMode = Guarded<String?>("SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'ANSI_QUOTES')")
       return try await ServerConnection(to: self, state) {
         [name = engine.options.database] attachment, onCommitSent throws(SQLError) in
@@ -194,7 +197,8 @@
     }
     private func resizeBufferPool() async {
       guard let server = database?.server else { return }
-      // A thread repeats the request, because MySQL refuses it during an earlier resize and MariaDB blocks until done.
+      // The request is repeated, because MySQL refuses it while an earlier resize is in progress. It runs on a separate
+      // thread, because MariaDB does not answer until the resize is complete.
       _ = WorkerThread { [state] in
         for _ in 0..<120 where server.isRunning {
           let bytes = server.configuration.reserveBufferPool(for: state.withLock { $0.own.capacity })

@@ -19,7 +19,8 @@
     public var parameters: [String: String] = [:]
     /// The local address on which instances listen; each gets a free port and keeps it across restarts.
     public var host = "127.0.0.1"
-    /// The ports from which instances get theirs, so that a firewall rule can cover them; nil allows any port.
+    /// The range from which the instances' ports are chosen, so that a firewall rule can cover them; nil allows any
+    /// port.
     ///
     /// A reader needs a second port while its server is replaced.
     public var ports: ClosedRange<UInt16>?
@@ -33,8 +34,8 @@
     public var serverNames: [String] = []
     /// The size of a reader's overlay at which its server is replaced by one on a new view.
     ///
-    /// If it is nil, the limit is a quarter of the database and at least 1 GiB. It never exceeds an eighth of the free
-    /// space on the local disk, or 128 MiB if that is more.
+    /// If it is nil, the limit is a quarter of the database and at least 1 GiB. The limit never exceeds the larger of
+    /// 128 MiB and an eighth of the free space on the local disk.
     public var viewLimit: ByteCount?
     /// The time for which a replaced server of a reader goes on serving the connections that it has.
     public var retirementTimeout = Duration.seconds(300)
@@ -68,7 +69,7 @@
 
   extension MySQLOptions: ServerOptions {
     package var standardPort: UInt16 { 3306 }
-    /// No instance has a fixed address, because a reader sometimes has two servers.
+    /// No instance has a fixed address, because a reader runs two servers while its server is being replaced.
     package var addresses: [InstanceIdentifier: EngineAddress] { [:] }
   }
 #endif

@@ -9,8 +9,9 @@
   /// A reader's view of the volume, with the thread that advances its read point.
   ///
   /// The view shows the files as they were when it was created, with the reader's own changes on top. Storage cannot
-  /// keep an old read point for long. Before each move, `ViewPreserver` therefore copies into the overlay the old
-  /// versions of the pages that the writer has changed. The pages in the overlay are called private pages.
+  /// keep an old read point for long. The read point therefore moves forward regularly. To keep the files unchanged,
+  /// `ViewPreserver` first copies into the overlay the old versions of the pages that the writer has changed. The pages
+  /// in the overlay are called private pages.
   final class ReaderView: Sendable {
     /// The read point moves after this time, or sooner once the writer has sent `stepBytes`.
     private static let stepMilliseconds: UInt64 = 10_000
@@ -22,11 +23,11 @@
     private struct State: Sendable {
       var isEnded = false
       var failure: String?
-      /// The reader has applied everything that the writer had committed at this time.
+      /// The time up to which the reader's server has replayed all commits of the writer.
       var appliedUpTo = Instant.zero
     }
     let files: VolumeFileSystem
-    /// Keeps the server from repeating DDL that could give the view other rows than the writer has.
+    /// Keeps the server from replaying DDL whose result could differ from the writer's, as with a default of `UUID()`.
     let alterations = AlterationGuard()
     /// The size of the private pages at which the view should be replaced.
     let limit: UInt64

@@ -10,7 +10,7 @@
   /// The thread asks the writer for its position and waits until the reader has applied it. The lag is therefore what
   /// a client would see, whatever holds replication up.
   final class Replica: Sendable {
-    /// The time after which sessions that block the replication of DDL are ended.
+    /// The seconds after which client sessions that block the replication of DDL are ended.
     private static let conflictSeconds = 5
 
     private struct State: Sendable {
@@ -97,7 +97,8 @@
     func writerPosition() throws(SQLError) -> SQLValue {
       let rows = try writer.query(server.flavor.writtenPosition + "; SHOW GLOBAL STATUS LIKE 'Com_reset'")
       guard rows.count == 2 else { throw SQLError(.engine, "the writer has not reported its position") }
-      // After a reset, the writer uses its GTIDs again, and a replica may wait for events without any error.
+      // After a `RESET` of its binary log, the writer reuses GTIDs that the reader has already applied. Replication may
+      // then stall without an error, so a change in the count of `RESET` statements is treated as a failure.
       state.withLock { state in
         if let known = state.resets, known != rows[1][1], state.resetAt == nil { state.resetAt = SystemClock.now }
         state.resets = rows[1][1]
@@ -173,7 +174,8 @@
     }
     /// Finds the oldest transaction of a client, if that is old enough and the applier is waiting for a metadata lock.
     ///
-    /// The applier's own `time` is the age of its event, which is at least as long as its wait.
+    /// The applier is the replication thread that executes the writer's events. Its `time` in the process list is the
+    /// age of its current event, which is an upper bound on how long it has waited for the lock.
     private static let conflictQuery = """
       SELECT client.id FROM information_schema.innodb_trx AS open_one \
       JOIN information_schema.processlist AS client ON client.id = open_one.trx_mysql_thread_id \

@@ -24,7 +24,8 @@
     let storage: EngineStorage
     let server: MySQLServer
     let mount: any MountedFileSystem
-    /// Stops the growth of tables while only the logs have space left; nil for a reader, or if free space is unknown.
+    /// Stops the growth of tables when the remaining free space is needed for the server's logs; nil for a reader, or
+    /// if free space is unknown.
     let limit: GrowthLimit?
     /// A reader's view and its replication; nil for the writer.
     let replica: Replica?
@@ -129,7 +130,9 @@
   }
 
   extension ServerStarter {
-    /// The space for one copy of a new database, including its logs and the storage nodes' reserve, in MiB.
+    /// The disk space that one copy of a new database needs, in MiB.
+    ///
+    /// It includes the server's logs, and the space that a storage node needs in addition to the pages.
     private static let newDatabaseMebibytes: UInt64 = 192
 
     /// Creates the database if there is none, and returns its metadata with the `server_id` to use.
@@ -212,7 +215,8 @@
       }
     }
 
-    /// Gives a new, upgraded or copied database its system objects and the master user's password.
+    /// Gives a new, upgraded or copied database the procedures and tables that the cluster adds, and the master user's
+    /// password.
     fileprivate func setUp(_ server: MySQLServer, _ data: DataDirectory, _ record: DatabaseRecord) throws {
       let password = try engine.directories.password(of: start.cluster)
       var statements: [String] = []

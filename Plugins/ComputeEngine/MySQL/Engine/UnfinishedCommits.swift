@@ -36,7 +36,8 @@
         defer { accounts.close() }
         let preamble = "\(KeptConnection.preamble); SET wait_timeout = 3"
         try session.execute("\(preamble), lock_wait_timeout = 5; BACKUP STAGE START; BACKUP STAGE BLOCK_DDL")
-        // `BLOCK_COMMIT` alone can stop an account statement between its two steps. Each one locks this table.
+        // `BLOCK_COMMIT` alone can stop an account statement between its two steps. Every account statement needs a
+        // write lock on this table, so the read lock waits for running statements and keeps new ones from starting.
         try accounts.execute("\(preamble), lock_wait_timeout = 1; LOCK TABLES mysql.global_priv READ")
         try session.execute(
           "SET lock_wait_timeout = 1; BACKUP STAGE BLOCK_COMMIT; FLUSH LOCAL ENGINE LOGS; FLUSH LOCAL BINARY LOGS")

@@ -67,7 +67,7 @@
 
     /// Runs the task, and returns the message of its error unless the previous run has failed with the same one.
     ///
-    /// A server that does not respond is left to the health checks.
+    /// The error of a server that does not respond is not returned, because the health checks report that failure.
     mutating func run(_ task: () throws(SQLError) -> Void) -> String? {
       do throws(SQLError) { try task() } catch {
         guard error.code != .connectionLost, error.code != .unavailable, error.message != last else { return nil }

@@ -25,7 +25,7 @@
         + (flavor == .mysql ? ["ALTER USER '\(master)'@'%' DISCARD OLD PASSWORD"] : [])
     }
 
-    /// Creates or resets an account; with 0 `connections`, `max_user_connections` applies to it.
+    /// Creates or resets an account with a limit of `connections`; 0 selects the server's `max_user_connections`.
     private func create(_ account: String, password: String, connections: Int = 100_000) -> [String] {
       let identified = "IDENTIFIED BY \(BoundStatement.quoted(password))"
       // The account is exempt from the limits on password reuse, because the same password is set at every start.
@@ -49,7 +49,7 @@
         : "DELETE HISTORY, SLAVE MONITOR"
       let grant = "GRANT \(changes), \(others), \(own) ON *.* TO \(account) WITH GRANT OPTION"
       // Write access to the grant tables would let the user gain every privilege, so it is revoked on MySQL. MariaDB
-      // cannot exclude a database from a global grant.
+      // cannot exclude a database from a global grant, so the user keeps that access there.
       guard flavor == .mysql else { return [grant] }
       return [grant] + ["mysql", "query_rewrite"].map { "REVOKE \(changes) ON \($0).* FROM \(account)" }
     }

@@ -10,7 +10,7 @@
     public let program: String
     /// The version, such as `[8, 4, 2]`.
     public let version: [Int]
-    /// The release series, such as `8.4`; a database stays with the series that has created it.
+    /// The release series, such as `8.4`; only the series that has created a database is used to run it.
     public var series: String { "\(version[0]).\(version[1])" }
     /// A description such as `MySQL 8.4.2 (/usr/sbin/mysqld)`.
     public var description: String { "\(flavor.title) \(fullVersion) (\(program))" }
@@ -70,7 +70,7 @@
           + advice)
     }
 
-    /// The cached results of `--version`, which would otherwise delay a failover.
+    /// The results of `--version`, which are cached because running the program again would delay a failover.
     private static let known = Guarded<[String: (file: SystemFiles.Version?, found: MySQLInstallation)]>([:])
 
     private static func inspect(_ path: String) throws(ServerError) -> MySQLInstallation {

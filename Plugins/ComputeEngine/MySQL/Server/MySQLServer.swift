@@ -62,7 +62,9 @@
     let onExit = Callback<@Sendable () -> Void>()
     private let process: ChildProcess
     private let log = Guarded(Log())
-    /// A descriptor of the socket's directory, whose path may be too long for the address of a socket.
+    /// An open descriptor of the socket's directory, which provides a short path to the socket.
+    ///
+    /// The directory's real path may be too long for the address of a Unix socket.
     private let socketDirectory: SocketDirectory
 
     var pid: Int32 { process.pid }

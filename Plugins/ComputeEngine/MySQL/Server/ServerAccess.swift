@@ -19,7 +19,8 @@
     private var allowList: String { directory + "/server/allowed-networks" }
     /// Whether the server is started with the access library.
     ///
-    /// That replaces its plugin directory. MySQL needs some of its own plugins, so their location must be known.
+    /// The server then uses a new plugin directory, with the library and links to the server's own plugins. MySQL needs
+    /// some of its own plugins, so it gets the library only if their location is known.
     var hasAccessLibrary: Bool {
       access.loginPort != nil && AccessLibrary.path != nil
         && (settings.flavor == .mariadb || installation.pluginDirectory != nil)
@@ -29,7 +30,9 @@
       settings.flavor == .mariadb && parameters.keys.contains { $0.hasPrefix("server_audit") }
     }
 
-    /// The variables with which the server is started; its working directory is `local`.
+    /// The environment variables with which the server is started.
+    ///
+    /// The path in `LD_PRELOAD` is relative to the server's working directory, the folder `local` beside `server`.
     var environment: [String] {
       guard hasAccessLibrary, let port = access.loginPort else { return [] }
       return [

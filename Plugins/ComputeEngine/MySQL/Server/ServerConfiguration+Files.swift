@@ -64,8 +64,9 @@
         // MySQL reloads only a certificate that it can verify.
         all["ssl_ca"] = certificates?.authority
       } else {
-        // A separate domain keeps the GTIDs apart from those of an external source, and from those that were assigned
-        // before a restore, a clone or a backtrack.
+        // `serverID` is a random number that is chosen again after each restore, clone or backtrack. Using it as the
+        // GTID domain keeps new GTIDs apart from those that were assigned before such an event, and from those of an
+        // external replication source.
         all["gtid_domain_id"] = "\(serverID)"
       }
       if let certificates { (all["ssl_cert"], all["ssl_key"]) = (certificates.certificate, certificates.key) }

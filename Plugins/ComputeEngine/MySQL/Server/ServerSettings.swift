@@ -12,7 +12,8 @@
 
     /// The values that are passed on the command line, where they override everything else.
     var fixed: [String: String] {
-      // MariaDB does not recover a prepared XA transaction from the binary log, so InnoDB has to flush it.
+      // MariaDB does not recover a prepared XA transaction from the binary log, so its writer must flush InnoDB's redo
+      // log at every commit.
       let redoFlush = isReader ? "0" : flavor == .mariadb ? "1" : "2"
       var all = [
         "sync_binlog": isReader ? "0" : "1", "innodb_flush_log_at_trx_commit": redoFlush,
@@ -39,7 +40,8 @@
       guard isReader else { return all }
       let reader = ["event_scheduler": "OFF", name("skip_replica_start"): "ON", "relay_log_space_limit": "256M"]
       all.merge(reader) { $1 }
-      // `AlterationGuard` notices the rebuild of a table by its new file.
+      // `AlterationGuard` stops a reader before a table rebuild that could give it other rows than the writer has. It
+      // notices a rebuild by the table's new file, so each table needs a file of its own.
       all["innodb_file_per_table"] = "ON"
       for name in ["sync_relay_log", "sync_relay_log_info", "sync_master_info"] { all["loose_" + name] = "0" }
       return all
@@ -80,7 +82,8 @@
       if parameters["character_set_server"] != nil { all["collation_server"] = nil }
       if parameters["max_connections"] != nil { all["max_user_connections"] = nil }
       for (key, value) in parameters { all[name(key)] = value }
-      // This parameter is applied through `AccessRules`, because IAM authentication, for example, requires TLS too.
+      // The cluster sets this variable itself from `AccessRules`, which combine the user's value with other reasons to
+      // require TLS, such as IAM authentication.
       all["require_secure_transport"] = nil
       return all.filter { fixed[$0.key] == nil }
     }

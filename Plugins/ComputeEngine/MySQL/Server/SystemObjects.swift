@@ -22,8 +22,10 @@
     private func refuse(if condition: String, _ message: String) -> String {
       "IF \(condition) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = \(BoundStatement.quoted(message)); END IF; "
     }
-    /// Rejects a call on a reader, because the procedures run as the cluster's account, which `read_only` does not
-    /// limit.
+    /// The SQL that makes a procedure fail when it is called on a reader.
+    ///
+    /// A reader's `read_only` setting would not stop the procedure from writing, because procedures run as the
+    /// cluster's own account, which is exempt from that setting.
     private var onWriter: String { refuse(if: "@@GLOBAL.read_only", "call this procedure on the writer") }
 
     private var configuration: [String] {
@@ -92,8 +94,8 @@
 
     /// The rules that make queries of `innodb_read_only` return `read_only`.
     ///
-    /// Clients distinguish Aurora's readers by `innodb_read_only`, which a server that applies the binary log cannot
-    /// set.
+    /// Clients recognize Aurora's readers by `innodb_read_only`. A reader here cannot enable that variable, because it
+    /// must write to InnoDB to apply the writer's binary log.
     private var rewriteRules: [String] {
       let rules = [
         ("SELECT @@innodb_read_only", "`@@innodb_read_only`"),

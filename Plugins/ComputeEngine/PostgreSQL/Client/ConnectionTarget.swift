@@ -52,7 +52,8 @@ package struct ConnectionTarget: Hashable, Sendable {
   }
   /// Returns the connection parameters for libpq.
   ///
-  /// They are explicit so that the user's environment and files have no effect. The path `/dev/null/none` cannot exist.
+  /// All of them are set explicitly, so that the user's environment variables and files have no effect. The path
+  /// `/dev/null/none` cannot exist, and keeps libpq from reading default files such as `~/.pgpass`.
   func settings(timeoutMilliseconds: UInt64) -> [(String, String)] {
     var all = [
       ("host", host), ("port", "\(port)"), ("user", user), ("dbname", database), ("application_name", application),
@@ -83,13 +84,14 @@ package struct ConnectionTarget: Hashable, Sendable {
   /// Switches to the next role or database after a refusal, and returns false if no fallback can help.
   mutating func useNextFallback(after error: SQLError) -> Bool {
     guard error.code == .engine, let state = error.state else { return false }
-    // The role may not log in, or may not set parameters that require a superuser.
+    // These codes mean that the role is not allowed to log in, or to set parameters that require a superuser.
     if state.hasPrefix("28") || state == "42501", !otherUsers.isEmpty {
       user = otherUsers.removeFirst()
       return true
     }
     guard !otherDatabases.isEmpty else { return false }
-    // A user's statements must not run in another database if theirs exists and only refuses connections.
+    // A session for a user's statements falls back only if its database does not exist. If the database merely refuses
+    // connections, the statements must not run in another database.
     guard application != OwnConnection.session.rawValue || state == SQLState.noDatabase else { return false }
     database = otherDatabases.removeFirst()
     return true
@@ -97,9 +99,10 @@ package struct ConnectionTarget: Hashable, Sendable {
 
   /// The options that make internal connections independent of the settings of the server, the role and the database.
   ///
-  /// These sessions have superuser privileges, so user-defined functions and operators must not shadow built-in ones. A
-  /// standby rejects serializable transactions, and a misspelled preload library would prevent every login. Statement
-  /// logging is off because the cluster runs about ten statements per second.
+  /// The search path is fixed because these sessions have superuser privileges, so user-defined functions and operators
+  /// must not shadow built-in ones. The isolation level is fixed because a standby rejects serializable transactions.
+  /// Preload libraries are disabled because a misspelled name would prevent every login. Statement logging is off
+  /// because the cluster runs about ten statements per second.
   private var ownOptions: String {
     guard let use = OwnConnection(rawValue: application), use != .session else { return "" }
     var all = [

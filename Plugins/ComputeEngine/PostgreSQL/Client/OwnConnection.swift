@@ -1,7 +1,7 @@
 /// The purpose of an internal connection, whose raw value is its `application_name`.
 ///
-/// Connections with other names are external clients. They are counted, and a planned failover waits for their
-/// transactions.
+/// Connections with other names are external clients. They are included in the instance's connection count, and a
+/// planned failover waits for their transactions.
 package enum OwnConnection: String, CaseIterable, Sendable {
   /// A client in this process, whose transactions the instance tracks directly.
   case session = "borealis session"
@@ -13,15 +13,16 @@ package enum OwnConnection: String, CaseIterable, Sendable {
   case view = "borealis view"
   /// Requests a checkpoint on the writer before a reader starts.
   case checkpoint = "borealis checkpoint"
-  /// Repairs `ClusterRole`, or runs other administrative statements.
+  /// Repairs the cluster's internal superuser (`ClusterRole`), or runs other administrative statements.
   case role = "borealis role"
   /// Runs the checkpoints of a planned failover, and is opened in advance because clients may use up all connections.
   case handover = "borealis handover"
 
   /// The `lock_timeout` in milliseconds, or 0 for none.
   ///
-  /// Users can lock any catalog. A health check then gets an error, which proves that the server is alive, instead of
-  /// waiting until it times out.
+  /// A user can lock a system catalog that a health check needs. With a lock timeout, the check gets an error, which
+  /// proves that the server is alive. Without one, the check would get no answer, and the server would seem to have
+  /// failed.
   var lockMilliseconds: Int { self == .health ? 100 : 0 }
   /// Whether the connection stays open, which prevents its database from being dropped, renamed or copied.
   var isLasting: Bool { self == .health || self == .handover || self == .session }

@@ -73,7 +73,8 @@ struct PQOpening {
         refusal.code, refusal.message, engineCode: SQLState.engineCode(refusal.state), instance: instance)
     }
     let message = text.isEmpty ? "the connection to \(target.host):\(target.port) timed out" : text
-    // libpq itself can reject a server that has responded. Only the text after "failed:" is searched, because the
+    // libpq itself can reject a server that has responded, for example because of its certificate. A retry would not
+    // help, so such an error is not reported as `.unavailable`. Only the text after "failed:" is searched, because the
     // socket path before it can contain any word.
     let reason = text.firstRange(of: " failed: ").map { text[$0.upperBound...] } ?? text[...]
     let isOurs =

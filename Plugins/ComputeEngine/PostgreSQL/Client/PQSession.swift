@@ -167,7 +167,7 @@ final class PQSession: ServerSession {
     }
     if isLost {
       // An `admin_shutdown` error means that the current statement was rolled back. The outcome is then known, unless
-      // an earlier statement has completed or this one can commit internally.
+      // an earlier statement has completed or the current statement can commit part of its work before it ends.
       if let failure, failure.engineCode.hasSuffix(SQLState.shutdown),
         !mayCommit || !hasCompleted && StatementKind(sql).isWhole
       {

@@ -61,6 +61,8 @@ final class PostmasterProbe: Sendable {
     return state.withLock { $0.isClosing } ? "the server is shutting down and is not accepting new connections" : nil
   }
   /// Blocks until the postmaster has forked a backend for every earlier connection, and returns false on a timeout.
+  ///
+  /// The postmaster accepts connections in order, so its response to a new one shows that it has served the others.
   func isQueueServed() -> Bool { addresses.isEmpty || addresses.contains { $0.answers(within: 2000) } }
   private func runProbe() {
     guard addresses.contains(where: { $0.answers(within: Self.attemptMilliseconds) }) else { return }

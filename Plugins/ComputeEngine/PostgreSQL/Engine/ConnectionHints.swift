@@ -56,7 +56,8 @@ final class ConnectionHints: Sendable {
       return databases[cluster] != names
     }
     guard isNew, storedDatabases(cluster) != names else { return }
-    // This process uses the list in memory. A later one needs the file only if both default databases refuse it.
+    // An error is ignored, because this process uses the list in memory. A later process needs the file only if both
+    // `postgres` and `template1` refuse connections.
     try? SystemFiles.write(names.map { $0 + "\n" }.joined(), to: databaseListPath(cluster), mode: 0o600)
   }
   private func databaseListPath(_ cluster: String) -> String { directories.secrets(of: cluster) + "/databases" }

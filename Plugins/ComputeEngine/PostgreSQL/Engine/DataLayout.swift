@@ -4,9 +4,9 @@ import BorealisFileSystem
 struct DataLayout {
   /// Main forks of tables and indexes, by their paths: `base/5/16384`, `base/5/16384.1`, `global/1260`.
   private(set) var relations: [[UInt8]: InodeNumber] = [:]
-  /// The free space maps, which a reader's view need not preserve and which take up to 24 KiB even for a small table.
+  /// The free space maps, whose contents a reader's view drops because they take up to 24 KiB even for a small table.
   ///
-  /// Queries on a standby do not read them, and WAL replay accepts zeroed pages in them.
+  /// Dropping them is safe, because queries on a standby do not read them, and WAL replay accepts zeroed pages in them.
   private(set) var spaceMaps: Set<InodeNumber> = []
   /// The WAL segment files, whose names have 24 hexadecimal digits.
   private var segments: [(name: [UInt8], inode: InodeNumber)] = []

@@ -71,7 +71,8 @@ extension PostgreSQLEngine {
     (configuration.superuser, configuration.serviceUser) = (options.superuser, options.serviceUser)
     (configuration.places, configuration.account) = (places, account)
     if case .ownAuthority = options.encryption {
-      // Without TLS, a server ignores invalid values of parameters such as `ssl_ciphers`.
+      // The trial server gets certificates, because a server without TLS ignores invalid values of parameters such as
+      // `ssl_ciphers`.
       configuration.certificates = try directories.certificates(
         of: cluster, names: [], in: path + "/certificates", owner: account?.user)
     }

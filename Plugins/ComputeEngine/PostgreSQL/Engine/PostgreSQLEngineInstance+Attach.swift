@@ -50,8 +50,8 @@ extension PostgreSQLEngineInstance {
     // The health check connection is opened before the address is published, because clients can take all connection
     // slots, including the reserved ones. If this fails, the first health check opens it.
     let probe = try? await connectProbe(database.server)
-    // This warms the cache. The first health query reads pages from storage, which can take longer than the timeout of
-    // a health check on a busy machine.
+    // The health query is run once now, with a long timeout, to warm the cache. Its first run reads pages from storage,
+    // which can take longer than the timeout of a regular health check on a busy machine.
     if let probe {
       _ = await withTimeout(milliseconds: Self.firstAnswerMilliseconds) {
         try? await probe.perform { try $0.query(Self.healthQuery, parameters: []) }
@@ -66,7 +66,8 @@ extension PostgreSQLEngineInstance {
     guard storage.role == .writer else { return }
     if let line = database.server.lastLines.last { warnOfIgnoredSettings(after: line) }
     Task { [weak self] in await self?.reserveSession(database.server) }
-    // `ClusterRole` is checked at once, because readers log in to the new writer with it.
+    // Readers log in to the new writer with an internal database role, so that role is checked at once, and repaired if
+    // a user has dropped it.
     Task { [weak self] in await self?.checkRole(database.server, 10_000) }
   }
   /// Makes a started server the current attachment, and returns false if the instance was terminated meanwhile.
@@ -95,7 +96,8 @@ extension PostgreSQLEngineInstance {
     }
   }
 
-  /// Opens the writer's connection for the next planned failover, before clients can take all slots.
+  /// Opens the connection for the checkpoint of the next planned failover, before clients can take all connection
+  /// slots.
   ///
   /// - Parameter anywhere: Allows databases other than `postgres`, for a connection that is needed now and closes soon.
   func reserveSession(_ server: PostgreSQLServer, anywhere: Bool = false) async {
@@ -140,7 +142,7 @@ extension PostgreSQLEngineInstance {
     }
   }
   private func noteLog(_ line: String) {
-    // Only the writer warns, because all instances get `postgresql.auto.conf` from the volume.
+    // Only the writer warns, because the readers have the same `postgresql.auto.conf` and would repeat its warnings.
     if role == .writer, line.contains("] postmaster LOG:  received SIGHUP") { warnOfIgnoredSettings(after: line) }
     if SlotWatch.isRefusal(line) { state.withLock { $0.own.slots.refusedAt = SystemClock.now } }
     guard let staleness = Self.staleness(in: line) else { return }

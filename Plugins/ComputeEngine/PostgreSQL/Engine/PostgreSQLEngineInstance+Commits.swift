@@ -2,7 +2,7 @@ import BorealisComputeEngine
 import BorealisDatabaseServer
 import BorealisVolumeHost
 
-// Counting the commits of all clients by their transaction IDs, which only transactions that write have.
+// Counts the commits of all clients by their transaction IDs. Read-only transactions get no ID, and are not counted.
 extension PostgreSQLEngineInstance {
   /// The most transaction IDs that one health check looks up; any beyond them are taken to have committed.
   private static let lookupsMax = 50_000

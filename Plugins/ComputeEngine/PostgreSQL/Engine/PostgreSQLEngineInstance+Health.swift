@@ -34,8 +34,8 @@ extension PostgreSQLEngineInstance {
     if self.isTerminated { throw state.ended }
     try state.checkNotFenced(attachment.database.storage)
     guard answered == true, acceptProblem == nil else {
-      // This process raises its CPU priority above that of the servers (`ProcessorShare`). That may have caused the
-      // timeout, so the priority is lowered again.
+      // This process raises its CPU priority above that of the servers (`ProcessorShare`). That may have left the
+      // server too little CPU time to answer, so the priority is lowered again.
       if answered == nil, !isIsolated { ProcessorShare.own.reset() }
       let problem = answered == true ? acceptProblem : nil
       throw EngineError(
@@ -48,7 +48,7 @@ extension PostgreSQLEngineInstance {
       return
     }
     attachment.database.limit?.recheck()
-    // The server has responded, so the outcome of the role check does not affect the health check.
+    // The server has responded, so the outcome of `checkRole` does not affect the health check.
     let rest = timeoutMilliseconds - min(timeoutMilliseconds, SystemClock.now.nanoseconds(since: begin) / 1_000_000)
     _ = await withTimeout(milliseconds: rest) { [self] in await checkRole(attachment.database.server, rest) }
   }
@@ -65,8 +65,8 @@ extension PostgreSQLEngineInstance {
     let query = isReader ? Self.healthQuery : Self.healthQuery(countingSince: snapshot)
     let rows: [SQLRow]
     do throws(SQLError) { rows = try await runQuery(query, timeoutMilliseconds) } catch {
-      // A server that returns an error, for example for exhausted slots, a dropped database or a locked catalog, is
-      // considered alive.
+      // A server that returns an error, for example for exhausted connection slots, a dropped database or a locked
+      // catalog, is considered alive.
       return error.isAnswer
     }
     guard let row = rows.first, let inRecovery: Bool = try? row.get(0), let others: Int = try? row.get(1),
@@ -78,13 +78,15 @@ extension PostgreSQLEngineInstance {
       if active > 0 { state.statistics.lastUse = now }
       state.own.replay.note(
         end: try? row.get(3), replayed: (try? row.get(6)) ?? 0, lastCommit: (try? row.get(4)) ?? 0)
-      // Clients can influence the log, so a log line that reports stopped replay counts only if the query confirms it.
+      // `staleness` is set when the server's log reports that replay has stopped. Clients can put text into that log,
+      // so the report is dropped unless the query confirms it.
       if wasStale, (try? row.get(5, as: Bool.self)) != true { state.own.staleness = nil }
     }
     countCommits(row, since: snapshot, on: attachment)
     return inRecovery == isReader
   }
-  /// Checks at most once per second that readers can log in, and repairs `ClusterRole` if they cannot.
+  /// Checks at most once per second that readers can log in, and repairs their database role (`ClusterRole`) if they
+  /// cannot.
   ///
   /// A user may have dropped the role or restored the roles of another cluster. The repair runs in the background,
   /// because its commit blocks while there is no write quorum.
@@ -191,7 +193,8 @@ extension PostgreSQLEngineInstance {
     // This fails if PL/pgSQL was dropped, which only makes draining slower.
     _ = try? await runQuery(PostgreSQLEngineInstance.endBetweenTransactions, 1000)
     guard let rows = try? await runQuery(PostgreSQLEngineInstance.drainQuery, 1000) else {
-      // Transactions may be open for as long as the server runs. The pause limits the errors in its log.
+      // Transactions may be open for as long as the server runs. The caller repeats this call, so the delay keeps
+      // failed queries from flooding the server's log.
       guard !hasEnded else { return false }
       try? await Task.sleep(for: .milliseconds(100))
       return true

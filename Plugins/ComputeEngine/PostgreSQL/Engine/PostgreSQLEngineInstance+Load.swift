@@ -65,8 +65,8 @@ extension PostgreSQLEngineInstance {
         let title = SystemFiles.text(of: "/proc/\(pid)/cmdline")?.prefix { $0 != "\0" } ?? ""
         guard title.hasPrefix("postgres: ") else { return !title.isEmpty }
         let excerpt = title.split(separator: " ").filter { $0 != "waiting" }
-        // An example is "postgres: shop-1: clerk orders 127.0.0.1(4711) authentication". The title of the startup
-        // process has fewer words.
+        // An example is "postgres: shop-1: clerk orders 127.0.0.1(4711) authentication". The title of PostgreSQL's
+        // startup process can also end in "startup", but has fewer words.
         return excerpt.count > 4 && (excerpt.last == "authentication" || excerpt.last == "startup")
       }
       guard isAnyPending else { return false }

@@ -22,14 +22,16 @@ extension PostgreSQLEngineInstance {
   private static let briefMilliseconds: UInt64 = 1000
   /// The timeout of recurring connection attempts in milliseconds, which is deliberately too long to expire.
   ///
-  /// A backend takes a connection slot before its startup, and notices a lost client only afterwards. Abandoned
-  /// attempts would therefore use up the slots of a slow server. An attempt ends at the latest when its server exits.
+  /// A backend takes a connection slot before its startup, and notices a lost client only after the startup. Attempts
+  /// that timed out would therefore use up the slots of a slow server. An attempt ends at the latest when its server
+  /// exits.
   static let attemptMilliseconds: UInt64 = 86_400_000
 
   /// Runs an internal query on the persistent health check connection.
   ///
-  /// That connection uses the database `postgres`. If the database was dropped or disallows connections, each query
-  /// opens a new connection, because a persistent one would keep users from dropping, renaming or copying its database.
+  /// That connection uses the database `postgres`. If `postgres` was dropped or disallows connections, each query opens
+  /// a short-lived connection to another database. A persistent connection would keep users from dropping, renaming or
+  /// copying that other database.
   ///
   /// - Throws: An `SQLError` whose `isAnswer` distinguishes an error response from an unresponsive server.
   func runQuery(_ sql: String, _ timeoutMilliseconds: UInt64) async throws(SQLError) -> [SQLRow] {
@@ -49,8 +51,8 @@ extension PostgreSQLEngineInstance {
       }
       probe = new
     } catch {
-      // A hung server also refuses connections once waiting clients hold all slots. A query on an open connection
-      // distinguishes it from a busy server.
+      // A hung server also refuses connections once waiting clients hold all slots. To distinguish a hung server from a
+      // busy one, the query runs on `reserve`, the connection that a writer keeps open for planned failovers.
       guard error.code == .tooManyConnections, let reserve = state.withLock({ $0.own.reserve }),
         let rows = try? await reserve.perform({ try $0.query(sql, parameters: []) })
       else { throw error }

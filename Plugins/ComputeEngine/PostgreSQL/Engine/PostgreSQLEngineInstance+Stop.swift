@@ -72,7 +72,8 @@ extension PostgreSQLEngineInstance: PausableEngineInstance {
 extension ServedDatabase {
   /// Counters of which at least one changes while a shutdown makes progress.
   ///
-  /// The CPU time of client backends is left out, because one that ignores the request to exit could use it forever.
+  /// The CPU time of client backends is left out, because a backend that ignores the request to exit could keep
+  /// computing, which would look like progress forever.
   fileprivate var shutdownWork: [UInt64] {
     let title = "postgres: \(server.configuration.instance.name): "
     let workers = ProcessTree.children(of: server.pid) { name in
@@ -81,7 +82,8 @@ extension ServedDatabase {
     let statistics = mount.statistics
     var work = [statistics.bytesRead, statistics.bytesWritten, statistics.syncs]
     if case .writer(let volume) = storage { work.append(volume.vdl.value) }
-    // The archiver's descendants are the processes of `archive_command`, and each WAL file gets new ones.
+    // PostgreSQL's archiver starts new `archive_command` processes for each WAL file, so a change of their PIDs counts
+    // as progress too.
     for pid in workers + workers.flatMap({ ProcessTree.descendants(of: $0) }) {
       work += [UInt64(pid), ProcessTree.processorTicks(of: pid), ProcessTree.bytesWritten(by: pid) ?? 0]
     }

@@ -25,27 +25,34 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var otherConnections = 0
     /// The commits of all clients, as of the last health check.
     var commits = CommitCounter()
-    /// The health check connection, which stays open after a timeout because clients may hold all other slots.
+    /// The health check connection.
+    ///
+    /// It stays open after a timeout, because clients may use up `max_connections` and prevent a new connection.
     var probe: SessionThread?
     /// The earliest time of the next health query while `probe` is nil.
     var nextQueryAt = Instant.zero
     var oneShotQuery: OneShotQuery?
     /// The attempt to open `probe` that is in progress.
     var attempt: ProbeAttempt?
-    /// Whether the cluster's own connections are the reason for which the server refuses clients.
+    /// Detects that the server refuses clients because the cluster's own connections are stuck in their startup.
     var slots = SlotWatch()
     /// Since when autovacuum has been the only activity that keeps the idle instance from pausing.
     var vacuumingSince: Instant?
     /// The longest time for which autovacuum may delay a pause.
     var vacuumLimit = Duration.seconds(3600)
-    /// The writer's connection for the checkpoints of a planned failover, when clients may hold all other slots.
+    /// A connection to the writer that is reserved for the checkpoints of a planned failover.
+    ///
+    /// It is opened in advance, because clients may have used up `max_connections` by then.
     var reserve: SessionThread?
-    /// Whether a repair of `ClusterRole` is in progress.
+    /// Whether the cluster's own database role, `borealisadmin`, is being created again or having its attributes reset.
     var isRepairingRole = false
     /// The error of the last such repair, which is not logged again.
     var roleProblem: String?
     var roleCheckableAt = Instant.zero
-    /// Whether a request that the writer flush its WAL to a record boundary is in progress.
+    /// Whether this reader is currently asking the writer to flush its WAL up to the end of a record.
+    ///
+    /// Unless a commit is waiting, PostgreSQL flushes only whole WAL pages, so the flushed WAL can end inside a record.
+    /// The reader cannot replay a partial record, and would otherwise stay behind until the next commit.
     var isEndingRecord = false
     /// The volume LSN up to which all acknowledged commits are known to be visible on this reader.
     var visible = LSN.zero
@@ -214,7 +221,9 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   /// Injects a fault; one that is triggered by the next commit considers only the connections of this process.
   public func inject(_ fault: EngineFault) { state.withLock { $0.inject(fault) } }
 
-  /// Sets the capacity, and treats a value outside the current bounds as new bounds.
+  /// Sets both capacity bounds to `capacity` if it is outside them, which indicates a change of the instance class.
+  ///
+  /// A capacity within the bounds has no effect here.
   public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
   /// Sets the capacity bounds.
   ///

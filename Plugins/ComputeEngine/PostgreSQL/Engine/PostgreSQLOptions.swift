@@ -89,12 +89,13 @@ public struct PostgreSQLOptions: Sendable {
   public var readPointMillisecondsMax: UInt64 = 600_000
   /// The nice value of this process's session relative to those of the servers, from -20 to 19, or nil for no change.
   ///
-  /// Linux gives each session an equal CPU share. Each server connection is a separate session, while the storage nodes
-  /// that all of them depend on share this one. A negative value has no effect without root privileges or
-  /// `RLIMIT_NICE`. The value applies to everything in the session, including the shell that started this process, so
-  /// it is reverted for ten minutes when a server does not respond.
+  /// Linux gives each session, in the sense of `setsid`, an equal CPU share. Each server connection is a separate
+  /// session, while the storage nodes, on which all connections depend, share the session of this process. A negative
+  /// value has no effect without root privileges or `RLIMIT_NICE`. The value applies to everything in the session,
+  /// including the shell that started this process. If other programs are busy in that session, Linux can delay threads
+  /// for up to a second, so the value is reset to 0 for ten minutes when a server does not respond.
   public var sessionNice: Int? = -5
-  /// The account that runs the servers if this process runs as root, which PostgreSQL does not allow.
+  /// The account that runs the servers if this process runs as root, because PostgreSQL refuses to run as root.
   ///
   /// Unless you assign this property, each cluster's servers run under a numeric user ID of their own, which isolates
   /// them from all other servers on the machine, and `postgres` only runs `initdb`. Clusters to which you assign the

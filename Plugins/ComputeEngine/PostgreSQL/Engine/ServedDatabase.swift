@@ -29,8 +29,9 @@ final class ServedDatabase: Sendable {
   /// Whether a reader's read point has expired, because too much was written since it last advanced.
   var hasLostReadPoint: Bool {
     guard case .reader(let reader, _) = storage else { return false }
-    // The lowest valid read point is read before the view's, or a concurrent move could look like an expiry. A reader
-    // that is detached because its writer was replaced gets new storage in any case.
+    // The lowest valid read point is read before the view's read point. In the other order, both could advance between
+    // the two reads, and the view would appear to have expired. A reader that is detached because its writer was
+    // replaced does not count, because it gets new storage in any case.
     let kept = reader.lowestReadPoint
     return reader.isAttached && readPoint.map { $0 < kept } ?? false
   }
@@ -67,8 +68,8 @@ final class ServedDatabase: Sendable {
         view.overlay == nil ? GrowthLimit(starter.engine.options, promised: promised) { onWait($0 ?? "") } : nil
       if isNew { try starter.initialize(view.files, in: path, account, limit) }
       // The writer's mount refuses symbolic links, because readers would overwrite the writer's files through the link
-      // of an external tablespace. It does so only after startup, so that WAL replay cannot fail. The mount's
-      // prefetching also begins only then, so that it does not slow down startup.
+      // of an external tablespace. The refusal begins only after startup, so that it cannot fail WAL replay. The
+      // mount's prefetching also begins only then, so that it does not slow down startup.
       let (hasStarted, isWriter) = (Flag(), view.overlay == nil)
       let mount = try starter.mount(
         view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit,
@@ -219,7 +220,7 @@ private struct View {
       return
     }
     for slot in try files.list(slots, limit: 4096) where slot.type == .directory {
-      // Decoding a long transaction creates thousands of spill files.
+      // One listing may not be enough, because logical decoding of a long transaction creates thousands of files.
       while case let some = try files.list(slot.inode, limit: 4096), !some.isEmpty {
         for file in some { try files.unlink(file.name, in: slot.inode) }
       }

@@ -84,13 +84,15 @@ struct ServerStarter: Sendable {
   }
   /// Calls `body` with the path of a mount for `initdb` and `pg_upgrade`.
   ///
-  /// These programs need an OS account with a name, which the numeric user ID of the cluster's servers lacks.
+  /// These programs need an OS account with a name, which the numeric user ID of the cluster's servers lacks. They
+  /// therefore run with the user ID of a named account and with the cluster's own group ID.
   func withInitializerMount(
     _ files: VolumeFileSystem, in directory: String, _ account: ServerAccount?, _ limit: GrowthLimit?,
     _ body: (String) throws -> Void
   ) throws {
     try engine.checkFreeSpace(of: cluster, mebibytes: Self.newDatabaseMebibytes)
-    // Other servers on this machine may run under that account, so the directory is closed to them meanwhile.
+    // Other servers on this machine may run under the same named account, but they lack the cluster's group ID. While
+    // the mount exists, only that group and this process's user may therefore enter the directory.
     try account?.restrict(directory)
     defer { chmod(directory, 0o711) }
     let mount = try self.mount(files, in: directory, account.map { $0.mapping(to: $0.initializer) }, limit) { false }
@@ -200,11 +202,13 @@ struct ServerStarter: Sendable {
           .notStarted, "reader \(instance)", "the writer has not reported an address for streaming replication")
       }
       configuration.role = .standby(of: writer, authority: configuration.certificates?.authority)
-      // A reader writes only to its overlay.
+      // A reader writes only to its overlay, which is discarded when the server exits.
       configuration.isTransient = true
     }
   }
-  /// The space for one copy of a new database, including its WAL and the storage nodes' reserve, in MiB.
+  /// The free space in MiB that each copy of a new database needs.
+  ///
+  /// It includes the WAL, and the disk space that is kept free for the storage nodes' own use.
   private static let newDatabaseMebibytes: UInt64 = 128
 
   /// Creates `ClusterRole` and sets the passwords of a new or restored database, before readers start.

@@ -26,9 +26,9 @@ public struct ViewStatistics: Sendable, Hashable {
 /// Maintains a reader's view, which is a private overlay on a read point of the volume, on a dedicated thread.
 ///
 /// Each round advances the read point, drops redundant pages from the overlay, and empties replayed WAL files. The view
-/// normally moves only after the standby has replayed all WAL that the pages at the new read point reflect, so that it
-/// never reads a page from its future. If the old read point would expire first, the view *moves ahead of replay*: it
-/// copies the old versions of the changed pages into the overlay.
+/// normally moves only after the standby has replayed all WAL that the pages at the new read point reflect, so that the
+/// standby never reads a page that is newer than its replay position. If the old read point would expire first, the
+/// view *moves ahead of replay*: it copies the old versions of the changed pages into the overlay.
 ///
 /// Plugins/ComputeEngine/PostgreSQL.md explains why this is safe.
 final class ViewMaintenance: Sendable {
@@ -66,7 +66,7 @@ final class ViewMaintenance: Sendable {
   }
   /// The polling interval in milliseconds.
   private static let tickMilliseconds: UInt64 = 100
-  /// How long a round waits for the standby, in milliseconds; the next one goes on with the same read point.
+  /// How long a round waits for the standby, in milliseconds; the next round continues with the same read point.
   private static let waitMilliseconds: UInt64 = 2000
   /// The maximum number of pages that one round compares.
   private static let pagesMax = 8192
@@ -124,7 +124,7 @@ final class ViewMaintenance: Sendable {
   }
   /// The bytes of log records after which the view moves as soon as replay allows.
   ///
-  /// After three times as many, it moves regardless.
+  /// After three times as many bytes, the view is *overdue* and moves even if replay has not caught up.
   private var stepBytes: UInt64 { min(32 << 20, reader.readPointBytes / 16) }
   /// The size of the records that have been written since the view's read point.
   private var bytesBehind: UInt64 { reader.statistics.streamBytes - streamed.load(ordering: .relaxed) }
@@ -158,7 +158,7 @@ final class ViewMaintenance: Sendable {
     }
   }
 
-  /// Moves the view if replay has passed the next read point, or if storage would soon give up the current one.
+  /// Moves the view if replay has passed the next read point, or if the current read point would soon expire.
   private func move(_ work: inout Work) throws {
     var failure: (any Error)?
     if work.candidate?.position == nil {
@@ -185,7 +185,8 @@ final class ViewMaintenance: Sendable {
       work.candidate = nil
       try move(to: next, hasPassed: progress.hasPassed, &work)
     } else if !progress.isStreaming || work.candidate?.position == nil {
-      // Replay may never reach this position. The query for the next candidate shows whether there is a writer.
+      // The standby is not streaming or the writer has not answered, so replay may never pass this candidate. Dropping
+      // it makes the next round query the writer again, which shows whether a writer is running.
       work.candidate = nil
     }
     if let failure { throw failure }

@@ -14,8 +14,8 @@ extension AdminClient {
     try run(Self.roles)
     let hasTemplate = try !texts("SELECT datname::text FROM pg_database WHERE datname = 'template0'").isEmpty
     if hasTemplate { try run("ALTER DATABASE template0 ALLOW_CONNECTIONS true") }
-    // A database whose removal was interrupted has the connection limit -2. This session's own database comes last,
-    // because its functions mark the installation as complete.
+    // A database whose removal was interrupted has the connection limit -2, and is skipped because it accepts no
+    // connections. This session's own database comes last, because its functions mark the installation as complete.
     let others = try texts(
       "SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2 AND datname <> current_database()"
     )
@@ -29,8 +29,8 @@ extension AdminClient {
 
   /// Grants the group its privileges, and denies the master user the roles that access server files and programs.
   ///
-  /// Before PostgreSQL 16, a role with CREATEROLE can grant itself any role that is not a superuser. Those three roles
-  /// are therefore marked as superusers.
+  /// Before PostgreSQL 16, a role with CREATEROLE can grant itself any role that is not a superuser. The three
+  /// predefined roles that access server files and programs are therefore marked as superusers.
   private static let roles = """
     DO $$
     DECLARE one name; version int := current_setting('server_version_num')::int / 10000;

@@ -13,7 +13,7 @@ enum ModelExtension {
       let path = "$system:\(root(directory))/usr/share/postgresql/\(installation.version)"
       return ServerParameter(name: "extension_control_path", value: path, reason: reason)
     }
-    // Only the packages of Debian and Ubuntu have this parameter.
+    // Only the packages of Debian and Ubuntu have `extension_destdir`, so the server binary is searched for that name.
     guard Files.bytes(of: installation.program("postgres"), bytesMax: 256 << 20).contains(text: "extension_destdir")
     else { return nil }
     return ServerParameter(name: "extension_destdir", value: root(directory), reason: reason)

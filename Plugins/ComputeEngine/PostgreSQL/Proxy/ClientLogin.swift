@@ -116,7 +116,8 @@
       }
     }
     private func challenge(_ client: PooledClient, _ message: ByteBuffer, _ account: ProxyAccounts.Account) {
-      // A role without a password gets the same salt each time, so that a client cannot tell whether it exists.
+      // A role that is unknown or has no password gets a verifier that matches no password. Its salt is the same each
+      // time, like that of a real role, so that a client cannot tell whether the role exists.
       let verifier =
         account.verifier.flatMap(ScramVerifier.init)
         ?? ScramVerifier(unmatchedWith: Array(Crypto.hmac(client.pooler.saltKey, key.role).prefix(16)))
@@ -128,7 +129,8 @@
       request(.saslContinue, exchange.challenge, of: client)
     }
     private func admit(_ client: PooledClient, _ account: ProxyAccounts.Account, _ secret: RoleSecret) {
-      // A client that a server would refuse gets a pool of its own, and so receives the server's own error.
+      // If the role may not connect to the database, a random key gives the client a pool of its own. That pool has no
+      // connection to reuse, so it must log in, and the client receives the server's own error.
       key.defaults = account.isAdmitted ? account.defaults : Crypto.random(16).hexDigits
       request(.complete, "", of: client)
       client.pooler.admit(client, to: key, secret, applicationName: applicationName)

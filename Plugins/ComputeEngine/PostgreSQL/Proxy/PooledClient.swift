@@ -7,7 +7,9 @@
   /// A client of the proxy, and the part of its session that moves with it from one server connection to the next.
   final class PooledClient: ProxySocket, @unchecked Sendable {
     static let applicationName = "application_name"
-    /// The length above which a statement is not scanned for effects on the session, so that its client must be pinned.
+    /// The length above which a statement is not scanned for effects on the session.
+    ///
+    /// The effects of a longer statement are unknown, so its client is pinned.
     private static let statementBytesMax = 64 << 20
 
     let pooler: Pooler

@@ -4,8 +4,9 @@
 
   // The messages between a server and its owner, the client that currently has the connection.
   //
-  // A client's prepared statements must follow it from one connection to the next. Before a message uses one, the proxy
-  // *aligns* it: it closes or prepares the statement on the server, so that the server has the client's definition.
+  // A client's prepared statements must follow it from one connection to the next. Before a message uses a statement,
+  // the proxy *aligns* the statement: it closes or prepares the statement on the server, so that the server has the
+  // client's definition.
   extension PooledServer {
     /// The beginnings of the command tags of statements that leave no state, unless they call a function that does.
     private static let statelessTags = [
@@ -70,7 +71,8 @@
       replies.isAligning = true
       return false
     }
-    /// Returns whether all messages of the client have been answered, and otherwise makes it wait for that.
+    /// Returns whether all messages of the client have been answered, and otherwise makes the client wait for the
+    /// replies.
     private func catchUp() -> Bool {
       guard !replies.isCurrent, !replies.isSkipping else { return true }
       replace(Array("borealis: no such statement".utf8), with: nil)
@@ -88,7 +90,8 @@
     }
     /// Makes the name exist on the server exactly if the client has it, and returns false if the client must wait.
     ///
-    /// An empty statement is used, because the client's own may no longer be valid, for example after `DROP TABLE`.
+    /// A missing name is created as an empty statement, because preparing the client's real statement could fail, for
+    /// example after `DROP TABLE`.
     private func alignExistence(of name: [UInt8]) -> Bool {
       guard (owner?.statements[name] == nil) != (statements[name] == nil), !replies.isSkipping else { return true }
       replace(name, with: replies.isCurrent && statements[name] == nil ? .empty : nil)
@@ -246,7 +249,8 @@
     }
     /// Tracks an ErrorResponse, and returns whether the client gets it.
     private func noteError(_ body: ByteBuffer) -> Bool {
-      // An error on an idle connection announces its end. A client without session state simply gets another one.
+      // An error on an idle connection means that the server is closing it. A client without session state does not get
+      // the error, because it can continue on another connection.
       guard isInUse else { return mayHaveState }
       // The server ignores a Sync during COPY, but answers it if COPY fails before reading it. The proxy cannot know
       // which has happened, so the connection is never shared again.

@@ -12,8 +12,10 @@
   final class PooledServer: ProxySocket, @unchecked Sendable {
     /// The number of prepared statements above which they are deallocated when the connection gets a new owner.
     private static let statementsMax = 500
-    /// The time for which a client keeps its connection after an insert, if clients read `currval` in a later
-    /// transaction.
+    /// The time for which a client keeps its connection after it may have advanced a sequence, as an insert does.
+    ///
+    /// It applies only once a client of the pool has read `currval` in a later transaction, which needs the same
+    /// session.
     private static let sequenceMilliseconds: UInt64 = 100
 
     /// Whether the connection may be given to another client.
@@ -32,7 +34,9 @@
     var user: [UInt8]?
     /// The contents of the server's BackendKeyData.
     var cancelKey = ByteBuffer()
-    /// The requests to cancel that have not reached the server, and could otherwise hit another client's statement.
+    /// The number of cancel requests that have not reached the server yet.
+    ///
+    /// The connection keeps its owner until they have, because they could otherwise cancel another client's statement.
     var pendingCancels = 0
     /// The bytes of the current message that have yet to be passed on.
     var remaining = 0

@@ -24,7 +24,8 @@
     private static let waitMilliseconds: UInt64 = 130_000
     /// The idle time after which a connection is probed, and after which it is closed.
     ///
-    /// The second one is shorter than the five seconds for which `DROP DATABASE` waits for other sessions.
+    /// The time until closing is shorter than the five seconds for which `DROP DATABASE` waits for other sessions, so
+    /// an idle connection cannot make that statement fail.
     private static let (settleMilliseconds, idleMilliseconds): (UInt64, UInt64) = (50, 3000)
     /// The number of connections that one pool opens at a time.
     private static let openingMax = 4
@@ -32,7 +33,7 @@
     let loop: any EventLoop
     let saltKey = Crypto.random(32)
     var policy: Policy
-    /// Whether clients get server connections; otherwise each one is closed as soon as it is available.
+    /// Whether clients get server connections; if not, each server connection is closed as soon as no client needs it.
     var isReusing = true { didSet { if isReusing != oldValue { tick() } } }
     private let engine: PostgreSQLEngine
     private let start: ProxyStart
@@ -156,7 +157,7 @@
       if !isReusing || isExpired(server) { retire(server) }
       if !starved.isEmpty { dispatch() }
     }
-    /// Handles the error with which a server has answered a login; class 57 means that it is starting or stopping.
+    /// Handles a server's refusal of a login; SQLSTATE class 57 means that the server is starting or stopping.
     func refused(_ server: PooledServer, _ state: String, _ message: String) {
       let pool = server.pool
       server.close()
@@ -204,7 +205,7 @@
       }
       isDispatching = false
     }
-    /// Takes one step for the clients that wait in a pool, and returns whether another one may help.
+    /// Takes one step for the clients that wait in a pool, and returns whether another step may help.
     private func serve(_ pool: ServerPool) -> Bool {
       if let unused = pool.servers.last(where: { $0.owner == nil && $0.isAvailable }) {
         pool.lend(unused)
@@ -279,7 +280,8 @@
         if !isReusing || idle >= Self.idleMilliseconds {
           retire(server)
         } else if idle >= Self.settleMilliseconds, server.mayHaveState {
-          // Once a probe has saved its settings, an idle client can move to another connection if the server crashes.
+          // Once a probe has saved an idle client's settings, that client can move to another connection if the server
+          // crashes.
           probeIfNecessary(server)
         }
       }

@@ -36,7 +36,9 @@
     private let listener: any Channel
     private let group: MultiThreadedEventLoopGroup
     private let thread: NIOThreadPool
-    /// Whether the event loop may be gone; the lock is held while work is handed to it.
+    /// Whether `stop` has been called, after which the event loop may have shut down.
+    ///
+    /// The lock is held while work is submitted to the event loop, so that the shutdown cannot begin in between.
     private let isStopped = Guarded(false)
 
     init(_ engine: PostgreSQLEngine, _ start: ProxyStart) async throws(ProxyError) {
@@ -113,10 +115,11 @@
       (self.engine, self.start, self.host) = (engine, start, host)
     }
 
-    /// Returns the policy with the current certificates; blocks.
+    /// Returns the pooler's settings together with TLS contexts for the current certificates; blocks.
     func policy(_ settings: ProxySettings) throws(ProxyError) -> Pooler.Policy {
       let secrets = engine.directories.secrets(of: start.cluster)
-      // A host must not create secrets of its own before it has received those of the cluster.
+      // Issuing a certificate would create any missing secrets, which would differ from those of the other hosts. The
+      // host must therefore have received the cluster's secrets first.
       guard Files.exists(secrets + "/cluster-password") else {
         throw ProxyError(.failed, "this host has not received the cluster's secrets yet")
       }

@@ -15,8 +15,8 @@ final class ProxyAccounts: @unchecked Sendable {
     var usesTokens = false
     /// Whether the role may connect to the database.
     var isAdmitted = false
-    /// A fingerprint of the role, the database and their default settings; clients share connections only if it is
-    /// equal.
+    /// A fingerprint of the role, the database and their default settings; clients share connections only if their
+    /// fingerprints are equal.
     var defaults = ""
   }
   private let engine: PostgreSQLEngine

@@ -59,7 +59,9 @@
       awaitedBytes = input.readableBytes < count ? count : 0
       return awaitedBytes == 0
     }
-    /// Moves up to `count` bytes of `input` to another connection, or drops them for nil; returns the number left.
+    /// Moves up to `count` bytes of `input` to `other`, or drops them if `other` is nil.
+    ///
+    /// It returns how many of the `count` bytes have not arrived yet.
     final func pass(_ count: Int, to other: ProxySocket?) -> Int {
       let available = min(count, input.readableBytes)
       input.withUnsafeReadableBytes { _ = other?.output.writeBytes(UnsafeRawBufferPointer(rebasing: $0[..<available])) }
@@ -76,7 +78,8 @@
     /// Encrypts everything after the current output.
     final func startTLS(_ settings: TLSStream.Context) {
       flush()
-      // Unread bytes from before the handshake are refused, because they would be mistaken for encrypted input.
+      // Unread bytes from before the handshake close the connection. They arrived in plaintext, but would be treated as
+      // if TLS had protected them.
       guard input.readableBytes == 0, let stream = TLSStream(settings) else { return close() }
       tls = stream
       decrypt([], stream)

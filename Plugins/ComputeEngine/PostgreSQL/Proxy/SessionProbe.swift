@@ -22,7 +22,9 @@ struct SessionProbe {
   private(set) var settings: [Setting] = []
   /// Whether the session has state that cannot be carried, or the query has failed.
   var isBound = false
-  /// The routines' fingerprint, with their effects if it has changed; nil if the query did not examine the routines.
+  /// The routines' fingerprint, or nil if the query did not examine the routines.
+  ///
+  /// `changed` describes what the routines may do to a session, and is nil if the fingerprint has not changed.
   private(set) var survey: (fingerprint: [UInt8], changed: Routines?)?
 
   /// Adds a row of the query's result.
@@ -44,7 +46,8 @@ struct SessionProbe {
 
   /// Returns the query, which also examines the routines if it is given their last known `fingerprint`.
   static func query(customSettings: [[UInt8]], fingerprint: [UInt8]?) -> String {
-    // Settings are restored in this order. `role` comes last, because that role may not be allowed to set the others.
+    // Settings are restored in this order. `role` comes last, because the role that it selects may lack the privilege
+    // to change the other settings.
     """
     WITH known AS MATERIALIZED (SELECT name, setting, source, context FROM pg_catalog.pg_settings) \
     SELECT kind, \(hexadecimal("name")), \(hexadecimal("value")) FROM ( \

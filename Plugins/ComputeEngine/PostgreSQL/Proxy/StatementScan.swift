@@ -1,8 +1,8 @@
 /// A keyword-based estimate of a statement's effects on session state.
 ///
 /// The scan does not parse SQL, so it also finds words in strings and comments. A false positive only makes the proxy
-/// query the server (`SessionProbe`). Statements such as `SET` and `LISTEN` are recognized by their command tags
-/// instead.
+/// ask the server for the session's state (`SessionProbe`) unnecessarily. Statements such as `SET` and `LISTEN` are
+/// recognized by their command tags instead.
 struct StatementScan: Sendable {
   struct Traits: OptionSet, Sendable {
     let rawValue: UInt8

@@ -16,8 +16,8 @@ extension ServerConfiguration {
       guard hasLDAP, let port = access.loginPort else { return nil }
       return "ldap ldapserver=127.0.0.1 ldapport=\(port) ldapprefix=\"\(prefix):\""
     }
-    // The first matching line decides. The role with which readers stream comes first, so that a user cannot change its
-    // authentication method by adding it to one of the groups below.
+    // The first matching line decides. The line for `ClusterRole`, as which readers connect to stream the WAL, comes
+    // first. A user therefore cannot change how that role authenticates by adding the role to one of the groups below.
     var rules: [(type: String?, role: String, method: String?)] = [(nil, ClusterRole.name, "scram-sha-256")]
     if access.acceptsTokens {
       let members = "+" + PostgreSQLEngine.tokenGroup
@@ -65,7 +65,8 @@ extension PostgreSQLEngine {
   package static let rotationGroup = "borealis_rotating"
   /// The SQL expression for the name of the role that keeps the previous password of the `pg_authid` row `own`.
   ///
-  /// The name depends on the current password, so any further change of that password invalidates the previous one.
+  /// The name contains a hash of the current password. After any further change of the password, no role has the
+  /// resulting name, so the previous password is no longer accepted.
   package static let previousRoleName =
     "'borealis_previous_' || left(encode(sha256(convert_to(own.oid || own.rolpassword, 'UTF8')), 'hex'), 32)"
 

@@ -18,7 +18,7 @@ extension PostgreSQLInstallation {
 
   /// Returns whether this version accepts a parameter, or nil if it could not be asked; the first call blocks.
   private func accepts(_ name: String, _ value: String) -> Bool? {
-    // The parameters of an extension are not checked until it is loaded.
+    // A name with a dot belongs to an extension. PostgreSQL accepts any value for it until the extension is loaded.
     guard !name.contains(".") else { return true }
     // Only keywords and numbers are checked. Other values may be secrets, and every OS user can read a command line.
     let isWord = value.count <= 32 && value.allSatisfy { $0.isLetter || $0.isNumber || "_-.,".contains($0) }

@@ -56,7 +56,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
       found.filter { !versions.contains($0.version) }, failure
     )
   }
-  /// The cached results of `postgres --version`, which would otherwise delay a failover.
+  /// The results of `postgres --version`, which are cached because running the command would delay a failover.
   private static let known = Mutex<[String: (file: SystemFiles.Version, installation: PostgreSQLInstallation)]>([:])
 
   private static func inspect(_ directory: String) throws(PostgreSQLError) -> PostgreSQLInstallation? {
@@ -103,7 +103,8 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
           + "postgresql-\(version)', or put its bin directory on the PATH of the cluster's process")
     }
     let range = "version \(versions.lowerBound) to \(versions.upperBound)"
-    // If an unsupported version is installed, the advice names a version, because the default package may be that one.
+    // If an unsupported version is installed, the advice names the package of a supported version, because the default
+    // package may be the unsupported version.
     throw PostgreSQLError(
       .notInstalled, "PostgreSQL",
       others.isEmpty

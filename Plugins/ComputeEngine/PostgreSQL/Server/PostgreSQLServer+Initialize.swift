@@ -65,8 +65,8 @@ extension PostgreSQLServer {
   }
   /// Runs shell commands, with the arguments starting at `$0`.
   ///
-  /// A child process is used because this process may serve the mount that the commands access. If it were killed
-  /// during an access to its own mount, it would hang forever.
+  /// A child process is used because this process may serve the mount that the commands access. If this process were
+  /// killed during an access to its own mount, it would hang forever.
   @discardableResult
   static func shell(_ commands: String, _ arguments: String...) throws(PostgreSQLError) -> [String] {
     var program = Program(path: "/bin/sh", arguments: ["-c", commands] + arguments)

@@ -97,8 +97,8 @@ package final class PostgreSQLServer: Sendable {
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
     program.environment = MemoryScore.environmentOfServers + (try files.prepareManaged(version: version))
     if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
-    // A private user ID has no entry in /etc/passwd, from which libpq would take the default user name for dblink and
-    // for the programs that the server runs.
+    // A cluster's own user ID has no entry in /etc/passwd, from which libpq would take the default user name for dblink
+    // and for the programs that the server runs.
     if let account = configuration.account, account.isPrivate {
       program.environment += ["PGUSER=\(account.named.name)"]
     }
@@ -167,8 +167,9 @@ package final class PostgreSQLServer: Sendable {
   private func waitForConnections(_ milliseconds: UInt64, _ isWanted: () -> Bool) throws(PostgreSQLError) {
     let pause = ThreadSignal()
     let begin = SystemClock.now
-    // During the end-of-recovery checkpoint, the checkpointer and the mount's threads are bound to one CPU. They take
-    // turns for each page, so this saves wake-ups across CPUs, and no client can run queries yet.
+    // During the end-of-recovery checkpoint, the checkpointer and the mount's threads are bound to one CPU. Each page
+    // write passes from the checkpointer to such a thread and back, so this saves wake-ups across CPUs. It slows no
+    // queries, because clients cannot connect yet.
     var cpuAffinity: ProcessorPin?
     var written = (bytes: UInt64(0), at: begin)
     var (hasReportedDelay, nextCheck) = (false, begin)

@@ -14,8 +14,8 @@ extension ProcessTree {
 
   /// Kills the backends whose postmaster has died and whose working directory is in or below `directory`.
   ///
-  /// Some do not exit by themselves. A backend that waits for a lock of a killed backend hangs forever, as does its
-  /// client.
+  /// Some of these backends do not exit by themselves. A backend that waits for a lock of a killed backend hangs
+  /// forever, as does its client.
   static func killOrphans(below directory: String) {
     for name in SystemFiles.names(in: "/proc") {
       guard let pid = pid_t(name), isServer(pid), let place = SystemFiles.target(of: "/proc/\(pid)/cwd"),

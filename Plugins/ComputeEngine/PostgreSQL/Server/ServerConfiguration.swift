@@ -43,7 +43,9 @@ package struct ServerConfiguration: Sendable {
   /// Whether local TCP clients must also use TLS.
   package var encryptsLocally = false
   var access = AccessRules()
-  /// The directory of the cluster's secrets, which provides a safe location for the password file if it is encrypted.
+  /// The directory of the cluster's secrets.
+  ///
+  /// If that directory is encrypted, it provides a safe location for the server's password file.
   var secrets: SecretFolder?
   /// The server parameters that the user has set.
   package var parameters: [String: String] = [:]
@@ -59,7 +61,8 @@ package struct ServerConfiguration: Sendable {
   var account: ServerAccount?
   /// Reads a file by its name in the data directory, or is nil to read it through the operating system.
   ///
-  /// A process that serves the mount must bypass it, because it cannot be killed while it waits for its own mount.
+  /// The process that serves the mount must read from the volume directly. While a process waits for a reply from its
+  /// own FUSE mount, it cannot be killed.
   package var readData: (@Sendable (String) -> String?)?
   /// Returns the databases that internal connections try, in order.
   var databases: @Sendable () -> [String] = { [PostgreSQLServer.ownDatabase, "template1"] }

@@ -9,7 +9,9 @@ import BorealisSystem
 struct ServerFiles: Sendable {
   /// The maximum length of a Unix socket path that all systems accept.
   private static let socketPathMax = 100
-  /// The prefix of the socket directory if the usual path is too long, to which 64 random bits are appended.
+  /// The prefix of the temporary socket directory, which is used if the usual path is too long.
+  ///
+  /// The rest of its name is a random 64-bit number.
   private static let temporaryPrefix = "/tmp/borealis-"
   /// The file that lists the server's shared memory, so that the next start can free it if this process is killed.
   private static let sharedMemoryFile = "/leftovers"
@@ -100,7 +102,9 @@ struct ServerFiles: Sendable {
       unlink(passwords)
     }
   }
-  /// Prepares what the server of a managed cluster needs, and returns the variables with which it is started.
+  /// Prepares what the server of a managed cluster needs, and returns its additional environment variables.
+  ///
+  /// They preload `AccessLibrary`, a shared library that adds access checks to the server.
   func prepareManaged(version: Int) throws(PostgreSQLError) -> [String] {
     let link = "\(directory)/\(Self.topologyLink)"
     unlink(link)
@@ -151,8 +155,8 @@ struct ServerFiles: Sendable {
     all += [("ident_file", users), ("listen_addresses", configuration.address.host)]
     all += [("port", "\(configuration.address.port)"), ("unix_socket_directories", socketDirectory)]
     all += [("unix_socket_permissions", "0700"), ("cluster_name", configuration.instance.name)]
-    // Without this argument, `ALTER SYSTEM` could set one path for all instances. An empty path would log an error at
-    // each start.
+    // The path is fixed here, because `ALTER SYSTEM` could otherwise make all instances write the same PID file. It
+    // cannot be empty, because the server would then log an error at each start.
     all.append(("external_pid_file", socketDirectory + "/pid"))
     if let certificates = configuration.certificates {
       all += [("ssl", "on"), ("ssl_cert_file", certificates.certificate), ("ssl_key_file", certificates.key)]
@@ -192,8 +196,9 @@ struct ServerFiles: Sendable {
 
   /// Replaces `pg_hba.conf`, which a running server may read at any time.
   func writeClientRules(_ access: AccessRules, hasLDAP: Bool) throws(PostgreSQLError) {
-    // Peer authentication needs an OS account name, which a cluster's own numeric user ID lacks. `trust` is then safe,
-    // because only that user and root can access the socket.
+    // The servers may run under a numeric user ID that only this cluster uses. Such an ID has no OS account name, which
+    // peer authentication needs. `trust` is used instead, which is safe because only that user and root can access the
+    // socket.
     let method = configuration.account?.isPrivate == true ? "trust" : "peer map=borealis"
     let text = """
       # Written by Borealis. Only the server's user and root can access the socket, and they need no password for the
@@ -209,7 +214,7 @@ struct ServerFiles: Sendable {
   }
   private var userMap: String {
     let names = Set(["root", ServiceUser.ownName] + (owner.map { [$0.name] } ?? [])).sorted()
-    // The cluster's role is a fallback for a superuser that was renamed or may not log in.
+    // The cluster's own database role is mapped too, in case the superuser was renamed or may no longer log in.
     return [Self.name(configuration.superuser), ClusterRole.name].flatMap { role in
       names.map { "borealis \(Self.name($0)) \(role)\n" }
     }.joined()

@@ -90,7 +90,8 @@ extension ServerParameter {
         ServerParameter(name: "log_connections", value: "on", reason: "the lines of pgaudit do not name their user"))
     }
     if settings.isTransient, settings.version >= 17 {
-      // A reader empties replayed WAL files whether or not they have been summarized.
+      // A transient server is a reader. It empties WAL files once they are replayed, without waiting for PostgreSQL's
+      // WAL summarizer to read them, so the summarizer must not run.
       all.removeAll { $0.name == "summarize_wal" }
       all.append(
         ServerParameter(
@@ -99,8 +100,9 @@ extension ServerParameter {
     }
     for i in all.indices {
       guard let least = settings.minima[all[i].name] else { continue }
-      // The command line overrides `ALTER SYSTEM`, whose values reach the reader through the volume even if the writer
-      // has not yet restarted with them.
+      // A standby must not use a lower value than the running writer (`minima`). A lower value from `ALTER SYSTEM`
+      // reaches the reader through the volume even before the writer has restarted with it. The parameter is therefore
+      // put on the command line, which overrides `ALTER SYSTEM`.
       all[i].place = .commandLine
       guard let number = Int(all[i].value), number < least else { continue }
       all[i] = ServerParameter(

@@ -85,7 +85,8 @@ extension ServerParameter {
   }
 
   private static func durability(_ settings: ServerSettings) -> [ServerParameter] {
-    // Unless `fsync` is off, version 13 syncs every file of the database individually before WAL replay.
+    // Unless `fsync` is off, version 13 syncs every file of the database individually before WAL replay. A server whose
+    // writes are discarded needs no durability, so it turns `fsync` off to start sooner.
     let syncs = settings.version >= 14 || !settings.isTransient
     var all = [
       ServerParameter(
@@ -218,7 +219,9 @@ extension ServerParameter {
     ServerParameter(name: "wal_receiver_timeout", value: "10s", reason: "detects broken replication connections"),
   ]
 
-  /// Returns overrides for the settings that could stop replication, which readers would inherit through the volume.
+  /// Returns overrides for the parameters that could stop a reader's replication.
+  ///
+  /// If a user sets such a parameter on the writer, readers would otherwise inherit it through the files on the volume.
   private static func streaming(_ settings: ServerSettings) -> [ServerParameter] {
     let why = "a reader starts from a read point of the volume and streams from the writer from there"
     var all = [

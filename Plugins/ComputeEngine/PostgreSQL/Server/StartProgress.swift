@@ -30,7 +30,8 @@ struct StartProgress {
   }
   /// The CPU ticks of the startup process and the checkpointer, or of the postmaster if neither exists.
   ///
-  /// The postmaster is otherwise excluded, because refusing early clients also uses its CPU time.
+  /// While either of those two exists, the postmaster is not counted, because it uses CPU time to refuse early clients
+  /// even if the startup is stuck.
   private var work: UInt64 {
     let helpers = ProcessTree.children(of: server) {
       $0.hasPrefix(title + "startup") || $0.hasPrefix(title + "checkpointer")

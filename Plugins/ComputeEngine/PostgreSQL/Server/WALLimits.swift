@@ -2,11 +2,16 @@ import BorealisCore
 
 /// Divides the disk space that is reserved for the WAL among checkpoints, readers and replication slots.
 struct WALLimits: Sendable {
-  /// The WAL reserve is at most the capacity divided by this number, and replication slots may retain as much again.
+  /// The divisor that gives the *WAL reserve*, the disk space set aside for the WAL, from the capacity in `mebibytes`.
+  ///
+  /// Replication slots may retain the same amount of WAL in addition to the reserve.
   private static let part = GrowthLimit.logPart
-  /// The upper bounds in MiB, which apply if there is enough space.
+  /// The upper bounds of `max_wal_size` and `wal_keep_size` in MiB, which apply if there is enough space.
   private static let (checkpointsMax, readersMax): (UInt64, UInt64) = (512, 256)
-  /// The lower bounds in MiB, because a checkpoint needs two WAL files of 16 MiB and readers always lag slightly.
+  /// The lower bounds of the same two parameters in MiB.
+  ///
+  /// Even on a small disk, a checkpoint needs two WAL files of 16 MiB, and some WAL must be kept for readers, which
+  /// always lag slightly.
   private static let (checkpointsMin, readersMin): (UInt64, UInt64) = (64, 32)
   /// The bounds on the WAL that replication slots retain, in MiB.
   ///

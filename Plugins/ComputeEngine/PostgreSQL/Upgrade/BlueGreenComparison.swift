@@ -14,7 +14,9 @@ package final class BlueGreenComparison {
   }
   /// The number of tables in one transaction, which holds a lock on each.
   private static let batchSize = 100
-  /// The longest time for which writes to a table are blocked, and how much of it is spent waiting for open writers.
+  /// The longest time for which writes to a table are blocked.
+  ///
+  /// `drainTime` is the part of that time in which transactions that are already writing to the table can finish.
   private static let (holdMilliseconds, drainTime) = (2000, Duration.milliseconds(300))
   private static let slot = "'borealis_comparison_' || left(md5(current_database()), 16)"
 
@@ -23,7 +25,9 @@ package final class BlueGreenComparison {
   /// The sessions that hold the snapshots of production and of the standby.
   private let readers: [AdminClient]
   private let gate: AdminClient
-  /// The sessions that own the standby's temporary replication slots; they are separate because an error drops those.
+  /// The sessions that own the standby's temporary replication slots.
+  ///
+  /// They run no other queries, because PostgreSQL drops a session's temporary slots after any error in that session.
   private let watcher: AdminClient
   private let startTimes: [String]
 
@@ -148,7 +152,8 @@ package final class BlueGreenComparison {
         let open = try takeSnapshotsHoldingWriters(of: table, in: database)
       else { continue }
       if try unequal([table], in: database).isEmpty { return nil }
-      // The difference is real only if no transaction that was already writing has ended since before the snapshots.
+      // A transaction in `open` could have committed between the two snapshots, which would explain the difference. The
+      // difference is therefore certain only if all those transactions are still running.
       if try Set(writers(of: table, in: database)).isSuperset(of: open) { return difference }
     } while .now < deadline
     return "the table \(table.name) could not be compared, because the standby is too far behind or long transactions "
@@ -156,8 +161,9 @@ package final class BlueGreenComparison {
   }
   /// Takes both snapshots while no transaction can begin to write to a table.
   ///
-  /// A request for a lock keeps later writers waiting even before it is granted, so a long transaction is no obstacle.
-  /// The server ends the request by itself if this process is stopped.
+  /// A request for a lock keeps later writers waiting even before it is granted, so the snapshots can be taken even if
+  /// a long transaction keeps the lock from being granted. The server ends the request by itself if this process is
+  /// stopped.
   ///
   /// - Returns: The transactions that were already writing, or nil if the attempt took too long.
   private func takeSnapshotsHoldingWriters(of table: Table, in database: String) throws(SQLError) -> [String]? {

@@ -2,10 +2,11 @@ import BorealisComputeEngine
 import BorealisSystem
 
 // Comparing the catalogs of the two clusters of a blue/green deployment. Logical replication carries only rows, so
-// event triggers refuse DDL, but they do not fire for roles, databases, settings or REASSIGN OWNED.
+// event triggers refuse DDL. Those triggers do not fire for roles, databases, settings or REASSIGN OWNED, so such
+// changes must be found by comparison.
 //
-// The queries return a name and a description of each object. They contain only what `pg_upgrade` preserves, in a form
-// that is the same in all major versions.
+// The queries return a name and a description of each object. The descriptions contain only what `pg_upgrade`
+// preserves, in a form that is the same in all major versions.
 extension BlueGreenServer {
   private static let userSchemas = "SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_|^information_schema$'"
   private static let userClasses = "SELECT oid FROM pg_class WHERE relnamespace IN (\(userSchemas))"
@@ -19,7 +20,7 @@ extension BlueGreenServer {
       WHERE privilege_type <> 'MAINTAIN' AND grantee::regrole::text <> '\(name)' ORDER BY 1)
     """
   }
-  /// Returns the SQL condition that an object is not an internal part of another one, as an array type is.
+  /// Returns the SQL condition that excludes internal parts of other objects, such as the array type of a base type.
   private static func isIndependent(_ catalog: String, _ oid: String) -> String {
     "NOT EXISTS (SELECT FROM pg_depend p WHERE p.classid = \(catalog) AND p.objid = \(oid) AND p.deptype = 'i')"
   }

@@ -7,8 +7,8 @@ import BorealisSystem
 extension BlueGreenServer {
   /// Returns whether a stopped server's files show the slots of production or the read-only default of a standby.
   ///
-  /// Checking the files first saves all other writers a query at startup, which would delay a failover. A file that
-  /// cannot be read counts as absent, because the server needs the same files to start.
+  /// A writer whose files show neither can skip the query for such remains at startup, which would delay a failover. A
+  /// file that cannot be read counts as absent, because the server needs the same files to start.
   static func mayHaveRemains(on files: VolumeFileSystem) -> Bool {
     let data = "/\(ServedDatabase.folder)"
     let slots = (try? files.all(of: files.attributes(at: data + "/pg_replslot").inode)) ?? []

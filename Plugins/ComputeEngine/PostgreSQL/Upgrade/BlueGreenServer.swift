@@ -40,8 +40,9 @@ package struct BlueGreenServer {
 
   /// Publishes all tables, and refuses DDL other than that of temporary objects, because it would not be replicated.
   ///
-  /// Only the end of a statement shows which objects it concerns, and an error there rolls it back. A statement that
-  /// commits several times or changes another server is refused at its start instead.
+  /// Only the end of a statement shows which objects it concerns, and an error there rolls it back. A rollback cannot
+  /// undo a statement that commits several times (CONCURRENTLY) or changes another server (a subscription command), so
+  /// those are refused at their start instead.
   package func publish() throws(SQLError) {
     let triggers = [("start", "ddl_command_start"), ("ddl", "ddl_command_end"), ("drop", "sql_drop")].map {
       """
@@ -83,8 +84,8 @@ package struct BlueGreenServer {
     if try !client.texts("SELECT to_regrole('\(Self.name)')::text").isEmpty {
       try client.run("DROP OWNED BY \(Self.name); DROP ROLE \(Self.name)")
     }
-    // `removeRemains` looks only at the first database and the slots. They are cleaned up last, so that it detects an
-    // interrupted teardown.
+    // `removeRemains` repeats this teardown if it finds the publication in the first database, or any slot. Those are
+    // therefore removed last, so that an interrupted teardown is detected.
     for database in databases.reversed() {
       try client.run(
         "DROP PUBLICATION IF EXISTS \(Self.name); DROP SCHEMA IF EXISTS \(Self.name) CASCADE", in: database)
@@ -190,7 +191,10 @@ package struct BlueGreenServer {
         """, in: database)
     }
   }
-  /// Drops the subscriptions without contacting their source; those commits also make all applied changes durable.
+  /// Drops the subscriptions without contacting their source.
+  ///
+  /// Subscriptions commit asynchronously. Committing the drops flushes the WAL, which makes all applied changes
+  /// durable.
   package func unsubscribe() throws(SQLError) {
     for database in databases where try !client.run("SELECT FROM \(Self.subscription)", in: database).isEmpty {
       try client.run(

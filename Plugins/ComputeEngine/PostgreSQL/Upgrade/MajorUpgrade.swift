@@ -47,7 +47,8 @@ struct MajorUpgrade {
     // An error here loses nothing, because a successful upgrade ends with `syncAll` and a failed one is undone.
     defer { try? files.unmount() }
     try Self.cleanUp(files)
-    // The writer's working directory is used, so that its next start cleans up if this process is killed.
+    // The upgrade runs in the writer's working directory, so that the writer's next start removes what is left there if
+    // this process is killed.
     let path = engine.directories.claim(starter.cluster, starter.instance, engine.mounter)
     defer { engine.directories.release(path) }
     let account = try engine.directories.account(of: starter.cluster, engine.options, engine.mounter)
@@ -127,8 +128,9 @@ struct MajorUpgrade {
     }
     var (ending, ticks, idleRounds) = (child.waitForEnd(milliseconds: 10_000), UInt64(0), 0)
     while ending == nil {
-      // A change in the PIDs or the CPU time of pg_upgrade and its descendants counts as progress. Its servers are not
-      // among those, but each of its steps starts new client programs or keeps one busy.
+      // A change in the PIDs or the CPU time of pg_upgrade and its descendants counts as progress. The PostgreSQL
+      // servers that pg_upgrade starts are not its descendants, so their work is not counted. However, each step of
+      // pg_upgrade starts new client programs or keeps a client program busy.
       let now = ([child.pid] + ProcessTree.descendants(of: child.pid)).reduce(0) {
         $0 + UInt64($1) + ProcessTree.processorTicks(of: $1)
       }

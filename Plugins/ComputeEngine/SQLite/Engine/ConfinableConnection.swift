@@ -11,8 +11,8 @@ extension SQLiteSession {
   /// Denies access to the machine's files, to native code, and to the settings of the whole process.
   func confine() throws(SQLiteError) {
     models?.isForApplication = true
-    // This function of FTS3 accepts the address of native code. It is removed instead of being denied by the
-    // authorizer, because an expression in the schema can also call it.
+    // This function of FTS3 accepts the address of native code. An expression in the schema can also call the function,
+    // so a denial by the authorizer would not suffice, and the function is removed.
     let removals = [Int32(1), 2].map {
       sqlite3_create_function_v2(handle, "fts3_tokenizer", $0, SQLITE_UTF8, nil, nil, nil, nil, nil)
     }
@@ -22,7 +22,8 @@ extension SQLiteSession {
         guard action == SQLITE_ATTACH || action == SQLITE_PRAGMA else { return SQLITE_OK }
         // SQLite passes no file name if it is computed by an expression.
         guard let first else { return SQLITE_DENY }
-        // A plain name is a file on the volume, but a URI can select another VFS. VACUUM INTO also attaches its target.
+        // A plain name is a file on the volume, but a URI can select another VFS. This check also covers VACUUM INTO,
+        // which attaches its target file.
         if action == SQLITE_ATTACH { return sqlite3_strnicmp(first, "file:", 5) == 0 ? SQLITE_DENY : SQLITE_OK }
         let isGlobal = ["temp_store_directory", "data_store_directory", "hard_heap_limit", "soft_heap_limit"]
           .contains(String(cString: first).lowercased())

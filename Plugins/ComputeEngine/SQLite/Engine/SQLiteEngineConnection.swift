@@ -7,7 +7,9 @@ import Synchronization
 /// A connection to a SQLite instance, whose lifecycle and statistics `InstanceConnection` manages.
 final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, ConfinableConnection {
   typealias Session = SQLiteSession
-  /// Makes each `close` interrupt again, because an interrupt does not affect a statement that has not started.
+  /// Keeps the connection's thread after `close`, so that each further `close` interrupts it again.
+  ///
+  /// One interrupt may not suffice, because it does not affect a statement that has not started yet.
   static let keepsClosedThread = true
 
   private let owner: SQLiteEngineInstance
@@ -34,7 +36,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
         $0.enable(features, counts: counts, isInterrupted: $1)
       }
     } catch { throw SQLError(error, instance, isEnded: owner.isTerminated) }
-    // The session is opened again whenever the instance gets other storage.
+    // A new session is opened whenever the instance's attachment is replaced, so an earlier `confine` is repeated.
     if isConfined.load(ordering: .acquiring) { try await confine(thread) }
     return thread
   }

@@ -135,9 +135,12 @@ public final class SQLiteEngineInstance: EngineInstance {
     old?.storage.close()
   }
 
-  /// Sets the capacity; a value outside the bounds replaces them, which changes the connection limit immediately.
+  /// Sets the capacity.
+  ///
+  /// A capacity outside the current bounds means that the instance class has changed. Both bounds are then set to that
+  /// capacity. The connection limit depends on the bounds, so it changes immediately.
   public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
-  /// Sets the capacity bounds, and immediately applies their connection limit.
+  /// Sets the capacity bounds, and immediately applies the connection limit that is derived from them.
   public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
   /// Returns the CPU time of the connections from `connect`, and counts SQLite's 2 MB cache for each.
   public func measure() async -> EngineUsage {

@@ -28,9 +28,11 @@ final class ModelFunctions {
   private enum Mode {
     /// An unknown answer is fetched at once.
     case calling
-    /// Calls without a result are collected until they fill `batches`, and return NULL or an empty value.
+    /// Calls without an answer return NULL or an empty value, and are collected until they fill `batches` batches.
     case gathering(batches: Int, usesNull: Bool)
-    /// An unknown answer aborts the statement for another pass, so that no model is called under the write lock.
+    /// An unknown answer aborts the statement, which is repeated after another gathering pass.
+    ///
+    /// This avoids calling a model while the statement holds the write lock.
     case refusing
   }
   /// The memory for the inputs and the answers of one statement.
@@ -45,7 +47,7 @@ final class ModelFunctions {
   private var mode = Mode.calling
   private var answers: [Call: [UInt8]] = [:]
   private var bytes = 0
-  /// The calls of this pass that had no answer, and whether the pass was ended because of one.
+  /// The calls of this pass that had no answer, and whether the pass was ended early to fetch answers.
   private var missing: [Call] = []
   private var hasStopped = false
 
@@ -57,7 +59,7 @@ final class ModelFunctions {
       { ModelFunctions.answer($0, $1, $2, .embedding) }, { ModelFunctions.answer($0, $1, $2, .prediction) },
       { ModelFunctions.answer($0, $1, $2, .sentiment) },
     ]
-    // A view or a trigger of an imported database must not be able to send data out.
+    // `SQLITE_DIRECTONLY` keeps a view or a trigger of an imported database from sending data to a model.
     let (flags, own) = (SQLITE_UTF8 | SQLITE_DIRECTONLY, Unmanaged.passUnretained(self).toOpaque())
     for (entry, function) in zip(Self.names, functions) {
       sqlite3_create_function_v2(connection, entry.name, -1, flags, own, function, nil, nil, nil)
@@ -76,7 +78,8 @@ final class ModelFunctions {
     guard statement.callsModels, !statement.isPragma, !(statement.isReadOnly && statement.mayCommit) else {
       return try run(body)
     }
-    // Other clients may change the rows between the passes.
+    // Other clients may change the rows between the passes, so the last pass can need answers that were not gathered.
+    // After three attempts, the statement runs in `.calling` mode, which fetches such answers directly.
     for _ in 0..<3 {
       try gather(statement, run)
       guard !statement.isReadOnly, sqlite3_get_autocommit(connection) != 0 else { break }
@@ -130,7 +133,8 @@ final class ModelFunctions {
     if sqlite3_get_autocommit(connection) == 0, sqlite3_exec(connection, undo, nil, nil, nil) == SQLITE_OK {
       return failure
     }
-    // The placeholders must never be committed, and an interruption can also hit the rollback.
+    // The placeholders must never be committed, so the rollback, which can itself be interrupted, is repeated until the
+    // transaction has ended.
     while sqlite3_get_autocommit(connection) == 0 { sqlite3_exec(connection, "ROLLBACK", nil, nil, nil) }
     guard wasAutocommit else {
       throw failure ?? SQLiteError(code: SQLITE_INTERRUPT, message: "the transaction was interrupted and rolled back")

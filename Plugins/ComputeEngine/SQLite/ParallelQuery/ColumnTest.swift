@@ -11,7 +11,10 @@ package struct ColumnTest: Hashable, Sendable {
   package enum Constant: Hashable, Sendable {
     /// A number that is known to lie within these bounds.
     case number(low: Double, high: Double)
-    /// A text; `keepsNumerals` keeps every row whose value looks like a number, which SQLite would compare as one.
+    /// A text.
+    ///
+    /// With `keepsNumerals`, a row is never rejected if its value looks like a number, because SQLite would compare
+    /// that value as a number and not as text.
     case text([UInt8], keepsNumerals: Bool)
   }
   package let column: Int

@@ -18,7 +18,7 @@ package struct LeafFilter: PageFilter, Hashable {
   /// The tests, in the order of their columns.
   package let tests: [ColumnTest]
 
-  /// Creates a filter that keeps `columns` and those of the tests, or returns nil if one is beyond `columnsMax`.
+  /// Creates a filter that keeps `columns` and the tested columns, or returns nil if any column is beyond `columnsMax`.
   package init?(columns: Set<Int>, tests: [ColumnTest]) {
     let all = columns.union(tests.map(\.column))
     guard all.allSatisfy({ (0..<Self.columnsMax).contains($0) }) else { return nil }
@@ -108,7 +108,7 @@ package struct LeafFilter: PageFilter, Hashable {
     var (type, size) = (UInt64(0), 0)
     tests: for test in tests {
       while column <= test.column {
-        // A row lacks the columns that were added after it was written. Only SQLite knows their defaults, so it is
+        // A row lacks the columns that were added after it was written. Only SQLite knows their defaults, so the row is
         // kept.
         guard let next = Self.varint(page, &types, values) else { break tests }
         (value, type, size, column) = (value + size, next, Self.size(of: next), column + 1)

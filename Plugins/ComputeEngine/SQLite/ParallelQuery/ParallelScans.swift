@@ -20,7 +20,7 @@ final class ParallelScans {
   private static let versions: Range<Int32> = 3_037_000..<4_000_000
 
   var mode = Mode.on
-  /// What the last statement has saved, for `PRAGMA parallel_query_status`.
+  /// The pages and bytes that filtering saved in the last statement, for `PRAGMA parallel_query_status`.
   private(set) var last = ParallelQueryCounts()
   private let connection: OpaquePointer
   private unowned let handle: DatabaseHandle
@@ -42,7 +42,8 @@ final class ParallelScans {
       mode == .force || mode == .on && handle.layout.size >= TableScan.bytesMin,
       sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
     else { return try run(statement, body) }
-    // Every 256th run gets a listing even if it is short. If that shows no scan, later runs skip all of this work.
+    // A statement that finishes quickly needs no listing. One run in 256 still gets a listing, because if that shows no
+    // table scan, `mayScan` becomes false and later runs skip `rowsIfShort` too.
     if mode == .on, statement.runCount % 256 != 8, let rows = rowsIfShort(statement, with: run) {
       for row in rows { _ = body { row } }
       return
@@ -59,12 +60,13 @@ final class ParallelScans {
     handle.scans = scans
     defer {
       handle.scans = []
-      // If a filtered page remained, a later statement could return it or write it.
+      // If more bytes remain in SQLite's cache than before the scan, a filtered page may be among them. A later
+      // statement could return or write that page, so the handle must not be used again.
       if dropCache() > cached { handle.isBroken = true }
       for scan in scans { last.add(scan.counts) }
       total.withLock { $0.add(last) }
     }
-    // A statement that was prepared earlier could have another plan than the listing.
+    // The newly prepared copy runs, because `statement` was prepared earlier and its plan may differ from the listing.
     try run(fresh, body)
   }
 

@@ -2,8 +2,9 @@ import BorealisComputeEngine
 
 /// Finds the full table scans in the `EXPLAIN` listing of a statement, and what each needs from its table.
 ///
-/// The listing is not a stable interface, so unknown instructions are treated conservatively. No comparison after one
-/// is added to the filter, and a scan whose cursor one may use is not filtered at all.
+/// The listing is not a stable interface, so unknown instructions are treated conservatively. The filter includes only
+/// the comparisons that precede the first unknown instruction in a scan's loop. If an unknown instruction may use the
+/// scan's cursor, the scan is not filtered at all.
 ///
 /// Source: SQLite's document "The SQLite Bytecode Engine".
 struct ScanPlan {
@@ -67,7 +68,7 @@ struct ScanPlan {
     case "Blob": constants[step.p2] = nil
     case "Null": constants = constants.filter { !(step.p2...max(step.p2, step.p3)).contains($0.key) }
     case "Add", "Subtract", "Multiply":
-      // The operands are in temporary registers, which the rest of the program reuses.
+      // The operands are removed from `constants`, because the rest of the program reuses their temporary registers.
       let operands = (constants.removeValue(forKey: step.p2), constants.removeValue(forKey: step.p1))
       constants[step.p3] = nil
       guard case (.number(let a, let b)?, .number(let c, let d)?) = operands else { break }
@@ -96,15 +97,18 @@ struct ScanPlan {
 
   /// The root pages of the tables that nothing reads except one loop over all rows, with their filters.
   var scans: [(root: Int, filter: LeafFilter)] {
-    // A virtual table or a trigger could read the filtered pages. With a second database, `ParallelScans` could not
-    // verify from the size of SQLite's cache that those pages have been dropped.
+    // Filtered pages lack rows, and stay in SQLite's page cache while the statement runs. A virtual table or a trigger
+    // could read them there, so such statements are not filtered. After the statement, `ParallelScans` empties the
+    // cache, and verifies that no filtered page remains by checking that the cache is no larger than before. SQLite
+    // reports one size for all databases of a connection, so the statement must also read only the main database.
     let isPlain = program.allSatisfy {
       !["VOpen", "Program"].contains($0.name) && ($0.name != "Transaction" || $0.p1 == 0 && $0.p2 == 0)
     }
     guard isPlain else { return [] }
     let openings = program.filter { ["OpenRead", "OpenWrite", "ReopenIdx"].contains($0.name) }
     return openings.compactMap { opening in
-      // Only rowid tables are filtered. Their fourth operand is a column count, and that of an index describes its key.
+      // Only rowid tables are filtered. The fourth operand of `OpenRead` is a column count for such a table, and a
+      // description of the key for an index.
       guard opening.name == "OpenRead", opening.p3 == 0, opening.p2 > 1, Int(opening.p4 ?? "") != nil,
         openings.count(where: { $0.p2 == opening.p2 }) == 1
       else { return nil }
@@ -135,7 +139,7 @@ struct ScanPlan {
       case "IsNull", "NotNull": guard step.p2 == loop.upperBound else { return tests }
       default:
         guard let relation = Self.relations[step.name], step.p2 == loop.upperBound else { return tests }
-        // The instruction jumps to the next row if the third operand has the relation to the first.
+        // The instruction skips the row if the comparison holds, with register `p3` on its left and `p1` on its right.
         if let column = columns[step.p3], let constant = constants[step.p1].flatMap({ Self.compared($0, by: step) }) {
           tests.append(ColumnTest(column: column, rejecting: relation.rightIsConstant, constant))
         } else if let column = columns[step.p1],

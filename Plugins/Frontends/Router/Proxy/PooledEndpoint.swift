@@ -11,8 +11,8 @@
   ///
   /// The pooler has one *pool* of server connections for each pair of a database and a role. The route makes new server
   /// connections wait while there is no instance, at the connection limit, and during a *hold*, which drains the server
-  /// connections before a planned change such as a failover. The pooler itself is never told to pause, because a pooler
-  /// that aborts a login to a server rejects its clients until another login succeeds.
+  /// connections before a planned change such as a failover. The pooler itself is never told to pause. A pause could
+  /// abort one of its logins to a server, after which the pooler would reject its clients until another login succeeds.
   final class PooledEndpoint: Sendable {
     /// The server connections that no pool gets, so that logins and cancellations never wait.
     private static let spareConnections = 3
@@ -107,7 +107,9 @@
       state.withLock { $0.isRebalancing = false }
       try await sendLimits()
     }
-    /// Asks an instance for its limit, but only while the pool uses it, so that an idle cluster can pause.
+    /// Asks an instance for its connection limit.
+    ///
+    /// The query runs only while the pooler has server connections, because it would keep an idle cluster from pausing.
     private func askForLimit() {
       let isDue = state.withLock { [isUsed = serverConnections > 0] state in
         guard isUsed, !state.isHeld, SystemClock.now >= state.offered.until else { return false }

@@ -63,8 +63,9 @@
     ///
     /// Clients are disconnected only if it is removed, or if an address, the mode or `requiresIAM` changes.
     ///
-    /// If `isRequired`, a failure is thrown and the earlier settings are restored. Otherwise the status shows it, and
-    /// the start is repeated every second.
+    /// If the new settings fail and `isRequired` is true, the call restores the earlier settings and throws. If
+    /// `isRequired` is false, the status shows the failure, and the supervisor tries the new settings again every
+    /// second.
     package func apply(_ settings: ProxySettings?, isRequired: Bool) async throws(ProxyError) {
       try settings?.validate()
       let failure = await serialized { [self] () -> ProxyError? in
@@ -79,7 +80,7 @@
     package func stop() async { try? await apply(nil, isRequired: false) }
     /// Returns when each pooler that runs has the current settings, access rules and certificates.
     ///
-    /// A pooler that has exited admits no client, and is restarted with the current ones.
+    /// A pooler that has exited admits no client, and is restarted with the current settings, rules and certificates.
     package func reload() async throws(ProxyError) {
       let outcome = await withTimeout(milliseconds: 10_000) { [self] in
         await serialized { [self] in await configure() }
