@@ -2,7 +2,7 @@ public import BorealisCore
 
 /// The fixed size of a provisioned instance, which determines its memory, CPUs, connection limit and cache.
 public struct InstanceClass: Hashable, Sendable, CustomStringConvertible {
-  /// The name, `db.r6g.large`.
+  /// The name, such as `db.r6g.large`.
   public let name: String
   /// Virtual processors.
   public let processors: Int

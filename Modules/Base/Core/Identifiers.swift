@@ -78,7 +78,7 @@ public struct VolumeID: Hashable, Sendable, CustomStringConvertible {
   public let value: UInt64
   /// Creates an identity from its number.
   @inlinable public init(_ value: UInt64) { self.value = value }
-  /// Sixteen hexadecimal digits.
+  /// `vol-` and sixteen hexadecimal digits.
   public var description: String { "vol-" + hexadecimal(value, digits: 16) }
 }
 
@@ -127,7 +127,7 @@ public struct ProtectionGroupID: Hashable, Comparable, Sendable, CustomStringCon
   public var description: String { "pg\(value)" }
 }
 
-/// A storage node: one process (or machine) with one log, holding at most one segment of each group.
+/// A storage node: a server with one log, holding at most one segment of each group.
 ///
 /// A segment is therefore named by its group and its node.
 public struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
@@ -153,9 +153,9 @@ public struct ZoneID: Hashable, Comparable, Sendable, CustomStringConvertible {
   public var description: String { String(UnicodeScalar(UInt8(ascii: "a") + value % 26)) }
 }
 
-/// One end of the transport: a storage node or a database instance (writer or reader).
+/// A sender or receiver of messages, such as a storage node or a database instance (writer or reader).
 public struct PeerID: Hashable, Comparable, Sendable, CustomStringConvertible {
-  /// The number of the node, or the number of the instance with bit 63 set.
+  /// The number of a storage node, or a number with bit 63 set for any other peer.
   public let value: UInt64
   /// Creates a peer from its encoded number, as on the wire.
   @inlinable public init(rawValue: UInt64) { value = rawValue }
@@ -163,7 +163,7 @@ public struct PeerID: Hashable, Comparable, Sendable, CustomStringConvertible {
   @inlinable public static func node(_ node: NodeID) -> PeerID { PeerID(rawValue: UInt64(node.value)) }
   /// The peer that is a database instance.
   @inlinable public static func instance(_ number: UInt32) -> PeerID { PeerID(rawValue: 1 << 63 | UInt64(number)) }
-  /// The ID of the storage node, or nil if the peer is an instance.
+  /// The ID of the storage node, or nil if the peer is not a storage node.
   @inlinable public var node: NodeID? { value >> 63 == 0 ? NodeID(UInt32(truncatingIfNeeded: value)) : nil }
   /// Orders by encoded number: nodes before instances.
   @inlinable public static func < (lhs: PeerID, rhs: PeerID) -> Bool { lhs.value < rhs.value }

@@ -1,7 +1,8 @@
 /// The LZ4 block format, for blocks of up to 64 KiB.
 ///
-/// A block is a list of sequences. Each has a token with two lengths of four bits, literal bytes, and the distance of
-/// earlier output to repeat. The last sequence ends after its literals.
+/// A block is a list of sequences. Each consists of a token byte, *literals* (bytes that are output unchanged), and the
+/// distance back to a *match* (earlier output to repeat). The token has four bits for the length of the literals and
+/// four for that of the match; larger lengths continue in extra bytes. The last sequence has no match.
 package struct LZ4: Sendable {
   /// The size of the largest input.
   package static let inputMax = 1 << 16

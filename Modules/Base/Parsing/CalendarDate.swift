@@ -20,7 +20,7 @@ struct CalendarDate: Equatable {
 }
 
 extension CalendarDate {
-  /// Creates the day of a time in seconds since 1970.
+  /// Creates the day in UTC that contains a time, which is given in seconds since 1970.
   init(containing seconds: Int) {
     var (time, fields) = (time_t(seconds), tm())
     gmtime_r(&time, &fields)

@@ -157,7 +157,7 @@ private struct Parser {
     case let word: throw failure("\(word) is not a valid value; enclose strings in double quotes")
     }
   }
-  /// Skips to the next space, comma or bracket, and returns up to the first 64 bytes of the skipped text.
+  /// Skips to the next space, comma, colon, quote or bracket, and returns up to the first 64 bytes of the skipped text.
   private mutating func word() -> String {
     let start = offset
     while let byte = next, byte > 32, !",:{}[]\"".utf8.contains(byte) { offset += 1 }

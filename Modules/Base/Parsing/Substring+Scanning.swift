@@ -7,7 +7,7 @@ extension Substring {
     return taken
   }
 
-  /// Returns the number that the text spells in ASCII digits, or nil if it has other characters or another length.
+  /// Parses the text as ASCII digits, or returns nil if it has other characters or its length is not within `digits`.
   func decimal(digits: ClosedRange<Int>) -> Int? {
     digits.contains(utf8.count) && utf8.allSatisfy { (48...57).contains($0) } ? Int(self) : nil
   }

@@ -2,7 +2,7 @@ import BorealisSystem
 
 /// The offsets from UTC that a time zone has over time.
 ///
-/// All times are seconds since 1970. Two values are equal if their names are.
+/// All times are seconds since 1970. Two `TimeZoneRules` are equal if they have the same name.
 package struct TimeZoneRules: Hashable, Sendable {
   /// The offset that applies at some moment.
   package struct Offset: Hashable, Sendable {

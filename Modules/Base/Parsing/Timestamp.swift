@@ -63,7 +63,7 @@ package struct Timestamp: Sendable {
     return Timestamp(moments: moments, fraction: fields.fraction, isLocal: fields.zone == nil)
   }
 
-  /// Returns the zone of an offset or of a name such as `Europe/Berlin`, and nil for an abbreviation.
+  /// Returns the zone for UTC, an offset or a name such as `Europe/Berlin`, and nil for an abbreviation such as CET.
   private static func zone(named name: Substring) -> TimeZoneRules? {
     if universal.contains(name) { return .fixed(0) }
     guard name.first == "+" || name.first == "-" else { return name.contains("/") ? .named(name) : nil }

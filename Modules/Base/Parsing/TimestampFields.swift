@@ -20,7 +20,8 @@ struct TimestampFields {
     }
   }
 
-  /// Returns the local date and time as seconds since 1970-01-01 00:00 local time, or nil if they are incomplete.
+  /// Returns the local date and time as seconds since 1970-01-01 00:00 local time, or nil if the fields are incomplete
+  /// or cannot be combined.
   ///
   /// `today` is the current local time in the same form.
   func clockSeconds(today: Int?) throws(TimestampError) -> Int? {

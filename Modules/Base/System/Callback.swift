@@ -1,7 +1,8 @@
 /// A function that any thread may set or read.
 ///
 /// Use this instead of a `Guarded` or a `Mutex` of a function type. Swift wraps a function in two more calls each time
-/// generic code passes it as `inout`, so every `withLock` would make it slower, until a call overflows the stack.
+/// generic code passes it as `inout`, so every `withLock` would add wrappers to the stored function, until a call
+/// overflows the stack.
 package final class Callback<Function: Sendable>: Sendable {
   /// Generic code passes this struct instead of the function, so the function is never wrapped.
   private struct Slot: Sendable {

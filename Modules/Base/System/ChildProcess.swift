@@ -222,7 +222,8 @@ package final class ChildProcess: Sendable {
     while true {
       let (ending, isOutputOver) = state.withLock { ($0.ending, $0.isOutputOver) }
       if ending != nil, isOutputOver { return ending }
-      // A surviving descendant may keep the pipe open.
+      // At the deadline, `ending` is returned even if the output has not ended, because a surviving descendant may keep
+      // the pipe open.
       if SystemClock.monotonic >= deadline { return ending }
       changed.wait(untilMonotonic: min(deadline, SystemClock.monotonic(after: 20)))
     }

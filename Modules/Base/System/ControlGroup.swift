@@ -33,7 +33,7 @@ package struct ControlGroup: Sendable {
 
   package let cpu: Directory?
   package let memory: Directory?
-  /// The lowest limit of the enclosing groups, and the group that sets it; nil if there is no limit.
+  /// The lowest limit of the process's group and its ancestors, and the group that sets it; nil if there is no limit.
   private let memoryBound: (bytes: UInt64, group: Directory)?
   private let cpuBound: (processors: Double, group: Directory)?
 

@@ -142,9 +142,10 @@ package enum FileOperations<Failure: SystemFailure> {
   }
   /// Creates a directory that other users can traverse, and that only the user of this process can modify.
   ///
-  /// Root must not write a server's files where the server's user could place a link to one of root's files. A database
-  /// superuser can run programs as that user, and could otherwise become root. If the directory belonged to another
-  /// user, its files are removed.
+  /// If the directory belonged to another user, its files are removed.
+  ///
+  /// Root writes a server's files in such a directory. If the server's OS user could place a link there, it could make
+  /// root overwrite any file. So could a database superuser, who can run programs as that OS user.
   package static func makeOwnDirectory(_ path: String) throws(Failure) {
     var status = stat()
     if lstat(path, &status) == 0, status.st_uid != geteuid() {

@@ -3,10 +3,10 @@ import CBorealisSystem
 
 /// A value that is protected by a pthread mutex, for the hot path of commits.
 ///
-/// On Linux, `Synchronization.Mutex` uses a priority-inheriting futex. Under contention, the kernel passes it to the
-/// longest waiter, which must be scheduled before any other thread can acquire it. With thirty clients on two cores,
-/// that causes a lock convoy: a batch takes 1.7 ms to reach its quorum, compared with 0.6 ms for one client. A pthread
-/// mutex lets a running thread acquire the lock instead.
+/// On Linux, `Synchronization.Mutex` uses a priority-inheriting futex. Under contention, the kernel passes the lock to
+/// the thread that has waited longest, and all other threads must wait until that thread has been scheduled. With
+/// thirty clients on two cores, that causes a lock convoy: a batch takes 1.7 ms to reach its quorum, compared with 0.6
+/// ms for one client. A pthread mutex lets a running thread acquire the lock instead.
 package final class Guarded<Value: ~Copyable & Sendable>: @unchecked Sendable {
   // @unchecked: `value` is only touched under `mutex`, which lives as long as the object.
   private let mutex: UnsafeMutablePointer<pthread_mutex_t>

@@ -4,7 +4,7 @@ package enum ListeningAddress {
   ///
   /// - Parameter port: The required port, or 0 to let the system choose.
   package static func freePort(on host: String, _ port: UInt16 = 0) -> UInt16? { bound(to: host, port) }
-  /// Whether a server could listen there now.
+  /// Returns whether a server could listen on `host` and `port` now.
   package static func isFree(_ host: String, _ port: UInt16) -> Bool { bound(to: host, port) != nil }
 
   /// Binds a socket, closes it again, and returns the port that it had.

@@ -22,7 +22,7 @@ package enum OpenFileLimit {
 
   /// Raises the soft limit as far as `wanted` and the hard limit allow.
   ///
-  /// The usual default of 1,024 is too low, because each client needs two descriptors.
+  /// The usual default of 1,024 is too low, because the router needs two descriptors for each client that it relays.
   package static func raise() {
     var limit = rlimit()
     guard getrlimit(files, &limit) == 0, limit.rlim_cur < min(limit.rlim_max, wanted) else { return }

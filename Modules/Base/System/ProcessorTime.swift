@@ -37,7 +37,7 @@ package final class ThreadAccount: Sendable {
     let thread = borealis_thread_number()
     state.withLock { if $0.threads.remove(thread) != nil { $0.ended += ProcessorTime.ofThread(thread) ?? 0 } }
   }
-  /// Nanoseconds of all threads that have entered.
+  /// The total CPU time of all threads that have called `enter`, in nanoseconds.
   package var nanoseconds: UInt64 {
     state.withLock { state in state.threads.reduce(state.ended) { $0 + (ProcessorTime.ofThread($1) ?? 0) } }
   }

@@ -58,7 +58,7 @@ package struct SecretFolder: Equatable, Sendable {
 
   // MARK: Texts
 
-  /// Returns what is to be stored for a text.
+  /// Returns a text in encrypted form, or unchanged if the folder has no data key.
   package func sealed(_ text: String) throws(SystemError) -> String {
     try cipher().map { Self.seal(text[...], with: $0) + "\n" } ?? text
   }
@@ -76,7 +76,7 @@ package struct SecretFolder: Equatable, Sendable {
     guard let stored = try Files.textIfPresent(of: file, bytesMax: bytesMax) else { return nil }
     return try opened(stored, from: file)
   }
-  /// Replaces a file that only its owner can read; durable on return.
+  /// Replaces a file with the result of `sealed`, and lets only the file's owner read it; durable on return.
   package func write(_ text: String, to file: String) throws(SystemError) {
     try Files.write(try sealed(text), to: file, mode: 0o600)
   }
@@ -88,7 +88,7 @@ package struct SecretFolder: Equatable, Sendable {
 
   // MARK: Logs
 
-  /// Returns lines as they are to be stored, each encrypted by itself.
+  /// Returns lines as they are to be stored, which means encrypted one by one if the folder has a data key.
   package func sealed(lines: String) throws(SystemError) -> String {
     guard let cipher = try cipher() else { return lines }
     return lines.utf8.split(separator: 10).map { Self.seal(Substring($0), with: cipher) }.joined(separator: "\n")
@@ -127,11 +127,11 @@ package struct SecretFolder: Equatable, Sendable {
   private static func digest(_ text: String) -> String {
     String(text.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }, radix: 16)
   }
-  /// Returns where a file below this folder is kept if it must be plaintext: in memory if the folder is encrypted.
+  /// Returns where a file below this folder is kept if it must be plaintext: on tmpfs if the folder is encrypted.
   package func plaintextPath(for file: String) -> String {
     isEncrypted ? memory + "/" + file.dropFirst(path.count + 1).replacing("/", with: "_") : file
   }
-  /// Like `plaintextPath(for:)`, but also creates the folder in memory.
+  /// Like `plaintextPath(for:)`, but also creates the folder on tmpfs if it is needed.
   package func preparePlaintextPath(for file: String) throws(SystemError) -> String {
     guard isEncrypted else { return file }
     let folder = memory

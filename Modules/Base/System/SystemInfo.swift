@@ -42,7 +42,7 @@ package enum SystemInfo {
     let line = Files.text(of: "/proc/meminfo")?.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
     return line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
   }
-  /// Returns the number of runnable threads per processor, or 1 if that is lower or unknown.
+  /// Returns the number of runnable threads per processor, or 1 if the number is below 1 or unknown.
   package static func runnableThreadsPerProcessor() -> Double {
     let file = open("/proc/loadavg", O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return 1 }

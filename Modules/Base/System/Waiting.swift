@@ -14,7 +14,7 @@ package func onThread<T: Sendable, Failure>(throwing body: @escaping @Sendable (
 
 /// Runs `body` as a task, and blocks until it has finished.
 ///
-/// It must not be called on Swift's cooperative pool.
+/// It must not be called on Swift's cooperative thread pool, because it would block a thread that the task may need.
 package func blocking<T: Sendable, Failure>(on body: @escaping @Sendable () async throws(Failure) -> T) throws(Failure)
   -> T
 {

@@ -20,7 +20,8 @@ package final class WorkerThread: @unchecked Sendable {
     }
     func begin() {
       borealis_name_thread(name)
-      // A thread inherits the CPU affinity of its creator, which may be pinned temporarily.
+      // A thread inherits the CPU affinity of its creator, which may be pinned to one CPU at the moment. Passing -1
+      // gives this thread the affinity of the process instead.
       _ = borealis_set_processor(0, -1)
       run()
     }

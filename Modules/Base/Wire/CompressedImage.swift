@@ -12,7 +12,7 @@ package struct CompressedImage: Sendable {
   private var compressor = LZ4()
   private var buffer: [UInt8]
   private var count = 0
-  /// The number of images since the last one that was compressed.
+  /// The number of images since the last successful compression.
   private var failures = 0
 
   package init(pageSize: Int) { buffer = [UInt8](repeating: 0xFF, count: pageSize) }

@@ -1,13 +1,17 @@
 import BorealisCore
 
-/// Reduces a page to what a scan needs; a storage node knows nothing else about the engine that has written it.
+/// A filter with which a storage node reduces a page to what a scan needs.
+///
+/// Filters are a storage node's only knowledge of an engine's page format.
 package protocol PageFilter: Sendable {
   /// The number that identifies this kind of filter in a request.
   static var kind: UInt8 { get }
   /// Decodes a filter, or returns nil if the bytes are invalid.
   init?(_ bytes: [UInt8])
   var encoded: [UInt8] { get }
-  /// Appends at most a page to `output`, and returns false if the page must be sent unchanged; it never traps.
+  /// Appends the reduced page to `output`, or returns false if the page must be sent unchanged.
+  ///
+  /// It must append no more bytes than a page has, and must not trap on any input.
   func reduce(_ page: UnsafeRawBufferPointer, into output: inout [UInt8]) -> Bool
 }
 

@@ -1,7 +1,8 @@
 /// A kind or version field of a message or a stored structure, with the format level that each of its values needs.
 ///
 /// A cluster runs at an active format level, and no process sends or stores anything that needs a higher one. A newer
-/// release can therefore run beside an older one, and be rolled back, until the level is raised.
+/// release can therefore run beside an older one, and can be replaced by the older one again, until the level is
+/// raised.
 ///
 /// To add a message kind or a format version, raise `FormatLevel.supported` unless that was already done for the coming
 /// release, add a row to `level(of:)`, and use the new number only if `allows(_:at:)` accepts it. Rows of a released
@@ -48,7 +49,7 @@ package enum Format: CaseIterable, Sendable {
 /// A cluster with separate storage machines stores its active level as `format` in each machine's `node.json`, and any
 /// other cluster as `version` in its volume metadata. If both exist, the higher one applies. A process also announces
 /// the level as the lowest protocol version that it accepts when it opens a TCP connection. Release 0.2.0 refuses any
-/// value other than 1 in all three places, so it cannot join an upgraded cluster.
+/// value other than 1 in all three places, so it cannot join a cluster whose level has been raised.
 package enum FormatLevel {
   /// The level of release 0.2.0, and of processes that do not report a level.
   package static let first = 1

@@ -128,7 +128,8 @@ public struct GroupConfiguration: Hashable, Sendable {
   public var pending: QuorumRule?
   /// The LSN that each new member must reach before the handover.
   ///
-  /// It is the PGCL at the start of the transition, the group's tail after a recovery, and `.max` during a handover.
+  /// It is the PGCL at the start of the transition. A recovery during the transition replaces it with the group's last
+  /// recovered LSN. During a handover, it is `.max`.
   public var hydrationTarget: LSN
   /// The number of protection groups in the volume.
   ///
@@ -166,10 +167,10 @@ public struct GroupConfiguration: Hashable, Sendable {
   public func isReadQuorum(_ set: MemberSet) -> Bool { rule.isReadQuorum(set) }
   /// Returns whether this configuration supersedes `other`, comparing `proposedBy` first and then `epoch`.
   ///
-  /// The volume epoch acts like a ballot number in Paxos. Recovery finds every configuration that an earlier writer
-  /// committed, so a later writer's proposals build on them. The earlier writer's other proposals can never be
-  /// committed, however high their membership epochs are. If membership epochs were compared first, such a proposal on
-  /// a partitioned node could undo a configuration that a later writer has committed with a lower number.
+  /// The volume epoch acts like a ballot number in Paxos. Recovery finds every decided proposal of an earlier writer,
+  /// so a later writer's proposals build on those. The proposals that recovery did not find can never be decided,
+  /// however high their membership epochs are. If membership epochs were compared first, such a proposal on a
+  /// partitioned node could replace a later writer's decided configuration that has a lower membership epoch.
   public func supersedes(_ other: GroupConfiguration) -> Bool {
     proposedBy == other.proposedBy ? epoch > other.epoch : proposedBy > other.proposedBy
   }

@@ -1,6 +1,7 @@
 public import BorealisCore
 
-// Envelope: 0 magic "BRL1" | 4 version | 5 kind | 6 zero u16 | 8 length | 12 crc32c(0..<12, 16..<length) | 16 volume
+// The envelope's fields, each preceded by its byte offset:
+// 0 magic "BRL1" | 4 version | 5 kind | 6 zero u16 | 8 length | 12 crc32c(0..<12, 16..<length) | 16 volume
 // | 24 sender | 32 volume epoch | 36 group | 40 membership epoch | 44 opening | 48 body.
 
 private let magic: UInt32 = 0x314C_5242

@@ -4,7 +4,7 @@ public import BorealisCore
 public struct MessageHeader: Hashable, Sendable {
   /// Bytes before the body.
   public static let encodedSize = 48
-  /// Largest message.
+  /// The maximum size of a message, in bytes.
   public static let messageSizeMax = 64 << 20
   /// The volume that the message is about.
   public var volume: VolumeID
@@ -112,7 +112,7 @@ public struct SegmentStatus: Hashable, Sendable {
   public var knownVDL: LSN
   /// The highest PGMRPL that the segment has received.
   public var minReadPoint: LSN
-  /// Epoch of the truncation list held.
+  /// The volume epoch of the recovery that wrote the node's truncation list.
   public var truncationEpoch: VolumeEpoch
   /// Bytes of pages and log held for this segment.
   public var usedBytes: UInt64
@@ -255,15 +255,16 @@ public enum Message: Hashable, Sendable {
   case pull(after: LSN, through: LSN, limit: UInt32)
   /// Returns records in LSN order, with the highest VDL that the sender knows.
   case records(vdl: LSN, RecordBatch)
-  /// Requests the pages after `cursor` for the copy with the LSN `baseline`; the first request has nil and `.zero`.
+  /// Requests the pages after `cursor` for a page copy whose baseline is `baseline`.
   ///
-  /// A `limit` of 0 requests only the baseline LSN, for a tail segment, which stores no pages.
+  /// In the first request, `cursor` is nil and `baseline` is `.zero`. A tail segment stores no pages, so it sends a
+  /// `limit` of 0, which requests only the baseline.
   case pullBaseline(cursor: PageID?, baseline: LSN, limit: UInt32)
   /// Returns pages that contain all changes at or below `baseline`.
   ///
   /// The reply has every page above `after` up to `next`. `after` repeats the request's cursor, so that a delayed reply
-  /// can be recognized. `next` is nil at the end. It is `.unlisted` if no pages were requested, so that a receiver that
-  /// has since become a full segment does not mistake the reply for an empty group.
+  /// can be recognized. `next` is nil at the end. If no pages were requested, `next` is `.unlisted`, so that a receiver
+  /// that has since become a full segment does not mistake the reply for an empty group.
   case baseline(baseline: LSN, after: PageID?, pages: [PageVersion], next: PageID?)
   /// Requests a page at `readPoint` to repair a damaged copy; the reply is `pageImage`.
   case fetchPage(request: UInt64, page: PageID, readPoint: LSN)
@@ -282,8 +283,8 @@ public enum Message: Hashable, Sendable {
   case vdlAdvanced(vdl: LSN)
   /// Reports a reader's lowest open read point and its applied LSN to the writer.
   ///
-  /// If `applied` is 0, `lowest` is a read point that the writer has expired. The reader still uses that read point,
-  /// but it no longer holds back the PGMRPL.
+  /// If `applied` is 0 and `lowest` is not, `lowest` is a read point that has expired but is still in use. It no longer
+  /// holds back the PGMRPL. The report only lets the writer postpone freeing pages that the reader may need.
   case readPoint(lowest: LSN, applied: LSN)
   /// Ends a reader's subscription.
   ///

@@ -3,8 +3,8 @@ package import BorealisCore
 /// Pages and the LSNs of their newest versions, which two storage nodes compare so that only changed pages are copied.
 ///
 /// A list follows the body of a `pullBaseline` or a `baseline`, the request and the reply of a page copy. The message
-/// then has the kind byte `requestKind` or `replyKind`. In a request, it names the pages that the sender already has.
-/// In a reply, it names the pages whose images were omitted.
+/// then has the kind byte `requestKind` or `replyKind`. In a request, the list names the pages that the requester
+/// already has. In a reply, it names the pages whose images were omitted because they are unchanged.
 package struct PageList: Hashable, Sendable {
   /// One page.
   package struct Entry: Hashable, Sendable {

@@ -12,7 +12,8 @@ public enum RecordKind: UInt8, Sendable, Hashable {
 
 /// The fixed part of a log record: one change of one page, with its three back-links.
 ///
-/// The byte table is in `Modules/Storage/Formats.md`. Source of the back-links: P18 §2.2.
+/// `Modules/Storage/Formats.md` specifies the layout. The back-links are the three `previous…` properties, which follow
+/// P18 §2.2.
 public struct RecordHeader: Hashable, Sendable {
   /// Bytes of the header on the wire and in the log; the payload follows.
   public static let encodedSize = 80
@@ -40,7 +41,7 @@ public struct RecordHeader: Hashable, Sendable {
   public var kind: RecordKind
   /// Whether this is a consistency point (CPL): the last record of its mini-transaction.
   public var isConsistencyPoint: Bool
-  /// Wall clock of the mini-transaction in nanoseconds since 1970 on a consistency point; 0 elsewhere.
+  /// The time of the mini-transaction in nanoseconds since 1970 if this record is a consistency point, or else 0.
   public var timestamp: UInt64
   /// Bytes of payload after the header.
   public var payloadSize: Int
@@ -110,7 +111,7 @@ extension RecordHeader {
     return start
   }
 
-  /// Fills in length and checksum of the record that begins at `start` and ends with `buffer`.
+  /// Fills in the length and the checksum of the record that extends from `start` to the end of `buffer`.
   public static func seal(at start: Int, in buffer: inout [UInt8]) {
     let length = buffer.count - start
     precondition(length >= encodedSize && length <= encodedSizeMax)
@@ -123,7 +124,8 @@ extension RecordHeader {
 
   /// Reads and checks the record at `offset`: length, version, fields, and (unless told not to) the checksum.
   ///
-  /// - Parameter verifying: false only where the same bytes were verified before in this process.
+  /// - Parameter verifying: Whether to verify the checksum. Pass false only if the same bytes were verified before in
+  ///   this process.
   public static func decode(
     _ bytes: UnsafeRawBufferPointer, at offset: Int = 0, verifying: Bool = true
   ) throws(DecodeError) -> RecordHeader {

@@ -1,10 +1,10 @@
 public import BorealisCore
 
-/// Applying a record's payload to a page image.
+/// Applies a record's payload to a page image.
 ///
-/// A delta is a sequence of ranges, each `u32 offset | u32 length | bytes`, ascending, not overlapping, not empty.
-/// An image is the page's bytes with trailing zeros left out. A discard has no payload. From format level 2 on, a
-/// delta may instead hold a compressed image, which replaces the whole page.
+/// A delta is a sequence of ranges, each `u32 offset | u32 length | bytes`. The ranges are in ascending order, do not
+/// overlap, and are not empty. An image is the page's bytes with trailing zeros left out. A discard has no payload.
+/// From format level 2 on, a delta may instead hold a compressed image, which replaces the whole page.
 public enum RecordPayload {
   /// Bytes that a range of a delta costs besides its contents.
   public static let rangeOverhead = 8
