@@ -19,7 +19,7 @@ public struct Backup: ClusterPart {
   /// The backup destination.
   ///
   /// If it is nil, the backup is kept beside the volume: in the folder `backup` of its directory, or in 256 MiB of
-  /// memory.
+  /// memory if the volume has no directory.
   public var place: BackupDestination?
   /// The retention period, within which any commit can be restored; it must be within `windows`.
   ///

@@ -10,7 +10,7 @@ import BorealisWire
 package struct WriterProgress: Hashable, Sendable {
   package var epoch: UInt64
   package var vdl: UInt64
-  /// Whether the writer accepts connections and a write quorum of storage nodes runs, or the cluster is paused.
+  /// Whether a write quorum of storage nodes runs, which is assumed while a paused cluster has no open volume.
   package var isReady: Bool
   /// Whether any commit waits for the storage nodes.
   package var hasWaitingCommits: Bool
@@ -40,7 +40,7 @@ extension Cluster {
       hasWaitingCommits: volume.statistics.waiters > 0)
   }
 
-  /// Returns the machines without which some protection group would lack a quorum; nil if all nodes are local.
+  /// Returns each machine whose loss would leave some protection group without a quorum; nil if all nodes are local.
   func criticalMachines(_ reports: [NodeReport], _ groups: [GroupConfiguration], now: Instant) -> [String]? {
     var usable: [NodeID: (machine: String, report: NodeReport)] = [:]
     var all: Set<String> = []

@@ -31,8 +31,8 @@ extension Cluster {
   public nonisolated var recentLoad: LoadTrace { LoadTrace(moments.recent) }
   /// The load of the last two weeks, from which predictive scalers forecast.
   ///
-  /// The cluster keeps it in memory only. To keep it across a restart, save `LoadTrace(loadHistory).text`, and list
-  /// `LoadHistory(LoadTrace(text:))` in the next configuration.
+  /// The cluster keeps it in memory only. To keep it across a restart, save `LoadTrace(loadHistory).text`, and add the
+  /// `LoadHistory(LoadTrace(text:))` of that text to the `ClusterConfiguration` of the next start.
   public var loadHistory: LoadHistory { meter.history }
   /// Whether a built-in scaler of this cluster uses the load history.
   package var hasPredictiveScaler: Bool {
@@ -47,7 +47,7 @@ extension Cluster {
     return Task { [weak self, measuringAlarm] in
       var (last, interval, nextStorage) = (SystemClock.now, Self.measuringInterval, Instant.zero)
       while !Task.isCancelled {
-        // Wait at least half an interval, because rates over a shorter time would be mostly noise.
+        // Wait at least half of `measuringInterval`, because rates over a shorter time would be mostly noise.
         let due = last.advanced(byNanoseconds: Self.measuringInterval / 2).next(multipleOf: interval)
         await measuringAlarm.sleep(until: due)
         let now = SystemClock.now

@@ -80,8 +80,8 @@ extension Cluster {
       guard member.role == .reader, !member.isHeld else { return false }
       return member.state == .available || member.state == .changing && member.run != nil
     }
-    // A reader that has no running engine, or that must be interrupted because it is still attaching to the writer,
-    // ranks last, because its promotion needs a start of the engine.
+    // A reader ranks last if its engine would have to be started for the promotion. That is the case if the engine is
+    // not running, or if the promotion would interrupt it while it is attaching to the writer.
     func distance(_ member: Member) -> Int {
       if member.state == .available { return 0 }
       return member.needsStart || joins[member.identifier] != nil ? 2 : 1
@@ -145,7 +145,9 @@ extension Cluster {
     }
   }
 
-  /// Lets the open transactions of a writer finish, and detaches it from the volume; it must get no new connections.
+  /// Lets the open transactions of a writer finish, and detaches it from the volume.
+  ///
+  /// The caller must already have stopped routing new connections to that writer.
   func handOver(_ old: Member) async {
     change(old.identifier) { $0.state = .changing }
     // There is no point in attaching readers to the outgoing writer.
@@ -203,6 +205,7 @@ extension Cluster {
   /// Opens the volume for the next writer, and removes the previous writer's readers from the endpoints.
   private func openVolume(for next: Member, isRestart: Bool) async throws(ClusterError) -> VolumeEpoch {
     activities.change = "a failover to \(next.identifier), for which the volume is being recovered"
+    // Recovery makes storage reject the requests of the current readers, so they normally leave the endpoints first.
     // Without a write quorum, recovery can wait indefinitely, so in that case the readers stay in the endpoints and
     // keep serving from their caches.
     let withdrawn = host.volume?.hasWriteQuorum == true ? withdrawReaders() : []

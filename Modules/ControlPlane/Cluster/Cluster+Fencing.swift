@@ -7,7 +7,7 @@ import Synchronization
 // Prevents a host from serving stale reads from a writer that may have been replaced. The writer starts statements only
 // until a deadline, which the host keeps extending while its writer lease is valid.
 extension Cluster {
-  /// Lets this host's writer start statements until `instant`; later ones wait for the next extension.
+  /// Lets this host's writer start statements until `instant`; later statements wait for the next extension.
   package nonisolated func extendLease(until instant: Instant) {
     directory.servesUntil.store(instant.nanoseconds, ordering: .releasing)
   }

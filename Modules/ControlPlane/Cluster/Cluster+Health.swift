@@ -15,7 +15,7 @@ extension Cluster {
   static let abandonedTicksMax = 50
   /// The full weight that one missed health check adds to an instance's failure score.
   static let missedCheckWeight = 1 << halvingsMax
-  /// The maximum number of times that the weight is halved.
+  /// The maximum number of times that signs of an overloaded machine halve the weight (see `weightHalvings`).
   ///
   /// With the default settings, a failure then takes 48 missed checks, or half a minute.
   static let halvingsMax = 4
@@ -65,7 +65,7 @@ extension Cluster {
       fail(name, failure.detail)
       if hosts == nil { log.add(.volumeTaken) }
     case .terminated where members[i].role == .reader && writerToFollow == nil && (hosts != nil || isChanging):
-      // A new writer terminates the readers of the previous one, so this does not count as a failure.
+      // The writer is being replaced, which terminates its readers, so this does not count as a failure.
       members[i].become(.changing)
       (members[i].needsStart, members[i].failureScore) = (true, 0)
       directory.setAvailable(name, false)
@@ -90,7 +90,7 @@ extension Cluster {
   /// and its recovery adds load, so failovers would repeat until the overload ends. These signs of overload therefore
   /// reduce the weight:
   ///
-  /// - With n runnable threads per processor, a response takes n times as long.
+  /// - There are n runnable threads per processor, so that a response takes n times as long.
   /// - Other instances are missing checks too. If there is no other instance to compare with or to promote, the weight
   ///   is halved twice.
   /// - Writers were recently replaced, or this instance was recently restarted, for being unresponsive.

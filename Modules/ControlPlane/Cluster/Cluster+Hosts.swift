@@ -48,7 +48,7 @@ struct OtherHosts: Sendable {
   var isAssigned = false
   /// Whether this host's last attempt to start a writer failed.
   var hasFailed = false
-  /// Returns why the volume must not be opened, or, if it has just been opened, why no writer may start on it.
+  /// Returns why the volume must not be opened or, if `isOpen`, why no writer may start; nil means no objection.
   var objection: @Sendable (_ isOpen: Bool) async -> String? = { _ in "this host is not assigned the writer role" }
 }
 
@@ -60,7 +60,8 @@ extension Cluster {
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
     var configuration = configuration
-    // `resolvedInstances` adds an instance if none is listed as the writer, so mark one. It still starts as a reader.
+    // `resolvedInstances` would add an extra instance if none were listed as the writer. The first instance is
+    // therefore listed as the writer, although it starts as a reader.
     if !configuration.instances.isEmpty, !configuration.instances.contains(where: { $0.role == .writer }) {
       configuration.instances[0].role = .writer
     }
@@ -83,8 +84,8 @@ extension Cluster {
     }
     return FollowedWriter(epoch: volume.epoch, vdl: volume.vdl, address: report(of: writer).address)
   }
-  /// The state for this host's reports: its writer, whether that was fenced or failed to start, and its lowest
-  /// promotion tier.
+  /// This host's writer, whether a writer here was fenced or failed to start, and the lowest promotion tier of this
+  /// host's instances.
   package var writerState: (writer: FollowedWriter?, hasFailed: Bool, tier: Int) {
     (ownWriter, isFenced || hosts?.hasFailed == true, members.map(\.tier.value).min() ?? PromotionTier.range.upperBound)
   }

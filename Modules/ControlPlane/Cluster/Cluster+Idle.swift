@@ -17,10 +17,11 @@ struct Idleness: Sendable {
   var isIdle: Bool { idleRounds >= Self.idleRoundsMin }
 }
 
-// An idle cluster checks its instances up to five times less often, without taking longer to detect a failure.
+// An idle cluster checks its instances less often, without taking longer to detect a failure.
 //
-// An instance that terminates triggers a callback. A hung instance is declared failed after several missed checks. The
-// first of them starts later in an idle cluster, so the following ones run without the usual wait between them.
+// An instance that terminates triggers a callback. A hung instance is declared failed after several missed checks. In
+// an idle cluster, the first missed check starts later. The following checks make up for that delay by running without
+// the usual wait between them.
 extension Cluster {
   /// Runs one round of health checks, and returns the time of the next one, or nil if the cluster has stopped.
   func checkAndSchedule() -> Instant? {

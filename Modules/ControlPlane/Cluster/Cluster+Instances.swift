@@ -13,7 +13,8 @@ extension Cluster {
   ///
   /// The reader shares the volume, so no data is copied. Other changes can run in the meantime; after a failover the
   /// reader starts again with the new writer. A PostgreSQL reader cannot take its first snapshot while a transaction on
-  /// the writer has more than 64 subtransactions, and `underWay` reports that wait.
+  /// the writer has more than 64 subtransactions, so this call then waits, and `ClusterStatus.underWay` reports the
+  /// wait.
   ///
   /// - Parameters:
   ///   - capacity: The instance class, or the scaler of a serverless instance.

@@ -4,7 +4,8 @@ import BorealisEndpointResolver
 import BorealisInstanceHost
 import BorealisSystem
 
-// Measures replica lag, steers the reader endpoint away from readers that lag, and restarts readers on request.
+// Measures replica lag, steers the reader endpoint away from readers that lag, and performs the restarts that readers'
+// engines request.
 extension Cluster {
   /// The length of the time slot in which one reader may begin a restart, in nanoseconds.
   private static let restartTurn: UInt64 = 2_000_000_000

@@ -70,6 +70,6 @@ extension Cluster {
     if let failure { throw failure }
   }
 
-  /// Shows the current step of a long operation in `underWay`; nil removes it.
+  /// Shows the current step of a long operation in the cluster's status (`underWay`); nil removes it.
   package nonisolated func showProgress(_ text: String?) { activities.step = text }
 }

@@ -73,7 +73,7 @@ extension Cluster {
   package nonisolated var computeEngine: any ComputeEngine { engine }
   package nonisolated func setProxy(_ new: (any ProxyFrontend)?) { proxy.withLock { $0 = new } }
 
-  /// Runs a change that closes connections while the clients of the proxy wait between two transactions.
+  /// Makes the proxy's clients wait between transactions while `body` runs, because `body` closes server connections.
   package nonisolated func holdingClients<T, Failure>(
     readersOnly: Bool = false, _ body: () async throws(Failure) -> T
   ) async throws(Failure) -> T {

@@ -13,11 +13,11 @@ struct ReaderScalingState: Sendable {
   var retryAt = Instant.zero
   /// The reason why requested readers are not being added, or nil if none is blocked.
   var refusal: String?
-  /// The machine's idle and total CPU ticks for each of the last few seconds, oldest first.
+  /// Readings of the machine's cumulative idle and total CPU ticks over the last few seconds, oldest first.
   var ticks: [(idle: UInt64, all: UInt64)] = []
   /// Readings of the total CPU time of this process's cgroup over the same seconds; empty if it has no CPU limit.
   var limitedTimes: [(at: Instant, nanoseconds: UInt64)] = []
-  /// The mean number of processors that were idle and that the cgroup's limit allows; nil if that is unknown.
+  /// The mean number of idle processors, capped at the unused part of the cgroup's CPU limit; nil if it is unknown.
   var processorsFree: Double? {
     guard let old = ticks.first, let new = ticks.last, old.all < new.all else { return nil }
     let idle = max(0, Double(new.idle) - Double(old.idle)) / Double(new.all - old.all) * Double(SystemInfo.processors)
@@ -114,7 +114,7 @@ extension Cluster {
     return arrival
   }
 
-  /// Removes the newest auto-scaled reader from the endpoints, without closing its connections.
+  /// Takes the newest removable auto-scaled reader out of the endpoints, without closing its connections.
   private func scaleIn(from count: Int, _ now: Instant) {
     let newest = members.last { member in
       member.isScaled && member.role == .reader && member.leavingSince == nil

@@ -14,7 +14,7 @@ import Synchronization
 // A joining reader is `.changing`, or `.failed` if it had terminated, and no endpoint routes to it. A failover cancels
 // all joins, which start again when the new writer is available.
 extension Cluster {
-  /// The maximum number of concurrent joins, excluding those that report that they are waiting for the writer.
+  /// The maximum number of concurrent joins, excluding those whose reader has reported a reason for a delay.
   ///
   /// It exceeds the number of processors, because a join mostly waits for a checkpoint, for storage or for its server.
   static let joinsMax = max(4, 2 * SystemInfo.processors)
@@ -87,9 +87,9 @@ extension Cluster {
     guard joins[name]?.isCancelled == false, let member = members.first(where: { $0.identifier == name }) else {
       return
     }
-    // Losing the writer is not a failure of the reader, which joins the next writer. The exception is a reader for
-    // which `Cluster.start` waits (`isKept`). No failover runs until that call ends, so it must get the error instead
-    // of waiting for a next writer.
+    // Losing the writer is not a failure of the reader, which joins the next writer. The exception is a reader with
+    // `isKept`, which `Cluster.start` sets for the readers that it waits for. No failover runs until `Cluster.start`
+    // returns, so that call must get the error instead of waiting for a next writer.
     if member.arrival?.isKept != true, writerToFollow == nil { return }
     if let arrival = member.arrival {
       if arrival.isKept, case .engine = error {

@@ -6,7 +6,7 @@ import BorealisInstanceHost
 extension Cluster {
   /// Restarts an instance gracefully in its current role, and returns when it accepts connections again.
   ///
-  /// A paused cluster is only resumed, because that restarts all engines.
+  /// If the cluster is paused, the call just resumes it, because resuming already starts all engines again.
   public func reboot(_ name: InstanceIdentifier) async throws(ClusterError) {
     _ = try index(of: name)
     let wasPaused = isPaused

@@ -30,8 +30,8 @@ struct NodeMonitor: Sendable {
 
   /// Records the progress of the nodes.
   ///
-  /// Under load, a healthy node is always a few records behind. A lag therefore lasts only until the node has the
-  /// records that it lacked when the lag began.
+  /// Under load, a healthy node is always a few records behind. A lag therefore counts as ended once the node has the
+  /// records that it lacked when the lag began, even if it lacks newer ones by then.
   mutating func observe(_ reports: [NodeReport], of groups: [GroupConfiguration], now: Instant) {
     var missing: [NodeID: [ProtectionGroupID: LSN]] = [:]
     var (stillBehind, farBehind) = (Set<NodeID>(), Set<NodeID>())

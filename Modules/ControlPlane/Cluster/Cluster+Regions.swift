@@ -36,7 +36,7 @@ extension Cluster {
   }
   /// Attaches the readers to the writer that the closure returns.
   ///
-  /// The closure runs on this actor, so `stopReaders` cannot invalidate its result before it is used.
+  /// The closure runs on this actor, so `stopReaders` cannot run between choosing the writer and following it.
   package func follow(_ writer: @Sendable () -> FollowedWriter?) { follow(writer()) }
   /// Terminates all readers before it returns; they restart when there is a writer to follow.
   package func stopReaders() async {

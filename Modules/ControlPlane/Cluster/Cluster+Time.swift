@@ -27,7 +27,7 @@ public struct BacktrackReport: Hashable, Sendable, Codable {
   public let from: RestorePoint
 }
 
-/// The last step before a backtrack changes anything; it throws `.refused` to prevent the backtrack.
+/// The last step before a backtrack changes anything; it can throw `.refused` to prevent the backtrack.
 package typealias BacktrackStep = @Sendable () async throws(ClusterError) -> Void
 
 // Snapshots, clones, restores, views of the past, and backtrack. All of them name a commit in the backup.
@@ -38,7 +38,8 @@ extension Cluster {
 
   /// Waits until every commit that was acknowledged before the call is in the backup and can be restored.
   ///
-  /// The method lists the destination to verify that, and first writes a new base backup if objects are missing.
+  /// The method lists the backup destination to check that the required objects exist. If any are missing, it writes a
+  /// new base backup before it returns.
   ///
   /// - Throws: `BackupError` if the backup is turned off, or if its destination has been failing for several seconds.
   @discardableResult
@@ -184,7 +185,7 @@ extension Cluster {
       }
       return cluster
     } catch {
-      // If only an engine has failed, the volume exists and needs the hold at its next start.
+      // If only an engine has failed, the volume exists. On persistent storage, it needs the hold at its next start.
       if case .engine = error, !isEphemeral { throw BackupError(.cluster, "\(error)") }
       if let problem = await release() { throw BackupError(.cluster, "\(error); \(problem)") }
       throw BackupError(.cluster, "\(error)")

@@ -74,7 +74,9 @@ public actor Cluster {
   ///
   /// Failover is then disabled, because the two processes would keep fencing each other.
   var isFenced = false
-  /// Unresponsive former writers that may still be running, with the rounds of health checks since they were replaced.
+  /// Unresponsive former writers that may still be running.
+  ///
+  /// `ticks` counts the rounds of health checks since the writer was replaced.
   var abandoned: [(run: InstanceRun, ticks: Int)] = []
   var failovers: [FailoverReport] = []
   /// The earliest time at which a stalled failover is retried.
@@ -208,7 +210,8 @@ public actor Cluster {
   }
   private func beginWatching() async {
     log.add(.clusterStarted)
-    // If resuming fails, `wakeWriter` posts an event and marks the writer as failed, which starts a failover.
+    // A new connection resumes a paused cluster. An error can be ignored here, because `wakeWriter` then posts an event
+    // and marks the writer as failed, which starts a failover.
     directory.whenWanted { [weak self] in Task { [self] in try? await self?.resume() } }
     await readMeters()
     measuring = beginMeasuring()
@@ -317,7 +320,7 @@ public actor Cluster {
   public nonisolated var customEndpoints: [CustomEndpoint] { directory.customEndpoints }
   /// A new stream of all future events in order, which finishes when the cluster stops.
   ///
-  /// A subscriber never slows the cluster down. One that falls 1,000 events behind loses the oldest.
+  /// A subscriber never slows the cluster down. If it falls 1,000 events behind, it loses the oldest events.
   public nonisolated var events: AsyncStream<ClusterEvent> { log.stream() }
   /// The last 1,000 events, oldest first.
   public nonisolated var recentEvents: [ClusterEvent] { log.recent }
@@ -342,7 +345,9 @@ public actor Cluster {
     guard replacingScaler else { return }
     readerScaling = ReaderScalingState(settings: new.readerScaling, scaler: new.readerScaling?.scaler)
   }
-  /// The kind of deployment, for checking features; a cluster with only its storage elsewhere counts as `.machine`.
+  /// The kind of deployment, which determines the features that are available.
+  ///
+  /// A cluster whose instances all run here counts as `.machine`, even if its storage nodes are on other machines.
   var layout: Feature.Layout { configuration.storage.volume.gate != nil ? .regions : hosts != nil ? .hosts : .machine }
 
   // MARK: One change at a time
@@ -352,7 +357,7 @@ public actor Cluster {
   /// Health checks, statements and the attachment of readers continue meanwhile.
   ///
   /// - Parameters:
-  ///   - what: A description of the change, for the status and for the events of waiting changes.
+  ///   - what: A description of the change, shown in the status and when one change waits for another.
   ///   - waking: Whether the change counts as a use of the cluster, and resumes it first if it is paused.
   func serialized<T: Sendable>(
     _ what: String, waking: Bool = true, _ body: () async throws(ClusterError) -> T
@@ -381,7 +386,9 @@ public actor Cluster {
     }
     return try await body()
   }
-  /// Checks what holds between two changes; within a failover, the old and the new writer briefly share the role.
+  /// Checks the invariants that hold between two changes.
+  ///
+  /// They need not hold during a change: in a failover, the old and the new writer briefly both have the writer role.
   private func assertInvariants() {
     precondition(members.count { $0.role == .writer } <= 1, "a cluster has at most one writer")
     precondition(Set(members.map(\.identifier)).count == members.count, "the names of the instances are unique")

@@ -243,8 +243,8 @@ public struct HealthChecks: Hashable, Sendable {
   /// The number of consecutive timeouts, at least 1, after which an instance is considered failed.
   ///
   /// An instance that has exited is considered failed immediately. Up to 16 times as many timeouts are tolerated when
-  /// the machine seems to be overloaded: other instances are unresponsive too, or a writer was replaced or this
-  /// instance was restarted for being unresponsive within the last two minutes.
+  /// the machine seems to be overloaded. Signs of overload include more runnable threads than processors, other
+  /// unresponsive instances, and a failover or restart because of timeouts within the last two minutes.
   public var failuresMax = 3
   /// How long a planned failover waits for transactions in progress.
   public var drainMilliseconds: UInt64 = 1000

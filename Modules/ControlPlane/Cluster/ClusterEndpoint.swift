@@ -9,8 +9,9 @@ import Synchronization
 ///
 /// Statements use a connection pool of the endpoint, and each statement is load-balanced separately. While no instance
 /// is available, as during a failover, a call waits for up to `connectTimeoutMilliseconds` and then throws
-/// `.unavailable`. A statement that was sent is never repeated automatically; `SQLError.isRetryable` reports whether
-/// repeating it is safe.
+/// `.unavailable`. A statement that was sent is not repeated automatically, unless the cluster has `MultipleWriters`,
+/// the feature that enables tentative transactions. `SQLError.isRetryable` reports whether the caller can safely repeat
+/// a statement.
 ///
 /// By default, a read sees every commit that was made earlier through the endpoints of the same `Cluster` value (see
 /// `Consistency.session`).
@@ -195,7 +196,7 @@ public final class ClusterEndpoint: Sendable {
   /// Runs `body` as one transaction, and returns its result once the commit is durable.
   ///
   /// `body` runs on the connection's thread, where it may block. It runs at most once, unless the cluster has
-  /// `MultipleWriters`, which repeats a transaction after a conflict.
+  /// `MultipleWriters`, which can repeat a transaction after a conflict or a lost connection.
   ///
   /// - Throws: The error of `body`, after a rollback, or `SQLError`. If `isOutcomeUnknown` is true, the transaction may
   ///   have been committed as a whole.
@@ -260,8 +261,9 @@ public final class ClusterEndpoint: Sendable {
             return PooledConnection(
               connection: try await entry.engine.connect(), engine: entry.engine, kept: entry.kept)
           } catch {
-            // Retry if the instance has failed and the cluster has not noticed yet, because it will soon be replaced.
-            // Also retry if all connections are in use, because concurrent statements return theirs to the pool.
+            // Retry if the instance has failed and the cluster has not noticed yet, because it will soon be replaced. A
+            // pooled call also retries at the connection limit, because concurrent statements will return their
+            // connections to the pool.
             guard
               error.code == .connectionLost || error.code == .unavailable || reuse && error.code == .tooManyConnections
             else { throw error }
@@ -306,8 +308,8 @@ public final class ClusterEndpoint: Sendable {
     if let forwarded = directory.forwarded {
       guard let here = await forwarded(Self.visibleMilliseconds) else { return false }
       lsn = max(lsn, here)
-      // This process has committed nothing, so skip `waitUntilVisible`. A server engine would query the primary Region
-      // in that call, which may be distant or unreachable.
+      // This process has committed nothing, so skip `waitUntilVisible`. In a secondary Region, that call makes a server
+      // engine query the primary Region, which may be distant or unreachable.
       if lsn == .zero { return true }
     }
     return await entry.engine.waitUntilVisible(lsn, timeoutMilliseconds: Self.visibleMilliseconds)

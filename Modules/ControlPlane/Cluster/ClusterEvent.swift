@@ -26,7 +26,7 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case instanceAdded(InstanceIdentifier, bytesCopied: UInt64)
     /// An instance that is being removed accepts no new connections; its open transactions can finish.
     case instanceRemovalBegan(InstanceIdentifier)
-    /// An instance was removed.
+    /// An instance was removed, or a new instance was discarded because it could not be started.
     case instanceRemoved(InstanceIdentifier)
     /// An instance has failed.
     case instanceFailed(InstanceIdentifier, InstanceRole, reason: String)

@@ -43,7 +43,8 @@ public final class ClusterStart: Sendable {
 
   /// Cancels the start, and returns when nothing of the cluster is running any more.
   ///
-  /// `Cluster.start` throws `.stopped`. If the volume is waiting for storage nodes, this takes up to 30 seconds.
+  /// `Cluster.start` then throws `.stopped`. If the volume is waiting for storage nodes, the cancellation takes up to
+  /// 30 seconds.
   public func giveUp() async {
     let cluster = state.withLock { state in
       state.isGivenUp = true

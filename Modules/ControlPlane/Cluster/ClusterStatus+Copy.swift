@@ -8,7 +8,7 @@ extension ClusterStatus {
   public struct Copy: Sendable, Codable, Hashable, CustomStringConvertible {
     /// The bytes that the node has received.
     public var copiedBytes: UInt64
-    /// An upper estimate of the bytes that remain; pages that the node already has unchanged are not transferred.
+    /// The estimated bytes that remain, which may be too high because pages that the node already has are skipped.
     public var remainingBytes: UInt64
     /// The recent transfer rate.
     public var bytesPerSecond: UInt64

@@ -57,7 +57,9 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var lagMilliseconds: Double?
     /// The oldest LSN that a reader still reads at, for which storage keeps page versions; nil for the writer.
     public var readPoint: UInt64?
-    /// The number of log records from `readPoint` to the VDL, which cannot be garbage-collected; nil for the writer.
+    /// The number of log records after `readPoint` up to the VDL; nil for the writer.
+    ///
+    /// Storage cannot discard these records while the reader keeps that read point.
     public var readPointRecords: UInt64?
     /// The `host:port` address of the database server; nil for an embedded engine.
     public var address: String?
@@ -69,9 +71,9 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var host: String?
     /// The changed engine parameters that take effect only when the instance restarts; nil if there are none.
     public var pendingRestart: [String]?
-    /// The version of the running server; nil unless the `borealis` command runs one for the instance.
+    /// The version of the running server; nil unless the `borealis` command runs a server for the instance.
     public var engineVersion: String?
-    /// The installed version with which the server would restart; nil if that is `engineVersion`.
+    /// The installed version with which the server would restart; nil if it equals `engineVersion`.
     public var pendingEngineVersion: String?
   }
   /// The capacity and resource usage of an instance.
@@ -129,7 +131,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var uncoalescedBytes: UInt64?
     /// The memory that the index of the node's pages takes; nil if the node does not report it.
     public var indexBytes: UInt64?
-    /// The memory that the node's process may use, which its other nodes share; nil if the node does not report it.
+    /// The memory that the node's process may use, for all its nodes together; nil if it is not reported.
     public var memoryLimitBytes: UInt64?
   }
   /// The number of available copies, for the protection group that has the fewest.
@@ -140,7 +142,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var availableCopies: Int
     /// Whether the available copies of every protection group form a write quorum.
     public var hasWriteQuorum: Bool
-    /// The addresses of the machines without which too few complete, current copies would remain for a quorum.
+    /// The addresses of the machines whose loss would leave too few complete, current copies for a quorum.
     ///
     /// It is nil if the storage nodes run in this process.
     public var criticalMachines: [String]?

@@ -38,7 +38,7 @@ final class EndpointDirectory: Sendable {
     var acknowledged = LSN.zero
     /// Waits for the commits that write forwarding has made in the primary Region; nil outside a global database.
     var forwarded: ForwardedCommits?
-    /// The time of the last connection attempt or change to the cluster.
+    /// The time of the cluster's last known use, such as a connection attempt or a resume, which postpones a pause.
     var wantedAt = Instant.zero
     /// Whether the cluster is pausing or paused, so that a connection attempt resumes it.
     var isDormant = false
@@ -65,7 +65,7 @@ final class EndpointDirectory: Sendable {
       return own.contains { $0.role == .reader && $0.isAvailable } ? own : own + others
     }
   }
-  /// The time that clients wait for a resuming cluster, in addition to their own timeout.
+  /// The time from the first connection attempt on a paused cluster during which clients wait beyond their timeouts.
   private static let wakingNanoseconds: UInt64 = 60_000_000_000
   /// The time that the reader endpoint waits for a reader after a resume.
   ///
@@ -234,11 +234,11 @@ final class EndpointDirectory: Sendable {
     guard endpoint == .cluster else { return readers.first { endpoint == .instance($0.instance) } }
     return available.contains { $0.role == .writer } ? nil : readers.randomElement()
   }
-  /// Whether a new connection to a single instance should wait, because the writer has terminated.
+  /// Whether a new connection to the endpoint of a single instance should wait, because the writer has terminated.
   ///
   /// The coming failover closes all connections to the readers, and AWS's database drivers do not recover if that
-  /// happens while they look for the new writer. The wait ends after 3 s, because the readers keep serving if no writer
-  /// can start.
+  /// happens while they look for the new writer. The wait ends after 3 s, so that clients can still reach the readers
+  /// if no writer can start.
   private func awaitsFailover(among entries: [Entry], at now: Instant) -> Bool {
     guard let writer = entries.first(where: { $0.role == .writer }),
       (writer.engine as? any ProcessEngineInstance)?.hasEnded == true

@@ -30,8 +30,9 @@ extension ClusterEndpoint {
   }
   /// Returns whether a connection to `target` may stay open, because the instance still runs in the same role.
   ///
-  /// The result is false as soon as the cluster considers the instance failed or replaced, even if it is unreachable
-  /// and still running. In a planned failover, it stays true until open transactions have had time to finish.
+  /// The result is false as soon as the cluster considers the instance failed or replaced, even if the instance is only
+  /// unreachable and still runs. In a planned failover, the result stays true until open transactions have had time to
+  /// finish.
   public func isCurrent(_ target: EndpointTarget) -> Bool {
     directory.entry(of: target.instance).map {
       ($0.isAvailable || $0.isDraining) && $0.role == target.role && $0.engine === target.engine

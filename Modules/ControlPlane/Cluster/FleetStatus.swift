@@ -90,7 +90,7 @@ public struct FleetStatus: Sendable, Codable, Hashable {
       case survived
       /// The other machines would lack something that commits or a failover need.
       case notSurvived
-      /// A component could not be probed, and all other components would survive the loss.
+      /// Nothing is known to be lacking after the loss, but the state or the location of a component is unknown.
       case unknown
     }
     /// The verdict.
@@ -107,7 +107,7 @@ public struct FleetStatus: Sendable, Codable, Hashable {
   public struct Reason: Sendable, Codable, Hashable {
     /// `storage`, `host`, `controller` or `etcd`.
     public var component: String
-    /// False if the component could not be probed.
+    /// Whether the lack is certain; false if the state or the location of the component is unknown.
     public var isCertain: Bool
     /// A description for operators.
     public var message: String

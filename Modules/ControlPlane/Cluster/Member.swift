@@ -32,7 +32,8 @@ struct Member: Sendable {
   var lastSeen: UInt64
   /// A measure of the health checks missed since the last successful one, which decides when the instance has failed.
   ///
-  /// A missed check adds 16, or less if the machine seems to be overloaded.
+  /// A missed check adds 16, or less if the machine seems to be overloaded. The instance has failed when the score
+  /// reaches 16 times the configured `failuresMax`.
   var failureScore = 0
   /// The last few times at which the instance was declared unresponsive, in nanoseconds since 1970.
   var unresponsiveAt: [UInt64] = []
@@ -40,7 +41,8 @@ struct Member: Sendable {
   /// The earliest time of the next restart attempt.
   var retryAt = Instant.zero
   var retries: UInt64 = 0
-  /// The last time at which the reader was seen at the VDL, in nanoseconds since 1970.
+  /// The last time at which the reader was seen to have applied the log up to the writer's VDL, in nanoseconds since
+  /// 1970.
   var caughtUpAt: UInt64
   /// Whether its lag has exceeded `maxReaderLag`, and has not fallen to half of that since.
   var isStale = false
@@ -55,8 +57,9 @@ struct Member: Sendable {
   var usedAt = Instant.zero
   /// Whether the reader scaler has added it, and may remove it.
   var isScaled = false
-  /// The time at which the reader scaler removed the reader from the endpoints; it stops when its last client
-  /// disconnects.
+  /// The time at which the reader scaler removed the reader from the endpoints.
+  ///
+  /// The reader is stopped after a delay, once it has no clients.
   var leavingSince: Instant?
 
   /// Changes the state, and invalidates any health check in progress.

@@ -13,8 +13,8 @@ public struct ReaderScaling: ClusterPart {
   public var capacity: (any CapacityScaler)?
   /// The number of CPUs of this machine that must be idle before a reader is added; 0 disables the check.
   ///
-  /// All instances share the machine, so a new reader adds no CPUs. The machine must also have enough free memory for
-  /// the new reader.
+  /// All instances share the machine, so a new reader helps only if some CPU capacity is idle. The machine must also
+  /// have enough free memory for the new reader.
   public var processorsFree = 0.5
 
   /// Describes the scaling.

@@ -11,7 +11,7 @@ import BorealisCapacityScaler
 ///     let deployment = try await Deployment.start(orders)    // import BorealisMachines
 ///
 /// The first Region is the primary of a new database, which has at most 11 Regions. Configuration parts that are listed
-/// outside the `Region` blocks apply to each of them, except that the storage location, instances, reader scaling, load
+/// outside the `Region` blocks apply to every Region, except that the storage location, instances, reader scaling, load
 /// history and custom endpoints apply only to the first. If instances are listed outside the Regions, or only one
 /// Region is listed, the outer parts form an additional first Region named `primary`.
 public struct Region: ClusterPart {

@@ -2,8 +2,10 @@ import BorealisComputeEngine
 
 /// Runs `body`, and cancels it after `limit` unless that is nil.
 ///
-/// - Throws: `.engine` after a timeout. The statement has changed nothing, but the error is not marked as retryable,
-///   because a retry would probably time out too.
+/// If `body` succeeds despite the cancellation, or fails with an unknown outcome, that result is passed on unchanged.
+///
+/// - Throws: `.engine` for any other failure after a timeout. The statement has then changed nothing, but the error is
+///   not marked as retryable, because a retry would probably time out too.
 func withStatementTimeout<T: Sendable>(
   _ limit: Duration?, _ body: @escaping @Sendable () async throws(SQLError) -> T
 ) async throws(SQLError) -> T {

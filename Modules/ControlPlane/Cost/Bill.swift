@@ -40,7 +40,7 @@ public struct Bill: Hashable, Sendable, Codable {
   public let ioOptimized: Amounts
   /// The amount of I/O above which I/O-Optimized is cheaper.
   ///
-  /// It is nil if that tier does not charge less for I/O, or costs no more even without any I/O.
+  /// It is nil if I/O-Optimized does not charge less for I/O than Standard, or if its other costs are no higher.
   public let breakEven: BreakEven?
 
   /// Calculates the bill.

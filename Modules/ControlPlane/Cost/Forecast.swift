@@ -23,7 +23,9 @@ public struct Forecast: Sendable {
     /// The number of readers at the end of the moment.
     public let readers: Int
   }
-  /// The longest simulated time between calls of the scalers, because a trace may have only one sample an hour.
+  /// The longest simulated time between calls of the scalers.
+  ///
+  /// A moment can last an hour, and is divided into such steps so that the scalers can adjust the capacity during it.
   private static let stepSeconds: UInt64 = 5
 
   /// A point for each moment of the trace.
@@ -52,7 +54,7 @@ public struct Forecast: Sendable {
   private var isPaused = false
   private var instances: [InstanceIdentifier: Instance] = [:]
 
-  /// Runs the scalers over a trace, in a time proportional to the period that the trace covers.
+  /// Runs the scalers over a trace; the computation time is proportional to the period that the trace covers.
   ///
   /// - Parameters:
   ///   - trace: The load. Its I/O is used unchanged, although a smaller cache would cause more reads.

@@ -27,10 +27,10 @@ extension LoadTrace {
 
   /// Reads a trace.
   ///
-  /// The columns `time` and `processors` are required. Columns and lines may be in any order, separated by commas,
-  /// semicolons or tabs, and unknown columns are ignored. A time is a date and time, or the seconds, milliseconds,
-  /// microseconds or nanoseconds since 1970. A gap of more than `gapSecondsMax` normally means that the cluster was
-  /// stopped. If most samples are that far apart, each one is instead repeated until the next.
+  /// The columns `time` and `processors` are required. Columns and lines may be in any order. Columns are separated by
+  /// commas, semicolons or tabs, and unknown columns are ignored. A time is a date and time, or the seconds,
+  /// milliseconds, microseconds or nanoseconds since 1970. A gap of more than `gapSecondsMax` normally means that the
+  /// cluster was stopped. If most samples are that far apart, each one is instead repeated until the next.
   public init(text: String) throws(LoadTraceError) {
     var notes: [String] = []
     try self.init(text: text, notes: &notes)

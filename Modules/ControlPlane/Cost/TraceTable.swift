@@ -14,7 +14,9 @@ struct TraceTable {
   /// The last time of each instance, which resolves the local times that occur twice when daylight saving time ends.
   private var lastTimes: [InstanceIdentifier: UInt64] = [:]
   private var localOffset: Int?
-  /// The first line whose time is a number with a fraction, which may be a spreadsheet's count of days.
+  /// The first line whose time is a number with a fraction.
+  ///
+  /// Spreadsheets store times as fractional days, so the caller uses this line to detect and reject such a trace.
   private(set) var firstFractionalTime: Int?
 
   /// Reads a header line, and fails if it lacks a required column.

@@ -59,7 +59,7 @@ package protocol InstanceHost: Sendable {
   var volume: VolumeReport? { get }
   /// The most recently opened volume, for replication between Regions, which runs alongside the writer.
   var openedVolume: Volume? { get }
-  /// The status of the backup, or nil before the first writer.
+  /// The status of the backup, or nil if the host has not opened the volume or has released it.
   var backup: BackupStatus? { get }
   /// Returns an engine's address and statistics.
   func report(of run: InstanceRun) -> InstanceReport

@@ -67,9 +67,9 @@ package struct ReaderPosition: Sendable {
 package struct VolumeReport: Sendable {
   package let epoch: VolumeEpoch
   package let vdl: LSN
-  /// Whether the writer has closed it.
+  /// Whether the writer has closed the volume.
   package let hasEnded: Bool
-  /// Whether another writer has opened the volume since.
+  /// Whether a later writer has opened the volume.
   package let isFenced: Bool
   /// Whether the running nodes form a write quorum in every protection group.
   package let hasWriteQuorum: Bool

@@ -73,7 +73,7 @@ package final class LocalInstanceHost: InstanceHost {
     -> VolumeOpenResult
   {
     let previous = state.withLock { $0.writer }
-    // This process is about to fence its own previous epoch, which should not be reported as an event.
+    // Opening the volume fences this process's previous writer. That is expected, so it is not reported as an event.
     previous?.onEvent { [notify] event in
       if case .fenced = event { return }
       notify(.volume(event))

@@ -18,7 +18,8 @@ public struct FailoverPolicy: Sendable {
 
     /// The text for events.
     ///
-    /// The raw values are released API, and enter the checksums of recorded simulator runs, so they cannot be reworded.
+    /// It is separate from the raw value, which cannot be reworded because it is released API and affects the trace
+    /// digests of recorded simulator runs.
     package var message: String {
       switch self {
       case .first: "the cluster had no writer yet"
@@ -57,11 +58,12 @@ public struct FailoverPolicy: Sendable {
   private var firstReportAt: Instant?
   /// The assignment that `decide` saw last.
   private var watched: WriterAssignment?
-  /// Whether the assigned host has been unreachable from this controller ever since it was assigned.
+  /// Whether the assignment changed to a host that this controller could not reach then and has not reached since.
   private var wasNeverReached = false
   /// The number of recent assignments to hosts that this controller could not reach.
   ///
-  /// Each such assignment quadruples the time that the controller waits before it replaces such a host.
+  /// Each such assignment quadruples the time that the controller waits before it replaces such a host. The count stops
+  /// at 3, and the wait at `unreachableMax`.
   private var unreachedAssignments = 0
   /// The number of assignments in a row under which the engine did not start, and the last of them.
   private var engineFailures: (count: Int, last: WriterAssignment?) = (0, nil)
@@ -131,7 +133,7 @@ public struct FailoverPolicy: Sendable {
     return writer.reachesQuorum ? .failed : .cutOff
   }
 
-  /// Counts the assignments to hosts that this controller cannot reach, until one assignment lasts for a minute.
+  /// Counts the assignments to unreachable hosts, and resets the count once an assignment has lasted for a minute.
   private mutating func watch(_ current: WriterAssignment, isReachable: Bool, _ now: Instant) {
     if current != watched {
       wasNeverReached =

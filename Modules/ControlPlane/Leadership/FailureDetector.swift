@@ -1,6 +1,6 @@
 public import BorealisCore
 
-/// Tracks which hosts are reachable from their heartbeats, and the highest writer assignment that has been reported.
+/// Uses heartbeats to track which hosts are reachable, and remembers the highest known writer assignment.
 public struct FailureDetector: Sendable {
   /// The time without a heartbeat after which a host counts as unreachable, in nanoseconds.
   public static let silence: UInt64 = 1_200_000_000
@@ -98,7 +98,7 @@ extension FailureDetector {
   ///
   /// In a planned failover, the predecessor first finishes its transactions, unless it is unreachable or times out. The
   /// result can become false again if the predecessor becomes reachable, so a host must not stop a running writer
-  /// because of this result. It does so only when another host is assigned.
+  /// because of this result. A host gives up the writer role only when another host is assigned.
   public func isToWrite(_ name: String, now: Instant) -> Bool {
     guard let appointment, appointment.host == name else { return false }
     guard now.nanoseconds(since: appointedAt) < Self.handover, plantedBug != .skipDrain,

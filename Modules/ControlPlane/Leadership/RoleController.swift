@@ -1,10 +1,10 @@
 import BorealisCore
 
-/// Decides what one process does with the volume: follow another host, hold it for replication, or run the writer.
+/// Decides whether one process follows another host, holds the volume for replication, or runs the writer.
 ///
 /// The writer assignment says which host *holds* the volume, that is, opens it for writing. In a global database, a
-/// record in the volume says whether the Region is the primary, whose host runs the writer, or a secondary. A Region in
-/// a single process is a host that is always assigned.
+/// record in the volume says whether the Region is the primary, whose host runs the writer, or a secondary. If a Region
+/// runs in a single process, the writer assignment always names that process.
 ///
 ///     following ──▶ opening ──▶ holding ──▶ promoting ──▶ writing
 ///         ▲                        │                         │
@@ -30,8 +30,8 @@ package struct RoleController: Sendable {
     case promote
     /// Make the action in progress end soon.
     ///
-    /// `step` keeps returning `cancel` until that action has ended. The caller calls `finish` only for the canceled
-    /// action.
+    /// `step` keeps returning `cancel` until that action has ended. The caller then calls `finish` once, for the
+    /// canceled action; `cancel` itself needs no such call.
     case cancel
     /// Stop the writer, if there is one, and close the volume. If `isGraceful` is true, open transactions may finish.
     case demote(isGraceful: Bool)
@@ -63,7 +63,7 @@ package struct RoleController: Sendable {
     package var assignment: WriterAssignment?
     /// Whether the old writer of a planned failover has stopped, or is no longer waited for.
     package var mayBegin = true
-    /// Whether the host must not hold the volume: its lease has expired, or an older process has its name.
+    /// Whether the host must not hold the volume: its lease has expired, or an older process uses the same host name.
     package var isExcluded = false
     /// Whether the writer accepts connections on this host, or on another host of the cluster.
     package var (hasWriter, hasWriterElsewhere) = (false, false)
@@ -198,8 +198,8 @@ package struct RoleController: Sendable {
   /// Whether the process may open the volume or keep it open, given that `assignment` is the latest one.
   package func mayHold(under assignment: WriterAssignment?) -> Bool {
     guard let served, let assignment, !isCanceled, state != .demoting else { return false }
-    // If the term has advanced by more than one, this host has missed an assignment. That assignment may have named
-    // another host, which may have fenced this host's writer.
+    // If the assignment's term has advanced by more than one, this host has missed an assignment. That assignment may
+    // have named another host, which may have fenced this host's writer.
     return assignment.host == host && assignment.term <= served.term + 1
   }
   /// What the host reports to the failover controllers.

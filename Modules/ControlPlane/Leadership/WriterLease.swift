@@ -9,8 +9,8 @@ import BorealisCore
 /// - A write quorum of storage nodes has promised no later epoch. Every successor needs a write quorum.
 /// - All other hosts that could run the writer report the same assignment.
 ///
-/// For a host that is not assigned the writer, the evidence is a recent report from the assigned host. Failover never
-/// waits for a lease, and no commit depends on one.
+/// For a host that is not assigned the writer, the evidence is a recent report from the assigned host that it runs the
+/// writer or reaches a write quorum of storage nodes. Failover never waits for a lease, and no commit depends on one.
 package struct WriterLease: Sendable {
   /// The time without evidence after which the host is cut off, in nanoseconds.
   package static let duration: UInt64 = 4_000_000_000

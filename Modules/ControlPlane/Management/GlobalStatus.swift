@@ -4,7 +4,8 @@ public enum GlobalRequest: Hashable, Sendable, Codable {
   case status
   /// Promotes a secondary without data loss.
   ///
-  /// The default is the receiving Region if it is a secondary, and otherwise the most up-to-date secondary.
+  /// Without a name, the receiving Region is promoted if it is a secondary, and otherwise the most up-to-date
+  /// secondary.
   case switchover(to: String?)
   /// Promotes a secondary, by default the most up-to-date one, without waiting for the old primary.
   ///

@@ -2,11 +2,12 @@ import BorealisCluster
 
 /// A management request that is identified by a name, so that new ones can be added without changing an enum.
 ///
-/// The public enum `ManagementRequest` cannot gain cases without breaking programs. Every newer request is therefore an
-/// operation, which `ManagementService.perform(_:)` passes to the handler that is registered under its name. An
-/// operation can be sent from the command line to a cluster, and between its hosts. Regions accept from each other only
-/// the operations that patch or upgrade the engine. An operation is never resent, and therefore runs at most once. A
-/// process that does not know the operation changes nothing and fails with the reason `unsupportedOperation`.
+/// The public enum `ManagementRequest` cannot gain cases without breaking programs that switch over it. Every newer
+/// request is therefore an operation, which `ManagementService.perform(_:)` passes to the handler that is registered
+/// under its name. An operation can be sent from the command line to a cluster, and between its hosts. Regions accept
+/// from each other only the operations that patch or upgrade the engine. An operation is never resent, and therefore
+/// runs at most once. A process that does not know the operation changes nothing and fails with the reason
+/// `unsupportedOperation`.
 ///
 /// A handler must reject arguments that it does not know, because a newer client may rely on them.
 public struct ManagementOperation: Hashable, Sendable, Codable {

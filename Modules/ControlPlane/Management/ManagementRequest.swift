@@ -107,7 +107,7 @@ public struct ManagementError: Error, Hashable, Sendable, Codable, CustomStringC
   public let description: String
   /// The specific cause, or nil if `code` is all that is known.
   ///
-  /// Releases without reasons ignore this value and see only `code` and `description`.
+  /// Releases that predate this property ignore it, and see only `code` and `description`.
   public let reason: Reason?
 
   /// Creates an error without a specific reason.

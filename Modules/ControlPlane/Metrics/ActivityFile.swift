@@ -4,7 +4,8 @@ import BorealisVolume
 
 /// The active sessions of one instance during one second or one minute, for Performance Insights.
 ///
-/// A *sample* is the list of the sessions that were active at one moment. `timings` has the latencies of commits.
+/// A *sample* is the list of the sessions that were active at one moment. `timings` has the latencies of commits and of
+/// their stages, such as a storage node's disk flush, by name.
 struct ActivityRecord {
   /// The start in seconds since the Unix epoch.
   var time: Int
@@ -19,8 +20,8 @@ struct ActivityRecord {
 /// The first line is `borealis-activity 1`. A line that begins with a tab defines a kind of session. The definitions
 /// are numbered from 0, and have seven fields: the wait type, the wait event, the statement, the user, the database,
 /// the application and the client. A tab precedes each field, in which `\t`, `\n` and `\\` are escapes. Any other line
-/// is a record: `TIME SAMPLES`, then `SESSION:COUNT` and `TIMING:COUNT:NANOSECONDS` fields. An incomplete last line is
-/// ignored.
+/// is a record: `TIME SAMPLES`, then `SESSION:COUNT` and `TIMING:COUNT:NANOSECONDS` fields, where `SESSION` is the
+/// number of a definition and `TIMING` is a key of `ActivityRecord.timings`. An incomplete last line is ignored.
 struct ActivityFile {
   private static let header = "borealis-activity 1\n"
   private static let readBytesMax = 64 << 20

@@ -79,7 +79,8 @@ package struct ActivityHistory: Sendable {
   package func profile(of instance: String, during times: Range<Int>, period: Int, now: Int) -> LoadProfile {
     var profile = LoadProfile(times: times, period: max(1, period))
     let isInMinutes = times.lowerBound % 60 == 0 && (period % 60 == 0 || period >= times.count)
-    // Use the per-second files for the last two minutes, whose per-minute records may not have been written yet.
+    // Times from `boundary` on are read from the per-second files. Even in a query by minutes, those times include the
+    // last two minutes, whose per-minute records may not have been written yet.
     let recent = isInMinutes ? min(now / 60 - 2, times.upperBound / 60) * 60 : .min
     let boundary = min(times.upperBound, max(times.lowerBound, recent, (now - Self.secondsRetention) / 60 * 60))
     for file in ActivityFile.all(in: folder) where file.instance == instance {

@@ -3,7 +3,7 @@ import BorealisVolume
 /// The mean latency of a writer's commits in milliseconds, divided among the layers that they pass through.
 ///
 /// From top to bottom, the layers are the engine, the mount, the network and a storage node's disk. The measured time
-/// of each includes the layers below it, so those are subtracted.
+/// of each layer includes the time of the layers below it, which is subtracted to get the layer's own share.
 package struct CommitBreakdown: Equatable, Sendable, Encodable {
   /// The mean latencies of one storage node.
   package struct Node: Equatable, Sendable, Encodable {
@@ -30,7 +30,8 @@ package struct CommitBreakdown: Equatable, Sendable, Encodable {
   package let mount: Double?
   /// The transport to the node that completes the quorum, and the queue in front of that node's disk.
   package let network: Double
-  /// The flush on the node that completes the quorum.
+  /// The flush on the node that completes the quorum, which is taken to be the node whose acknowledgement time is
+  /// closest to the quorum's.
   package let disk: Double
   /// The nodes by descending latency.
   package let nodes: [Node]

@@ -27,7 +27,8 @@ package struct MetricHistory: Sendable {
 
   package init(ofClusterIn directory: String) { folder = directory + "/metrics" }
 
-  /// Stores samples and removes the files that have expired; returns false if some samples could not be written.
+  /// Stores samples, and removes expired files whenever it creates a file; returns false if some samples could not be
+  /// written.
   package func append(_ samples: Samples) -> Bool {
     var isComplete = true
     for (minute, sources) in samples.minutes {

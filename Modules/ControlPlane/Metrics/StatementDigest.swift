@@ -86,8 +86,8 @@ package struct StatementDigest {
       at += 1
       while at < bytes.count, byte() != quote { (backslashes, at) = (byte() == 92 ? backslashes + 1 : 0, at + 1) }
       at += 1
-      // After a backslash, a setting of the session decides whether this quote ends the string. The rest of the
-      // statement may be part of the literal, so omit it.
+      // If a backslash precedes this quote, a session setting that is unknown here decides whether the string ends. The
+      // rest of the statement may be part of the literal, so omit it.
       guard syntax == .sqlite || backslashes % 2 == 0 else {
         output += [32] + Self.ellipsis
         return at = bytes.count
@@ -97,7 +97,7 @@ package struct StatementDigest {
   private mutating func readName(until end: UInt8) {
     let start = at
     at = bytes[(start + 1)...].firstIndex(of: end).map { $0 + 1 } ?? bytes.count
-    // SQLite takes a word in double quotes for a string if no column has that name.
+    // SQLite takes a word in double quotes for a string if no column has that name, so it may be a literal.
     if syntax == .sqlite, end == 34, !isInNamePosition { return addPlaceholder() }
     output += bytes[start..<at]
   }

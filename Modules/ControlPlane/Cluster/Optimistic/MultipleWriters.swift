@@ -8,7 +8,7 @@ public struct MultipleWriters: ClusterPart {
   /// A deliberate bug that makes the writer commit without comparing results, to prove that the tests detect that.
   package var skipsValidation = false
 
-  /// Describes the feature.
+  /// Creates the cluster part that enables the feature.
   public init() {}
   /// Enables the feature for the endpoints of this process.
   public func add(to configuration: inout ClusterConfiguration) { configuration.multipleWriters = self }

@@ -13,7 +13,7 @@ final class OptimisticConnection: SQLBatchConnection {
   private struct State: Sendable {
     var writer: any SQLConnection
     var open: (pooled: ClusterEndpoint.PooledConnection, record: TransactionRecord)?
-    /// Whether the writer's connection has settings, temporary tables or attached databases, which a reader lacks.
+    /// Whether the writer's connection may have settings, temporary tables or attached databases, which a reader lacks.
     var hasState = false
     var isClosed = false
   }
@@ -95,8 +95,10 @@ final class OptimisticConnection: SQLBatchConnection {
     TransactionBoundary(sql) == .begin && StatementKind(sql).isWhole
       && !["immediate", "exclusive"].contains { sql.lowercased().contains($0) }
   }
-  /// Returns whether a statement's result may depend on earlier statements on the writer's connection, or is too large
-  /// for a `TransactionRecord`.
+  /// Returns whether a statement may read state that earlier statements left on the writer's connection.
+  ///
+  /// It also returns true if the statement's text is too long for a `TransactionRecord`, because the writer has to run
+  /// such a statement too.
   private static func readsState(_ sql: String) -> Bool {
     guard sql.utf8.count <= TransactionRecord.bytesMax else { return true }
     let text = sql.lowercased()
@@ -145,9 +147,9 @@ final class OptimisticConnection: SQLBatchConnection {
     }
     return nil
   }
-  /// Returns the result of a statement, or nil if it has failed or is too large.
+  /// Returns the result of a statement, or nil if the statement fails or its rows are too large to record.
   ///
-  /// The caller then runs the statement on the writer, which reports any error.
+  /// After a nil result, the caller runs the statement on the writer, which reports any error.
   private static func outcome(of sql: String, _ parameters: [SQLValue], isQuery: Bool, on local: any SQLConnection)
     async
     -> TransactionRecord.Outcome?

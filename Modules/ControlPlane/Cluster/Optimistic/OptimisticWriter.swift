@@ -31,7 +31,7 @@ final class OptimisticWriter: Sendable {
     (self.writer, self.local, skipsValidation) = (writer, local, settings.skipsValidation)
   }
 
-  /// Returns whether a text is one statement that changes rows, and can therefore be a transaction.
+  /// Returns whether a text is one statement that changes rows and can run as a tentative transaction of its own.
   ///
   /// A statement that calls a machine learning model is excluded, because its replay would wait for the model while
   /// holding the write lock.
@@ -124,7 +124,9 @@ final class OptimisticWriter: Sendable {
     return try result.get()
   }
 
-  /// Makes attempts, each with a new ticket, until one is not lost; returns whether that was accepted.
+  /// Repeats `attempt` with a new ticket while its verdict is `.lost`, and returns whether the last one was accepted.
+  ///
+  /// It throws after `lossesMax` lost attempts.
   private func attempting(_ attempt: (CommitTicket) async throws(SQLError) -> Verdict) async throws(SQLError) -> Bool {
     var losses = 0
     while true {
@@ -164,7 +166,9 @@ final class OptimisticWriter: Sendable {
   }
 }
 
-/// The session of a closure, which records its statements and keeps it from ending the transaction itself.
+/// The session that is passed to the caller's closure.
+///
+/// It records the statements if `isRecording` is true, and rejects those that would end the transaction.
 private final class RecordingSession: SQLSession {
   private let session: any SQLSession
   private let isRecording: Bool
