@@ -27,7 +27,9 @@ extension BackupDestination {
       mountRecord: cluster.map { $0 + "/backup.mount" })
     return BackupDestination(absolutePath, sink: sink) { $0.hasPrefix("/") ? .directory($0) : nil }
   }
-  /// The default destination of a cluster in files: the folder `backup` in its directory, up to a tenth of the disk.
+  /// The default destination of a cluster that is stored in local files, which is the folder `backup` in its directory.
+  ///
+  /// The backup may use up to a tenth of the disk.
   public static func beside(_ directory: String) -> BackupDestination {
     .directory(
       directory + "/backup", capacity: DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) },

@@ -1,4 +1,4 @@
-// The umbrella: `import Borealis` provides the cluster, its protocols and the plugins that need no other package.
+// `import Borealis` provides the cluster, its plugin protocols and the plugins that need no other package.
 @_exported public import BorealisBackup
 @_exported public import BorealisBackupSink
 @_exported public import BorealisCapacityScaler

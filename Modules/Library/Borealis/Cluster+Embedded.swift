@@ -39,7 +39,7 @@ extension Cluster {
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> Cluster {
     try await start(configuration, defaultEngine: SQLiteEngine())
   }
-  /// Starts a cluster and reports its progress to `start`, which can cancel it.
+  /// Starts a cluster and reports its progress to `start`, through which the caller can also cancel the startup.
   public static func start(
     _ configuration: ClusterConfiguration, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
@@ -86,8 +86,8 @@ extension Cluster {
   }
   /// Starts a cluster in files under `directory`, with six storage nodes in three zones, a writer and 0 to 15 readers.
   ///
-  /// A new volume has six full segments per group (`aurora`). An existing one may also have three full and three tail
-  /// segments (`fullAndTail`).
+  /// A new volume has six full segments per group (`aurora`). An existing volume keeps its policy, which must be either
+  /// `aurora` or `fullAndTail` (three full and three tail segments).
   public static func files(
     _ identifier: String, at directory: String, readers: Int = 1
   ) async throws(ClusterError) -> Cluster {

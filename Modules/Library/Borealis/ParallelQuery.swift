@@ -1,7 +1,8 @@
-/// Has the storage nodes remove the rows and columns that a large scan of SQLite does not need, in parallel.
+/// Makes the storage nodes work in parallel to remove the rows and columns that a large SQLite scan does not need.
 ///
-/// The results stay exactly the same. With PostgreSQL, the number of parallel workers follows the size of the instance
-/// instead. A configuration that enables it for MySQL or MariaDB is refused.
+/// The results stay exactly the same. With PostgreSQL, the storage nodes filter nothing, and this feature instead sets
+/// the number of parallel workers from the size of the instance. A configuration that enables the feature for MySQL or
+/// MariaDB is refused.
 public struct ParallelQuery: ClusterPart {
   /// Creates the configuration part.
   public init() {}

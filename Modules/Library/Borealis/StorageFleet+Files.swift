@@ -13,8 +13,8 @@ extension StorageFleet {
   /// Starts storage nodes in files, with one subdirectory for each node and the volume's metadata beside them.
   ///
   /// The first call creates the volume's identity, and later calls open the existing nodes. A node whose directory has
-  /// disappeared stays stopped, as `startFailure(of:)` reports, because it has lost data that it acknowledged. A spare
-  /// replaces it.
+  /// disappeared stays stopped, because it has lost data that it acknowledged; `startFailure(of:)` reports this. A
+  /// spare replaces the node, if there is one.
   ///
   /// - Throws: `.locked` if another process is using the directory, `.cannotOpen` or `.noSpace`.
   public static func files(

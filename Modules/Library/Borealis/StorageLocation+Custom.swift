@@ -39,7 +39,7 @@ extension StorageLocation {
               advice: "check the storage that the custom backend uses")
         }
       }
-      // Without any node, recovery could only wait for its timeout.
+      // If no node has started, throw the first node's error now. Recovery would otherwise wait until its timeout.
       let failures = fleet.topology.compactMap { fleet.startFailure(of: $0.node) }
       guard failures.count == fleet.topology.count, let first = failures.first else { return fleet }
       fleet.stop()

@@ -73,10 +73,12 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
 
   /// Records and returns the observation for the time between two consecutive samples, or nil if it is unobserved.
   ///
-  /// The time is available only if both samples show the same writer, and no commit has waited from one to the other.
+  /// The time is available only if both samples show the same writer, ready to commit. For this process's own writer,
+  /// the VDL must also have advanced if both samples show waiting commits. A new volume epoch does not count as another
+  /// writer if the cluster is paused in either sample.
   @discardableResult
   package mutating func observe(from old: Sample, to new: Sample) -> Observation? {
-    // The process was suspended, or the clock was set.
+    // The time is unobserved if the process was suspended between the samples, or if the clock was set.
     guard new.uptime &- old.uptime <= Self.gapMax, new.time > old.time, new.time - old.time <= Self.gapMax else {
       return nil
     }

@@ -9,8 +9,8 @@ import Foundation
 /// *copy*, which runs beside it. The secrets and the parameters that may hold credentials are encrypted under the
 /// superuser's password.
 ///
-/// A backup has only the latest definition. It also works with older data, because a writer raises parameters such as
-/// `max_prepared_transactions` to the values that its data requires.
+/// A backup has only the latest definition. That definition also works for a restore to an earlier time, because a
+/// writer raises parameters such as `max_prepared_transactions` to the values that its data requires.
 package struct BackupDefinition: Sendable {
   /// The stored object.
   private struct Document: Codable {
@@ -217,7 +217,7 @@ extension BackupDefinition {
   package static func names(in history: BackupHistory) async throws(BackupSinkError) -> [String] {
     try await history.place.sink.list(folder(of: history), after: nil, limit: 1000).map(\.name)
   }
-  /// Returns the definition in a backup, or nil if it was made by an earlier release or by a Swift program.
+  /// Returns the definition in a backup, or nil if it has none, as with backups of earlier releases or Swift programs.
   package static func read(from history: BackupHistory) async throws -> BackupDefinition? {
     guard let (name, text) = try await newest(in: history) else { return nil }
     return try BackupDefinition(text: text, at: "the cluster definition \(history.place.address)/\(name)")
@@ -242,7 +242,7 @@ extension BackupDefinition {
       do throws(BackupSinkError) {
         return (name, String(decoding: try await history.place.sink.read(name, nil), as: UTF8.self))
       } catch {
-        // A running cluster may have replaced it since it was listed.
+        // A running cluster may have replaced the definition since it was listed.
         attempts += 1
         guard error.code == .notFound, attempts < 3 else { throw error }
       }

@@ -33,7 +33,7 @@ package struct ClusterDefinition: Codable, Hashable, Sendable {
   /// The number of the latest change.
   package var revision: Int { entries.values.map(\.revision).max() ?? 0 }
 
-  /// The definition without any settings but the parameters that all hosts and Regions share.
+  /// A copy of the definition with only the server parameters that all hosts and Regions share.
   package var sharedParameters: ClusterDefinition {
     var shared = self
     shared.entries = entries.filter { $0.key.hasPrefix(ClusterFile.key(ofParameter: "")) }

@@ -8,8 +8,8 @@ public enum ClusterDirectory {
 
   /// Creates the directory if it is missing, and refuses one to which another user could have written.
   ///
-  /// The process trusts the passwords, certificates and links in it, and in `/tmp` any user could create the directory
-  /// first.
+  /// The check is needed because the process trusts the passwords, certificates and links in the directory. Under a
+  /// shared parent such as `/tmp`, another user could have created the directory first.
   ///
   /// - Throws: An error that says what is wrong with the directory and what to do.
   public static func prepare(_ directory: String) throws(ControlError) {
@@ -23,7 +23,7 @@ public enum ClusterDirectory {
         """)
     }
     var path = directory
-    // With a trailing slash, the system would follow a symbolic link.
+    // With a trailing slash, `lstat` would follow a symbolic link instead of reporting it.
     while path.count > 1, path.hasSuffix("/") || path.hasSuffix("/.") { path.removeLast() }
     let parent = URL(fileURLWithPath: path).deletingLastPathComponent().path
     // If this fails, the next step fails too and gives the reason.

@@ -45,7 +45,7 @@ extension ClusterFile {
     #endif
     return nil
   }
-  /// Refuses a change after which commits in the spool would not reach their backup; blocks.
+  /// Refuses invalid backup settings, and a change after which spooled commits would not reach their backup; blocks.
   func checkBackupChange(from old: ClusterFile, in directory: String) throws(ControlError) {
     if backupSpool == true, old.backupSpool != true, backupTo == nil || backupTo == Self.noBackup {
       throw ControlError("--backup-spool requires a backup destination; specify one with --backup-to")
@@ -86,9 +86,10 @@ extension ClusterFile {
   ///
   /// The spool starts forwarding at once, so only the process that runs the cluster may call this.
   public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
-    // A directory sink records its mount point at its first use, so that it later notices a missing mount. A host uses
-    // the sink only while it runs the writer, so this listing causes a first use now. An error is ignored, because the
-    // next use of the sink reports a problem that persists.
+    // A directory sink records its mount point at its first use, so that it later notices a missing mount. A host would
+    // first use the sink when it runs the writer, and the mount could be gone by then. This listing makes the sink
+    // record the mount point now. An error is ignored, because the next use of the sink reports a problem that
+    // persists.
     if host != nil, let sink = configuration.backup.place?.storedSink as? DirectoryBackupSink {
       Task { _ = try? await sink.list("histories/", after: nil, limit: 1) }
     }

@@ -46,7 +46,9 @@ extension ClusterFile {
     return list.isEmpty ? "none" : list.joined(separator: ",")
   }
 
-  /// Sets a setting, or a member such as `proxy.port`, from a user's text; `default` resets it; may block.
+  /// Sets a setting, or a member such as `proxy.port`, from a user's text; may block.
+  ///
+  /// The text `default` resets the value.
   package mutating func assign(_ name: String, _ text: String, option: String? = nil) throws(ControlError) {
     let setting = try ClusterSetting.named(name)
     do {
@@ -69,7 +71,9 @@ extension ClusterFile {
       throw ControlError("invalid value\(shown) for \(option ?? name): \(error)")
     }
   }
-  /// Sets a setting or one of its members, with all the checks of a file that is read; `null` resets it.
+  /// Sets a setting or one of its members from JSON; `null` resets it.
+  ///
+  /// The result is validated in the same way as a `cluster.json` that is read from disk.
   package mutating func assign(_ name: String, json: String) throws {
     func replacing(_ path: ArraySlice<String>, in object: JSONValue?) throws -> JSONValue? {
       guard let first = path.first else { return json == "null" ? nil : try JSONValue(parsing: Array(json.utf8)) }

@@ -7,7 +7,7 @@ import Foundation
 // `hostSettings`. Every other key begins with a prefix that names one host or Region.
 extension ClusterFile {
   private static var table: [ClusterSetting] { ClusterSetting.all.filter { $0.scope != .file && !$0.holdsParameters } }
-  /// The settings that are the same on all hosts of a cluster, and that each Region has for itself.
+  /// The settings that are the same on all hosts of a cluster, but can differ between Regions.
   package static var hostSettings: [String] { ClusterSetting.all.filter { $0.scope == .region }.map(\.name) }
   private static let parameterPrefix = "parameters/"
 

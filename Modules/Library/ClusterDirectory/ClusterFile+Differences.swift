@@ -49,7 +49,7 @@ extension ClusterFile {
     file.endpoints = endpoints.map {
       Endpoint(name: $0.name, kind: $0.kind, only: $0.only?.map(position), allExcept: $0.allExcept?.map(position))
     }
-    // `summary` describes these completely, with their defaults.
+    // `summary` already compares the following settings, and treats an omitted value as equal to its default.
     file.ports = nil
     file.backupDays = nil
     file.storageTier = nil

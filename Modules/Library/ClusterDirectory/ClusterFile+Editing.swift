@@ -29,7 +29,7 @@ extension ClusterFile {
     return Written(file: merged, putAside: aside)
   }
 
-  /// Returns `found` with the changes from `before` to this file.
+  /// Applies the differences between `before` and `self` to `found`, and returns the result.
   package func applyingChanges(since before: ClusterFile, to found: ClusterFile) -> ClusterFile {
     guard found != before else { return self }
     var merged = found
@@ -77,7 +77,8 @@ extension ClusterFile {
   }
   /// Ensures that the merged file has exactly one writer.
   ///
-  /// It has none if a failover has promoted an instance that the user has meanwhile removed from the file.
+  /// For example, the merge leaves no writer if a failover has promoted an instance that the user has meanwhile removed
+  /// from the file.
   private mutating func keepOneWriter(as running: ClusterFile) {
     guard instances.count(where: { $0.role == .writer }) != 1 else { return }
     guard !instances.isEmpty else { return instances = running.instances }

@@ -89,7 +89,7 @@ extension ClusterFile {
     guard let key else { return }
     try KeyName.check(key, isOutside: [directory] + [backupTo].compactMap(\.self).filter { $0.hasPrefix("/") })
   }
-  /// Refuses an allow-list with an entry that is not a network.
+  /// Parses an allow-list, and throws if it is too long or has an entry that is not a network.
   package static func networks(_ texts: [String]) throws(ControlError) -> [NetworkRange] {
     guard texts.count <= 1000 else { throw ControlError("an allow-list can have at most 1000 networks") }
     return try texts.map { text throws(ControlError) in

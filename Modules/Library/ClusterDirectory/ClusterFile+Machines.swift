@@ -10,7 +10,7 @@ extension ClusterFile {
   package func security(in directory: String) -> TCPOptions.Security {
     TCPOptions.Security(bundle: bundlePath(in: directory), isInsecure: insecure == true)
   }
-  /// A relative path starts at the cluster's directory.
+  /// Returns the path of the bundle, and resolves a relative path against the cluster directory.
   private func bundlePath(in directory: String) -> String? {
     bundle.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
   }
@@ -60,7 +60,7 @@ extension ClusterFile {
     options.waitsForSecondary = region.waitsForSecondary == true
     return options
   }
-  /// The address on which the endpoints and servers of a host or a Region listen, or nil for any other cluster.
+  /// The configured listening address of a host or a Region, without its port, or nil for any other cluster.
   package var listeningHost: String? { (host?.listen ?? region?.listen).flatMap { try? TCPAddress($0).host } }
   /// The names and addresses by which clients reach the address in `listen`; connection strings use the first.
   package var listenNames: [String] {

@@ -6,7 +6,7 @@ import Foundation
 // Parses `cluster.json`, and reports each error with its line. Unknown keys are errors, because the cluster would
 // silently drop them when it next rewrites the file.
 extension ClusterFile {
-  /// The valid values of the settings and members whose value is a keyword.
+  /// The valid keywords for each JSON key that takes a keyword, including nested keys such as an instance's `role`.
   private static var choices: [String: [String]] {
     var choices = [
       "role": ["writer", "reader"], "size": InstanceClass.all.map(\.name), "kind": ["any", "reader"],

@@ -41,7 +41,7 @@ public struct ClusterFile: Sendable, Hashable {
   public struct Host: Codable, Sendable, Hashable {
     /// Its name.
     public var name: String
-    /// Its `host:port` address; the endpoints of a server engine listen on the same host.
+    /// Its `host:port` address; the endpoints of a server engine use the same host name or IP address.
     public var listen: String
     /// The members of etcd.
     public var etcd: [String]
@@ -57,7 +57,7 @@ public struct ClusterFile: Sendable, Hashable {
   public struct Region: Codable, Sendable, Hashable {
     /// Its name.
     public var name: String
-    /// Its `host:port` address; the endpoints of a server engine listen on the same host.
+    /// Its `host:port` address; the endpoints of a server engine use the same host name or IP address.
     public var listen: String
     /// The comma-separated addresses of the Regions through which it has joined, or nil for the first Region.
     public var follow: String?
@@ -111,7 +111,7 @@ public struct ClusterFile: Sendable, Hashable {
   public var parameters: [String: String]?
   /// Parameters that override `parameters` on this host or in this Region only.
   public var localParameters: [String: String]?
-  /// Further host names and IP addresses for the certificates of a server engine, such as that of a load balancer.
+  /// Further host names and IP addresses, such as a load balancer's, to include in a server engine's certificates.
   public var serverNames: [String]?
   /// The backup destination: a directory, `s3://bucket/prefix`, `none`, or nil for the folder `backup`.
   public var backupTo: String?
@@ -155,7 +155,7 @@ public struct ClusterFile: Sendable, Hashable {
   public var auditSQL: Bool?
   /// For how many days audit records are kept; nil for 90.
   public var auditDays: Int?
-  /// Whether the first start is incomplete, so that the next start may still choose all settings.
+  /// Whether the first start is incomplete, so that the next start may still change the initial settings.
   public var isBegun: Bool?
   /// The IP address of the endpoints and the proxy, or `0.0.0.0` for all addresses; nil for the loopback interface.
   public var listen: String?
@@ -236,8 +236,8 @@ public struct ClusterFile: Sendable, Hashable {
   /// Records the instances, endpoints and ports that a running cluster has now.
   public mutating func update(from status: ClusterStatus, _ customEndpoints: [CustomEndpoint]) {
     let before = instances
-    // Readers from auto scaling are not saved, because the scaler adds them again. Such a reader is saved only if it
-    // has become the writer, or if a custom endpoint lists it, because listed instances must exist when the cluster
+    // A reader that auto scaling has added is normally omitted, because the scaler adds it again. It is saved only if
+    // it has become the writer, or if a custom endpoint lists it, because listed instances must exist when the cluster
     // starts.
     let named = Set(status.endpoints.flatMap { ($0.staticMembers ?? []) + ($0.excludedMembers ?? []) })
     let kept = status.instances.filter { $0.isScaled != true || $0.role == "writer" || named.contains($0.identifier) }
@@ -306,7 +306,7 @@ public struct ClusterFile: Sendable, Hashable {
   ) throws(ControlError) -> ClusterConfiguration {
     try configuration(in: directory, engine: server, over: nil)
   }
-  /// Returns the configuration, with the parts of `base` that no setting describes.
+  /// Returns the configuration, and takes from `base` whatever the settings of this file do not describe.
   package func configuration(
     in directory: String, engine server: (any ComputeEngine)?, over base: ClusterConfiguration?
   )

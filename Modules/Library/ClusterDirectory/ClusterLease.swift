@@ -4,8 +4,8 @@ import BorealisSystem
 /// The lock file `up.pid`, called the lease, which shows whether a process runs the cluster in a directory.
 ///
 /// `borealis up` locks the file and writes its process ID to it, so an ID without a lock means that the process was
-/// killed. A graceful stop or `borealis down` empties the file.
-/// It contains only that ID, so that `kill $(cat up.pid)` works. Its inode is recorded in `up.inode`.
+/// killed. A graceful stop or `borealis down` empties the file. The file contains nothing but the ID, so that
+/// `kill $(cat up.pid)` works. The file's inode is recorded in `up.inode`.
 public final class ClusterLease: Sendable {
   /// The state of the cluster's process.
   public enum State: Hashable, Sendable {
@@ -67,9 +67,9 @@ public final class ClusterLease: Sendable {
     guard flock(file, LOCK_EX | LOCK_NB) == 0 else { return nil }
     return lease
   }
-  /// Writes this process's ID to the file, and returns whether it still had the ID of a process that was killed.
+  /// Writes this process's ID to the file, and returns whether it replaced the ID of a process that was killed.
   ///
-  /// - Throws: An error if the file cannot be written; after a kill, the cluster then counts as stopped.
+  /// - Throws: An error if `up.pid` or `up.inode` cannot be written.
   public func mark() throws(ControlError) -> Bool {
     let wasMarked = Self.number(in: descriptor, as: Int32.self) != nil
     // The inode is written first, because `isCopy` would be true for a new process ID with an outdated inode.

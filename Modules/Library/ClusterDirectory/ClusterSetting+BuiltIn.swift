@@ -69,7 +69,7 @@ extension ClusterSetting {
       "parallelQuery", \.parallelQuery, .region, .restart, copy: .restore, since: "0.3.0", default: "false",
       "Whether large scans run in parallel.", needs: .parallelQuery, formatLevel: 3,
       apply: { if $0 == true { ParallelQuery().add(to: &$1) } else { $1.features.hasParallelQuery = false } }),
-    // Models are never restored, because a tampered backup could otherwise send query data to any URL.
+    // A restore never takes this setting from the backup, where an attacker could have set a URL to receive query data.
     Self(
       "models", \.models, .region, .restart, copy: .never, since: "0.3.0",
       "The models that SQL can call, each as `KIND:URL,OPTION=VALUE,…`.", needs: .models, formatLevel: 3,

@@ -23,7 +23,7 @@ package struct ClusterSetting: Sendable {
     case live
     case restart
     case creation
-    /// Only this command changes the setting.
+    /// Only the command that the associated value names changes the setting.
     case command(String)
     /// Borealis maintains the value; `borealis set` does not list it, and a restore does not report a change in it.
     case bookkeeping
@@ -146,7 +146,7 @@ extension ClusterFile: Codable {
     let container = try decoder.container(keyedBy: ClusterSetting.Key.self)
     for setting in ClusterSetting.all { try setting.decode(container, &self) }
   }
-  /// Encodes the settings that do not have their defaults, because earlier releases refuse unknown keys.
+  /// Encodes only the settings that are set, so that an unused key cannot make an earlier release refuse the file.
   public func encode(to encoder: any Encoder) throws {
     var container = encoder.container(keyedBy: ClusterSetting.Key.self)
     for setting in ClusterSetting.all { try setting.encode(self, &container) }

@@ -2,8 +2,9 @@ import BorealisSystem
 
 /// The file `ports.json`, in which a host of a managed cluster publishes the ports on which it accepts clients.
 ///
-/// If the API service spans several machines, each endpoint and instance has an IPv4 address, and these differ only in
-/// the last byte. The service listens on those addresses, and forwards connections to the ports in this file.
+/// If the API service spans several machines, each endpoint and instance of a cluster has an IPv4 address, and these
+/// differ only in the last byte. The service listens on those addresses, and forwards connections to the ports in this
+/// file.
 package struct HostPorts: Codable, Equatable, Sendable {
   private var format = 1
   /// The ports by the last byte of the endpoint's address; an instance is listed only while it is available.

@@ -6,7 +6,9 @@ import Synchronization
 ///
 /// Register them before `BorealisCommand.main()` or `Deployment.start`. A registration lasts as long as the process.
 public enum PluginRegistry {
-  /// Opens the backend of a storage node, given the text after `NAME:` in the setting and the cluster's directory.
+  /// Opens the backend of a storage node.
+  ///
+  /// `argument` is the text after the colon in `--set backend=NAME:ARGUMENT`, and `directory` is the cluster directory.
   public typealias OpenBackend =
     @Sendable (NodePlacement, _ argument: String, _ directory: String) throws -> any StorageBackend
   struct State: Sendable {
@@ -30,7 +32,7 @@ public enum PluginRegistry {
   public static func register(_ resolver: any EndpointResolver, as name: String) {
     state.withLock { $0.resolvers[name] = resolver }
   }
-  /// Registers a scaler under a name in lowercase, for `--class NAME`.
+  /// Registers a scaler, for `--class NAME`; the name is converted to lowercase.
   public static func register(_ scaler: any CapacityScaler, as name: String) {
     NamedScalers.capacity.withLock { $0[name.lowercased()] = scaler }
   }

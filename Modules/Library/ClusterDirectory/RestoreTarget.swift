@@ -16,7 +16,7 @@ package final class RestoreTarget {
   package let path: String
   /// The subdirectory in which the cluster is built.
   package var staging: String { "\(path)/\(Self.stagingName)" }
-  /// The name of the hold that an interrupted attempt may have left in its backup.
+  /// The name of the hold that an interrupted attempt may have left in the backup that it was restoring.
   package let abandonedHold: String?
   private let lock: Int32
   private let wasCreated: Bool
@@ -41,7 +41,10 @@ package final class RestoreTarget {
       throw ControlError("cannot create the cluster: \(directory) is not empty; specify a new directory")
     }
   }
-  /// Throws if a restore into a directory without `cluster.json` has begun, so that no empty cluster is created there.
+  /// Throws if a directory contains an unfinished restore or clone.
+  ///
+  /// Such a directory has no `cluster.json` yet, so a caller could otherwise take it for a new directory, and create an
+  /// empty cluster there.
   package static func checkNoneIsUnfinished(in directory: String) throws(ControlError) {
     guard Files.exists("\(directory)/\(stagingName)") else { return }
     throw ControlError(

@@ -66,8 +66,8 @@ package final class SharedDirectory: Sendable {
   ) throws(ControlError) -> SharedDirectory {
     let occupied = ControlError("\(address.text) already contains a volume; choose another name with rados:POOL/NAME")
     let storage = try convertingErrors(address.connect)
-    // The location is checked for a volume both before and after it is locked. Without the first check, locking an
-    // occupied location would fence the cluster that uses it, if that cluster were briefly unresponsive.
+    // The location is checked for a volume both before and after it is locked. Locking fences a previous holder that
+    // does not respond, so without the first check it could stop a running cluster that is only slow.
     guard try convertingErrors(storage.metadata) == nil else { throw occupied }
     try convertingErrors { () throws(StorageBackendError) in
       try storage.check(policy)

@@ -82,7 +82,8 @@ package struct StorageAddress: Sendable {
 
   /// Returns the error for a volume that should exist.
   ///
-  /// Creating it instead would start an empty database on a machine that is configured for the wrong Ceph cluster.
+  /// The volume is not created instead, because a machine that is configured for the wrong Ceph cluster would then
+  /// start an empty database.
   static func missingVolume(_ address: String) -> StorageBackendError {
     StorageBackendError(
       .cannotOpen, operation: "open", file: nil, detail: "the volume of this cluster is missing from \(address)",

@@ -4,7 +4,7 @@ import Borealis
 public enum ShellWord {
   /// Returns a text as one shell word.
   ///
-  /// `quotes` is the preferred quotation mark, or empty for none. It is used unless the shell would then interpret a
-  /// character of the text.
+  /// `quotes` is the preferred quotation mark, or empty for none. A text with special characters is put in single
+  /// quotes instead.
   public static func quoted(_ text: String, in quotes: String = "") -> String { text.asShellWord(in: quotes) }
 }

@@ -35,7 +35,7 @@ package struct UsageFile: Codable, Sendable, Hashable {
     }
   }
 
-  /// Adds usage to the day of a time in nanoseconds since 1970.
+  /// Adds usage to the day that contains `time`, which is in nanoseconds since 1970.
   package mutating func add(_ usage: Usage, at time: UInt64) {
     days[String(utc(time).prefix(10)), default: Usage()].add(usage)
     for day in days.keys.sorted().dropLast(Self.daysMax) { days[day] = nil }

@@ -83,7 +83,8 @@ public enum ProcessTable {
       return nil
     }
     for line in locks.split(separator: "\n") {
-      // "1: FLOCK  ADVISORY  WRITE 4711 08:01:1234567 0 EOF"; a waiting process has an arrow after the number.
+      // A holder's line has the form "1: FLOCK ADVISORY WRITE 4711 08:01:1234567 0 EOF". The line of a waiting process
+      // has "->" before "FLOCK", and so does not match.
       let parts = line.split(separator: " ")
       guard parts.count >= 6, parts[1] == "FLOCK", parts[5].hasSuffix(":\(status.st_ino)"),
         let process = Int32(parts[4]),

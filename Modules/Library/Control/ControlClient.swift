@@ -71,7 +71,7 @@ public final class ControlClient {
   /// May be called from a signal handler.
   public func interrupt() { socket.shutdown() }
 
-  /// Sends a request, passes each line of the reply to `body`, and returns the text of `done`.
+  /// Sends a request, passes each line of the reply before the final `done` to `body`, and returns the text of `done`.
   ///
   /// - Throws: The error in the reply, or an error for a broken connection.
   @discardableResult
@@ -88,9 +88,9 @@ public final class ControlClient {
     }
     throw ControlError("the cluster stopped before it replied", .changing)
   }
-  /// Sends a request that a responsive cluster answers at once.
+  /// Sends a request like `ask(_:_:)`, with a timeout in seconds for each read of the reply, or with none for 0.
   ///
-  /// - Throws: Also an error if no reply arrives within the timeout.
+  /// - Throws: The errors of `ask(_:_:)`, or an error if the timeout expires.
   @discardableResult
   public func ask(
     _ request: ControlRequest, within seconds: Int, _ body: (ControlReply) -> Void = { _ in }

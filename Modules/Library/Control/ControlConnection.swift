@@ -25,7 +25,7 @@ struct ControlConnection {
         next = try socket.read(ControlRequest.self)
       }
     } catch {
-      // The client has disconnected or sent an invalid request, so the error cannot be reported to it.
+      // The client has disconnected or sent an invalid request. In both cases, the connection ends without a reply.
     }
   }
 

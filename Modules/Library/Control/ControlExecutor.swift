@@ -7,7 +7,7 @@ import Foundation
 private struct EngineFailure: Error, CustomStringConvertible {
   let text: String
   let isOutcomeUnknown: Bool
-  // The text already says if the outcome is unknown.
+  // `isOutcomeUnknown` adds nothing to the description, because `text` already mentions an unknown outcome.
   var description: String { text }
 }
 
@@ -16,7 +16,7 @@ public final class ControlExecutor: SQLExecutor {
   private let directory: String
   private let endpoint: String
   private var client: ControlClient
-  /// The instance that it is connected to.
+  /// The name of the instance to which the executor is connected.
   public private(set) var instance = ""
   /// Whether a transaction is open.
   public private(set) var isInTransaction = false
@@ -39,7 +39,9 @@ public final class ControlExecutor: SQLExecutor {
   /// Reports the progress of long statements to `report`.
   public func onProgress(_ report: ((String) -> Void)?) { progress = report }
 
-  /// The maximum size of a statement in bytes, which is limited because both sides hold several copies of it.
+  /// The maximum size of a statement in bytes.
+  ///
+  /// The limit bounds memory use, because this process and the cluster each hold several copies of a statement.
   private static let statementMax = 256 << 20
 
   /// Reconnects if necessary, and refuses a statement that is too large.
@@ -54,7 +56,8 @@ public final class ControlExecutor: SQLExecutor {
     if isBroken {
       client = try ControlClient(directory: directory)
       // If the connection broke during COMMIT, the transaction is over, with an unknown outcome. Any other open
-      // transaction was rolled back. `lost` makes the cluster refuse its remaining statements, which would autocommit.
+      // transaction was rolled back. `lost` makes the cluster refuse the remaining statements of that transaction,
+      // which would otherwise autocommit.
       isInTransaction = isInTransaction && TransactionBoundary(last) != .commit
       instance = try client.ask(
         ControlRequest("connect", ["endpoint": endpoint, "lost": isInTransaction ? "yes" : "no"]))

@@ -47,7 +47,7 @@ public enum ControlReply: Codable, Sendable, Hashable {
   case error(text: String, code: String, isOutcomeUnknown: Bool, isInTransaction: Bool)
 }
 
-/// A SQL value in JSON: null, a number, a string, `{"real": BITS}` or `{"blob": "00ff"}`.
+/// A SQL value in JSON: null, an integer, a string, `{"real": BITS}` or `{"blob": "00ff"}`.
 public enum ControlValue: Codable, Sendable, Hashable {
   case null
   case integer(Int64)
@@ -99,7 +99,7 @@ public enum ControlValue: Codable, Sendable, Hashable {
       self = .text(try single.decode(String.self))
     }
   }
-  /// Writes a value; a real as its bit pattern, which JSON does not round.
+  /// Writes a value; a floating-point number is written as its bit pattern, so that it is not rounded.
   public func encode(to encoder: any Encoder) throws {
     switch self {
     case .null:

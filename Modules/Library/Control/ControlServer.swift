@@ -35,7 +35,7 @@ public final class ControlServer: Sendable {
   ///
   /// Until `serve` is called, clients receive the progress of the start.
   /// - Parameters:
-  ///   - start: The start.
+  ///   - start: The source of the progress reports.
   ///   - onStop: Called on a request to stop, also during the start.
   /// - Throws: An error if another process listens there.
   public convenience init(
@@ -125,7 +125,7 @@ public final class ControlServer: Sendable {
     while server()?.isClosed.load(ordering: .acquiring) == false {
       let descriptor = acceptNext(listener)
       guard descriptor >= 0 else {
-        // This usually means that no file descriptor is free, so the client is accepted later.
+        // A failure usually means that no file descriptor is free. The client stays queued, so try again after a pause.
         if errno != EINTR { usleep(100_000) }
         continue
       }

@@ -61,7 +61,8 @@ extension ControlSession {
     connection = new
     return new
   }
-  /// Waits for the writer lease if it has expired, and returns false if the connection's writer may have been replaced.
+  /// Waits until an expired writer lease is renewed, and returns false if the connection's writer may have been
+  /// replaced.
   private func mayUse(_ open: any SQLConnection) -> Bool {
     let (cluster, instance) = (cluster, open.instance)
     guard cluster.isHeld(instance) else { return true }
@@ -177,7 +178,7 @@ extension ControlSession {
     case .begin? where failure == nil: transaction = .open
     default:
       guard transaction == .open, let failure else { return }
-      // An unknown outcome means that the statement was a commit, which ends the transaction either way.
+      // An unknown outcome means that the statement attempted a commit, which ends the transaction either way.
       transaction = (failure as? SQLError)?.isOutcomeUnknown == true ? .none : .lost
     }
   }

@@ -104,7 +104,7 @@ final class ControlSession {
     }
   }
 
-  /// Blocks until `body` has finished, and reports the cluster's current activity to the client every two seconds.
+  /// Blocks until `body` has finished, and every two seconds reports any new activities of the cluster to the client.
   private func waitReportingProgress<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
     let work = Work { [caller = socket.caller] in
       try await ManagementAudit.$caller.withValue(caller) { try await body() }

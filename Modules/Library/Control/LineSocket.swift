@@ -7,7 +7,7 @@ import BorealisSystem
 final class LineSocket {
   /// The maximum size of a request in bytes; replies have no limit, because one row can have any size.
   ///
-  /// This exceeds the longest statement with its escapes (`ControlExecutor.statementMax`).
+  /// The longest allowed statement (`ControlExecutor.statementMax`) fits, even after JSON escaping.
   private static let requestMax = 1 << 30
   private let lineMax: Int
   private let descriptor: Int32
@@ -55,7 +55,7 @@ final class LineSocket {
     }
   }
 
-  /// Returns the next line, or nil at the end.
+  /// Returns the next line, or nil once the other side has closed the connection.
   func readLine() throws(ControlError) -> [UInt8]? {
     while true {
       if let end = buffer[scanned...].firstIndex(of: 10) {

@@ -9,7 +9,8 @@ import Synchronization
 extension LineSocket {
   /// Sends the past events, and then new ones for as long as the client is connected.
   ///
-  /// The caller subscribes to `stream` before it reads `past`, so an event can be in both. It is sent only once.
+  /// The caller subscribes to `stream` before it reads `past`, so an event can be in both. Such an event is sent only
+  /// once.
   func write(_ past: [ClusterEvent], then stream: AsyncStream<ClusterEvent>?) throws {
     for event in past { try write(event: event) }
     guard let stream else { return }
@@ -45,13 +46,13 @@ extension LineSocket {
 
 /// One listener's position in the events, for one task at a time.
 private final class EventIterator: @unchecked Sendable {
-  // @unchecked: the session's thread waits for each `next` before it calls again.
+  // @unchecked: the thread that serves the client waits for each `next` before it calls again.
   private var iterator: AsyncStream<ClusterEvent>.Iterator
   init(_ stream: AsyncStream<ClusterEvent>) { iterator = stream.makeAsyncIterator() }
   func next() async -> ClusterEvent? { await iterator.next() }
 }
 
-/// Runs `body` as a task and blocks until it ends; the thread must not belong to Swift's pool.
+/// Runs `body` as a task and blocks until it ends; the thread must not belong to Swift's cooperative thread pool.
 public func wait<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
   try Work(body).result()
 }

@@ -68,7 +68,7 @@ extension RegionHost {
     return await rpc.exchange(RegionRequest.definition(text), .region, with: peers.map(\.peer))
   }
 
-  /// Returns the definition and the name of the Region that `options` follows, or nil if it provides none.
+  /// Asks the first Region in `options.following` for its definition and its name, and returns nil if that fails.
   package static func definition(of cluster: String, followedBy options: Options) async -> (String, region: String)? {
     guard let address = options.following.first.flatMap({ try? TCPAddress($0) }),
       let rpc = await onThread({ try? RPCEndpoint(cluster: cluster, options.security, listening: nil) })

@@ -83,7 +83,7 @@ public struct Deployment: Sendable {
     }
   }
 
-  /// The cluster that has the writer now: the only cluster of this process, or that of the primary Region.
+  /// The primary Region's cluster if this process runs all Regions, and otherwise the only cluster of this process.
   ///
   /// - Throws: `.refused` while the primary Region is lost, and `.stopped` if no Region is running.
   public var primary: Cluster {
@@ -99,14 +99,14 @@ public struct Deployment: Sendable {
     }
   }
 
-  /// The global database, for switchovers and for access to each Region, or nil if there are no Regions.
+  /// The global database, for switchovers and for access to each Region, or nil unless this process runs all Regions.
   public var globalDatabase: GlobalDatabase? {
     if case .global(let database) = running { database } else { nil }
   }
 
-  /// This process's host of a multi-host cluster, or nil if the cluster has no other hosts.
+  /// This process's host of a multi-host cluster, or nil if the deployment is of another kind.
   public var host: ClusterHost? { if case .host(let host) = running { host } else { nil } }
-  /// This process's Region, or nil if the other Regions are not in other processes.
+  /// This process's Region, or nil if there are no Regions or this process runs all of them.
   public var region: RegionHost? { if case .region(let region) = running { region } else { host?.region } }
 
   /// Stops all instances and storage nodes gracefully; acknowledged commits are already durable.

@@ -35,7 +35,8 @@ final class RPCEndpoint: MessageReceiver {
     let end: CheckedContinuation<Result<[UInt8], Failure>, Never>
     /// The probe rounds left until the call times out.
     ///
-    /// Each response resets it to `timeoutRounds`. `unconnected` counts the consecutive rounds without a connection.
+    /// Each `working` response resets it to `timeoutRounds`, and for a SQL call so does any notice from the peer.
+    /// `unconnected` counts the consecutive rounds without a connection.
     var rounds = 0
     var timeoutRounds = 0
     var unconnected = 0
@@ -368,7 +369,7 @@ final class RPCEndpoint: MessageReceiver {
         })
     }
   }
-  /// Sends a reply, and keeps it until the caller acknowledges it.
+  /// Sends a reply, and keeps it until the caller acknowledges it or `kept` milliseconds have passed.
   private func deliver(_ reply: Encoded, _ key: Key) {
     let isSent = send(reply, to: key.caller)
     let now = SystemClock.now

@@ -68,7 +68,7 @@ struct RPCMessage: Hashable, Sendable {
 extension RPCMessage {
   /// The sender of a message that may otherwise be unreadable.
   ///
-  /// Every version keeps the sender at this offset.
+  /// This works because every version of the encoding has the sender at byte offset 3.
   static func sender(of bytes: [UInt8]) -> PeerID? {
     bytes.count >= headerBytes ? PeerID(rawValue: number(in: bytes, at: 3)) : nil
   }
@@ -89,8 +89,9 @@ extension RPCMessage {
 extension Encodable {
   /// The JSON encoding with sorted keys, so that equal values have equal bytes.
   ///
-  /// The result is empty if encoding fails, which only a non-finite floating-point number can cause. No stored type has
-  /// floating-point fields, and a receiver treats an empty message as unreadable.
+  /// The result is empty if encoding fails, which only a non-finite floating-point number can cause. That is harmless:
+  /// the types that are stored in this encoding have no floating-point fields, and the receiver of a message treats an
+  /// empty body as unreadable.
   var json: [UInt8] {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

@@ -26,7 +26,8 @@ final class SecretReplica: Sendable {
   func read() -> [String: String] { files.read() }
   /// Returns the reply to a host or Region that asks for the secrets; blocks.
   ///
-  /// An incomplete set is never sent, because the receiver would remove its own copies of the files that the set lacks.
+  /// If a file cannot be read, the reply is an error. Sending only the other files would make the receiver remove its
+  /// own copy of the unreadable one.
   func reply() -> HostReply {
     do { return .secrets(try files.readAll()) } catch {
       let message = "the database credentials cannot be copied to other hosts or Regions: \(error)"
@@ -71,7 +72,9 @@ final class SecretReplica: Sendable {
     await onThread { [self] in if accepts(password, at: writer) == true { store(password) } }
   }
 
-  /// Stores `other` and returns false if the database accepts it, or else returns whether it accepts `own`; blocks.
+  /// Returns whether the database accepts `own` but not `other`; blocks.
+  ///
+  /// If the database accepts `other`, that password is stored in place of `own`.
   private func prefers(_ own: String, to other: String?, at writer: EngineAddress) -> Bool {
     if let other, accepts(other, at: writer) == true {
       // Do not overwrite a password that an operator has written during the check; the next `adopt` compares it.

@@ -9,7 +9,7 @@ import BorealisTCP
 package final class ServiceLink: Sendable {
   /// Why a call has no reply.
   package enum Failure: Error {
-    /// The other process has not received the request.
+    /// The request was not carried out, because the other process has not received it or could not decode it.
     case notSent
     /// The request may have been carried out.
     case outcomeUnknown

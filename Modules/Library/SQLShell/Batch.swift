@@ -2,7 +2,10 @@
 ///
 /// A dump has one statement for each row, so a round trip for each statement would dominate the time to load it.
 struct Batch {
-  /// The limits save most round trips, and bound the statements whose outcome is unknown after an interruption.
+  /// The number of statements, and their total size in bytes, at which a batch is full.
+  ///
+  /// Batches of this size already save most round trips. Larger ones would leave more statements with an unknown
+  /// outcome after an interruption.
   private static let (countMax, bytesMax) = (1000, 1 << 20)
 
   var statements: [StatementReader.Statement] = [] {

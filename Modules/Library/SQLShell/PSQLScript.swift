@@ -1,6 +1,8 @@
 /// Converts a script for `borealis sql` to one for psql, by replacing dot commands such as `.tables` with psql's own.
 ///
-/// All other bytes are unchanged, because they may have another encoding or be data for `COPY … FROM stdin`.
+/// It also converts CR line ends, and adapts the statements of a `pg_dumpall` script that affect the cluster's own
+/// roles or drop the database `postgres`. All other bytes are unchanged, because they need not be UTF-8 and may be data
+/// for `COPY … FROM stdin`.
 public struct PSQLScript {
   private var reader = StatementReader(.postgresql)
   /// Whether the following lines are COPY data, which ends with `\.`.
@@ -13,8 +15,9 @@ public struct PSQLScript {
 
   /// Creates a converter.
   ///
-  /// - Parameter owner: The role that runs the script; statements of a `pg_dumpall` script that change its password are
-  ///   omitted, so that psql can still log in when the script connects to the next database.
+  /// - Parameter owner: The role that runs the script; statements of a `pg_dumpall` script that create or drop this
+  ///   role, or change its password, are omitted, so that psql can still log in when the script connects to the next
+  ///   database.
   public init(owner: String? = nil) { self.owner = owner }
 
   /// Returns the text for psql of one line of the script.
@@ -73,7 +76,7 @@ public struct PSQLScript {
     else { return nil }
     return Array("\(statement.output.1) WITH (FORCE);\n".utf8)[...]
   }
-  /// Replaces a final CR with LF, because psql accepts no other line end.
+  /// Replaces a final CR with LF, because psql does not treat a CR alone as a line end.
   private static func withLineFeed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     line.last == 13 ? line.dropLast() + [10] : line
   }

@@ -34,7 +34,7 @@ struct SQLDump {
         }
       }
     }
-    // A virtual table's data is in tables whose names begin with its own.
+    // The pattern also selects the tables that store the data of a matching virtual table `NAME`, which are `NAME_*`.
     let condition =
       pattern.map { pattern in
         let matches = "LIKE \(SQLDump.quoted(pattern))"
@@ -152,8 +152,8 @@ struct SQLDump {
   private static func real(_ value: Double) -> String {
     if value.isInfinite { return value < 0 ? "-1e999" : "1e999" }
     let shortest = "\(value)"
-    // SQLite's parser can misround the shortest form if that has over 15 digits. With 19 digits, it gets the exact
-    // value.
+    // SQLite's parser can misround the shortest form if that has over 15 digits. Such a value is written with 19
+    // digits, which SQLite parses exactly.
     if shortest.utf8.count(where: { (48...57).contains($0) }) <= 15 { return shortest }
     return String(format: "%.18e", value)
   }

@@ -8,7 +8,7 @@ extension SQLShell {
     var isCSV = false
     var skipped: Int?
   }
-  /// The maximum size of the rows in one statement, in bytes.
+  /// The size in bytes at which the collected rows are sent as one `INSERT` statement.
   private static let statementBytes = 1 << 16
 
   func runImport(_ arguments: [String]) throws {
@@ -103,7 +103,7 @@ extension SQLShell {
       note("line \(line) of \(path) has the column names but is imported as a row; --skip N skips N lines")
     }
   }
-  /// Makes the reader ignore spaces after separators if the header, which comes next, has one after each.
+  /// Makes the reader ignore spaces after separators if the next record, the header, has a space after every separator.
   private func noticeSpaces(_ reader: inout CSVReader, _ path: String) throws {
     var preview = try reader.preview()
     guard let names = (try? preview.next())?.fields, names.count > 1, names.dropFirst().allSatisfy({ $0.first == " " })
@@ -176,8 +176,8 @@ extension SQLShell {
 extension CSVReader {
   /// The number of leading records that are a title above a table; 0 if the records do not clearly have that shape.
   ///
-  /// A title has text only in its first field. The header after it names at least two columns, and the following rows
-  /// have as many fields as the header.
+  /// A title has text only in its first field. The header after it has at least two fields, none of which is a number,
+  /// and the following rows have as many fields as the header.
   fileprivate var titleRecords: Int {
     var reader = self
     for count in 0...10 {

@@ -4,8 +4,9 @@ import BorealisSQLite
 ///
 /// It is used by one thread.
 ///
-///     let shell = SQLShell(SessionExecutor(session), name: "orders", output: { print($0, terminator: "") })
-///     let isFine = shell.run(TextInput("SELECT * FROM orders; .tables"))
+///     let show = { (text: String) in print(text, terminator: "") }
+///     let shell = SQLShell(SessionExecutor(session), name: "orders", output: show, errors: show)
+///     let isFine = shell.run(TextInput("SELECT * FROM orders;\n.tables"))
 public final class SQLShell {
   /// How results are shown.
   public var format = ResultFormat.table
@@ -21,9 +22,9 @@ public final class SQLShell {
   public var showsChanges: Bool
   /// The column separator that the user has chosen for the list format and for `.import`, or nil for their defaults.
   var separator: String?
-  /// A hint that names the engine's own client, for an engine other than SQLite.
+  /// The command line of the engine's own client, which error messages suggest for an engine other than SQLite.
   public var otherShell = "psql"
-  /// Writes another engine's database, or a table of it, as SQL to standard output, with its rows or without.
+  /// Dumps a database or a table of an engine other than SQLite to standard output as SQL, with rows if `hasData`.
   public var dump: ((_ table: String?, _ hasData: Bool) throws -> Void)?
   /// The interval at which a long statement, import or dump reports its progress.
   public var progressInterval = Duration.seconds(10)
@@ -69,7 +70,7 @@ public final class SQLShell {
     executor.onProgress { [weak self] in self?.report(progress: $0) }
   }
 
-  /// Runs `input` until its end or `.quit`, or in a script until the first error.
+  /// Runs `input` until its end or `.quit`, or in a script with `stopsAtErrors` until the first error.
   ///
   /// - Returns: False if an error has ended it.
   public func run(_ input: any ShellInput) -> Bool { run(input, isTyped: isInteractive, file: nil) }
@@ -125,7 +126,7 @@ public final class SQLShell {
             if !run(statement, file: file), !continuesAfterError { return false }
           }
         }
-        // A caller that writes a line and waits for its result must not have to send the next one first.
+        // The batch runs when no more input is ready, because the sender may be waiting for the results.
         if !input.hasLine, !run(&batch, file: file), !continuesAfterError { return false }
       }
     }
@@ -252,7 +253,7 @@ public final class SQLShell {
     let input = try files(path)
     depth += 1
     defer { depth -= 1 }
-    // An error in a file ends that file and the script that reads it.
+    // If an error ends the file, `.read` itself fails, which can end the calling script too.
     if !run(input, isTyped: false, file: path) { throw ShellError("stopped reading \(path) because of an error") }
   }
 }

@@ -30,7 +30,7 @@ public struct ScriptLines {
   public mutating func discard() { (bytes, start, scanned) = ([], 0, 0) }
 
   private mutating func append(_ part: [UInt8]) {
-    // Returned lines are removed in bulk.
+    // Lines that `next` has returned are removed only here, so that the buffer is not shifted after every line.
     if start > 0 {
       bytes.removeFirst(start)
       (start, scanned) = (0, scanned - start)

@@ -37,7 +37,7 @@ public struct ScriptText {
       let (first, second) = (UInt16(rest[at]), UInt16(rest[at + 1]))
       units.append(isBigEndian ? first << 8 | second : second << 8 | first)
     }
-    // The other half of a character comes with the next part.
+    // A leading surrogate at the end stays in `rest` until the next part supplies the other half of its character.
     if !isLast, let last = units.last, UTF16.isLeadSurrogate(last) { units.removeLast() }
     rest.removeFirst(units.count * 2)
     let isWhole = !isLast || rest.isEmpty
@@ -46,12 +46,13 @@ public struct ScriptText {
   }
 
   private static let marks: [[UInt8]] = [[0xEF, 0xBB, 0xBF], [0xFF, 0xFE], [0xFE, 0xFF]]
-  /// This byte is invalid in UTF-8, so the line will be refused.
+  /// The output for invalid UTF-16: a byte that is invalid in UTF-8, so that the caller's validation refuses the text.
   private static let invalidUTF8: [UInt8] = [0xFF]
   private static func encoding(of bytes: [UInt8]) -> Encoding {
     if bytes.starts(with: marks[1]) { return .utf16(isBigEndian: false) }
     if bytes.starts(with: marks[2]) { return .utf16(isBigEndian: true) }
-    // No script has a NUL in its first two bytes, except in UTF-16.
+    // Without a byte-order mark, UTF-16 is recognized if its first two characters each have one zero byte, as ASCII
+    // characters do. A script in UTF-8 has no zero bytes there.
     guard bytes.count >= 4, bytes.count(where: { $0 == 0 }) > 0 else { return .utf8 }
     if bytes[0] != 0, bytes[1] == 0, bytes[2] != 0, bytes[3] == 0 { return .utf16(isBigEndian: false) }
     if bytes[0] == 0, bytes[1] != 0, bytes[2] == 0, bytes[3] != 0 { return .utf16(isBigEndian: true) }

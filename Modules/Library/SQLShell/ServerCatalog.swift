@@ -2,7 +2,7 @@
 protocol ServerCatalog {
   /// The name of the program that writes dumps.
   var dumpProgram: String { get }
-  /// The program that has backslash commands, and how to start it.
+  /// The advice for a user who enters a backslash command: the client program that supports it, and how to start that.
   var clientAdvice: String { get }
   /// The engine's name, and what to use in place of `.import`.
   var importAdvice: String { get }

@@ -125,8 +125,8 @@ public final class SessionExecutor: SQLExecutor {
   /// - Parameter version: The `dataVersion` at which the target was found empty, or nil to overwrite any contents. The
   ///   copy fails if another session has written to the target since that version.
   private func copy(_ source: SQLiteSession, over version: UInt32?) throws {
-    // An empty source is skipped, because even the step of zero pages below would complete its copy, and so overwrite
-    // the database before `version` is checked.
+    // If the target must be empty, an empty source is skipped. Even the step of zero pages below would complete the
+    // copy of such a source, and so overwrite the target before `version` is checked.
     if version != nil, try source.query("PRAGMA page_count")[0][0] == 0 { return }
     // The intent tells Borealis's VFS which kind of access follows. With `.undeclared`, the VFS returns from the commit
     // only when it is durable.

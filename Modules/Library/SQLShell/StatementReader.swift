@@ -1,6 +1,7 @@
 /// Splits text into SQL statements at the semicolons that end them.
 ///
-/// It treats quotes, comments and bodies as the engine's own shell does, and examines each byte only once.
+/// It treats quotes, comments and the bodies of triggers and routines as the engine's own shell does. When text is
+/// added, scanning continues where it stopped.
 public struct StatementReader {
   /// The grammar of the statements.
   public enum Dialect: Sendable {
@@ -19,7 +20,7 @@ public struct StatementReader {
     public var text: String
     /// The line that it begins in, counted from 1.
     public var line: Int
-    /// Whether it only inserts, so that it returns no rows and does not affect the transaction.
+    /// Whether it is an INSERT or REPLACE without RETURNING, so that it returns no rows and the shell can batch it.
     var isPlainInsert = false
     /// Whether it contains a backslash outside quotes, which indicates a psql command.
     var hasBackslash = false
@@ -359,7 +360,7 @@ extension StatementReader {
     at = rest.endIndex
     return true
   }
-  /// Follows a change of `sql_mode`, which dumps make around each routine, trigger and event.
+  /// Updates `hasEscapes` if the statement sets `sql_mode`, as dumps do around each routine, trigger and event.
   private mutating func noteMode(_ statement: [UInt8]) {
     var tokens = MySQLTokens(statement)
     guard statement.count < 1000, tokens.next()?.text == "set" else { return }

@@ -30,7 +30,8 @@ final class AvailabilityRecorder: Sendable {
     hooks.onStatus = { [self] status in
       var status = await onStatus(status)
       let now = SystemClock.wallClock / 1_000_000
-      // The summary ends at the last sample, because the time since then would otherwise count as unobserved.
+      // If the last sample is recent, the summary ends there, because the time since then would otherwise count as
+      // unobserved.
       status.availability = state.withLock { state in
         state.record.summary(now: state.last.flatMap { now &- $0.time < 5000 ? $0.time : nil } ?? now)
       }
@@ -54,8 +55,8 @@ final class AvailabilityRecorder: Sendable {
 
   private func sample() async {
     var (own, reported) = (await cluster.writerProgress, deployment.host?.reportedWriterEpoch)
-    // If the host knows of no writer that reaches a write quorum, its own writer cannot commit either. That writer
-    // itself notices this only when its connections to the storage nodes time out.
+    // `reported` is nil if the host knows of no writer that reaches a write quorum. This overrides the state of the
+    // host's own writer, which notices the loss of its quorum only when its connections to the storage nodes time out.
     if deployment.host != nil, reported == nil { own?.isReady = false }
     if let global = deployment.region?.status {
       let isHeldBack = global.areCommitsWaiting && !global.regions.contains { $0.state == .following }

@@ -16,7 +16,7 @@ extension BackupSource {
   ///   - described: The new cluster, with the engine of the backup.
   ///   - directory: An empty directory, or a path that does not exist.
   ///   - point: The commit that the cluster shows.
-  ///   - isCopied: Whether the cluster copies all pages once it runs, and then is independent.
+  ///   - isCopied: Whether the cluster copies all pages once it runs, after which it no longer needs this backup.
   ///   - storage: The location of the volume, if `described` names one.
   ///   - expires: When the hold on the backup expires, in nanoseconds since 1970.
   ///   - replaced: The definition whose secrets the cluster takes over, if it replaces its original.
@@ -105,7 +105,8 @@ extension BackupSource {
       last + Duration.seconds(60).nanoseconds > SystemClock.wallClock
     else { return }
     onNote("the backup was written less than a minute ago; checking that the original cluster has stopped")
-    // A cluster archives its commits every five seconds, so one that is still writing moves the head within seven.
+    // By default, a cluster archives its commits every five seconds. If it is still writing, the head of its backup
+    // therefore moves during these seven seconds.
     for _ in 0..<7 {
       Thread.sleep(forTimeInterval: 1)
       guard try wait({ try await history.map().head }) == head else {

@@ -32,7 +32,7 @@ package struct BackupSource: Sendable {
   package let file: ClusterFile?
   /// Further destinations to search if this is the backup of a clone, which depends on the backup of its source.
   let sources: [BackupDestination]
-  /// The names of the keys that open the backup and those that it depends on, with its own key last.
+  /// The names of the keys for this backup and for the backups that it depends on, with this backup's key last.
   let keyNames: [String]
   /// The cluster's directory, if it was named and the backup belongs to that cluster.
   private var directory: String?
@@ -105,8 +105,8 @@ package struct BackupSource: Sendable {
     }
     var own = status?.backup?.history ?? state?.history
     let named = try name.map { try Self.find($0, in: place, onNote) }
-    // The directory's state is ignored if the named backup is not its own. It is also ignored if each host has a
-    // separate backup, because the writer may now archive to that of another host.
+    // What the directory records about its last commit is ignored if `name` selects a different backup. It is also
+    // ignored if each host has a separate backup, because the writer may now archive to another host's backup.
     if let named, named.identifier != own || file.host != nil && file.backupTo == nil {
       history = named
       return
@@ -199,7 +199,8 @@ package struct BackupSource: Sendable {
     case .unknown: return try search()
     case .archived(let archived): return try search(head: archived.head, complete: archived.time)
     case .stopped(let lsn):
-      // If the volume is on remote storage, another machine may have committed more since this directory stopped.
+      // If the volume is on remote storage, another machine may have committed more since the cluster in this directory
+      // stopped.
       let isFinal = file?.storage == nil && file?.nodes == nil
       return try search(reaching: lsn, complete: isFinal ? SystemClock.wallClock : nil)
     case .incomplete(let reason):

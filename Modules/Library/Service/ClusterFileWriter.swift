@@ -8,9 +8,9 @@ import Synchronization
 /// Keeps `cluster.json` up to date with the cluster, and preserves the user's edits.
 final class ClusterFileWriter: Sendable {
   private struct State: Sendable {
-    /// The settings as the running cluster last saved them, against which its next changes are determined.
+    /// The settings of the running cluster as of the last save or edit, against which `change` finds what has changed.
     var known: ClusterFile
-    /// The contents of the file when it was last read.
+    /// The file's contents at the start or after the last `change` or `edit`, from which a deleted file is restored.
     var written: ClusterFile
   }
   private let state: Mutex<State>
@@ -91,7 +91,7 @@ final class ClusterFileWriter: Sendable {
     try await shared?.storeOnThread()
   }
 
-  /// Edits the file as a user would, so the running cluster's own changes are merged with the edit; blocks.
+  /// Edits the file as a user would, so that later calls of `change` preserve the edit; blocks.
   func edit(_ edit: (inout ClusterFile) -> Void) throws(ControlError) {
     try state.withLock { state throws(ControlError) in
       let found = try ClusterFile.load(from: directory) ?? state.written
@@ -125,11 +125,12 @@ final class ClusterFileWriter: Sendable {
         "the change was applied but could not be saved, so a crash would undo it: \(error); saving will be retried")
     }
   }
-  /// Writes the file after each event that changes the instances, until the events end.
+  /// Writes the file after each failover and each removal of an instance, until the events end.
   func save(_ cluster: Cluster, after events: AsyncStream<ClusterEvent>) async {
     for await event in events {
       switch event.kind {
-      // A new reader that fails to start also posts `instanceRemoved`. `save` reports and retries its own failures.
+      // The cluster itself removes a new reader that fails to start, and a save during that start may have put the
+      // reader in the file. Errors are ignored here, because `save` reports them and retries.
       case .failoverCompleted, .instanceRemoved: try? await save(cluster)
       default: break
       }
@@ -137,7 +138,7 @@ final class ClusterFileWriter: Sendable {
   }
   private func write(_ cluster: Cluster) async throws {
     try await change { file in
-      // The state is read under the lock, so that the newest one is written last.
+      // The cluster's status is read under the lock that `change` holds, so that the newest status is written last.
       guard let status = try? BorealisControl.wait({ await cluster.status() }), !status.instances.isEmpty else {
         return
       }

@@ -34,7 +34,7 @@ extension ClusterStatus {
   ///
   /// That release does not report the machines of its hosts and failover controllers. `borealis join` names a host
   /// after its zone, so the storage nodes of that zone identify the host's machine. A host whose machine cannot be
-  /// found in this way may be an application, which cannot run the writer.
+  /// found in this way may be an application, so whether it can run the writer is left unknown.
   package mutating func describeEarlierFleet(_ file: ClusterFile, in directory: String) {
     guard fleet == nil, nodes.contains(where: { $0.address != nil }) else { return }
     guard let own = file.host else { return describeFleet(FleetStatus()) }

@@ -33,7 +33,7 @@ actor DefinitionBackup {
 
   /// Stores the definition if it has changed or its object is gone.
   ///
-  /// - Parameter isLast: Whether the cluster is stopping, so a failed attempt is repeated without delay.
+  /// - Parameter isLast: Whether the cluster is stopping, in which case the delay after an earlier failure is ignored.
   /// - Returns: True if nothing remains to be stored, and false if the update was skipped or postponed.
   func update(isLast: Bool = false) async throws -> Bool {
     while let running { _ = await running.result }

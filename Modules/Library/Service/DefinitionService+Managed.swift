@@ -21,8 +21,8 @@ extension DefinitionService {
     hooks.operations[ManagedOperation.masterUserName] = { [self] arguments, _ in
       try Self.check(arguments, has: ["name"], mayHave: ["password", "database", "overlap"])
       try Self.check(password: arguments["password"])
-      // The API service has already accepted the request, so it must not fail here. If the server cannot accept two
-      // passwords at once, the password changes without an overlap.
+      // If the server cannot accept two passwords at once, the password changes without an overlap. It is too late to
+      // refuse the change, because the API service has already accepted the user's request.
       let canOverlap = await onThread { engine.adapter.whyLoginsCannotBeChecked(engine) == nil }
       let name = arguments["name"] ?? ""
       let overlap = canOverlap ? arguments["overlap"].map { Int(UInt16($0) ?? 0) } ?? 0 : 0

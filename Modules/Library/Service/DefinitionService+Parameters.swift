@@ -108,7 +108,8 @@ extension DefinitionService {
       await reviewEdits(engine)
       await reviewRestart(engine)
     }
-    // A managed cluster is not checked, because its master user may change its password in SQL at any time.
+    // The password file of a managed cluster is not checked, because its master user may change its password in SQL at
+    // any time.
     if engine.network == nil { await reviewPassword(engine) }
     await reviewCertificates(engine)
   }
@@ -154,7 +155,10 @@ extension DefinitionService {
       report("the instances of this directory may fail at their next restart: \(error)", of: .restart)
     }
   }
-  /// Warns if the database rejects the password under which the secrets in the backup are encrypted.
+  /// Warns if the database rejects the superuser's password in the password file.
+  ///
+  /// The secrets in the backup are encrypted with the file's password, so a restore could not decrypt them with the
+  /// password that the database now has.
   private func reviewPassword(_ engine: ServerEngine) async {
     let (text, now) = (await onThread { (try? engine.password()) ?? "" }, SystemClock.now)
     let isDue = state.withLock { state in

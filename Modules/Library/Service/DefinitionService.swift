@@ -10,7 +10,7 @@ import BorealisSystem
 /// change of `cluster.json` that is not a revision yet. Edits of parameters are first checked by starting a temporary
 /// server with them. A *live* setting takes effect without a restart.
 final class DefinitionService: Sendable {
-  /// The tasks of this service, each of which can report one problem in the status.
+  /// The activities of this service, each of which can report one problem in the status.
   enum Part: CaseIterable {
     case file, edits, reload, restart, settings, peers, store, backup, password, certificates, authority
   }
@@ -20,7 +20,7 @@ final class DefinitionService: Sendable {
     var tasks: [Task<Void, Never>] = []
     /// The edits of parameters with which this process started; they stay in effect until they have been checked.
     var startEdits: [String: String?]?
-    /// The edits that were refused last, and when they are checked again; nil means never.
+    /// The edits that were refused last, and the time at which they are checked again (never if `until` is nil).
     var refused: (changes: [String: String?], until: Instant?)?
     /// The parameters with which a server is known to start on this machine.
     var checked: [String: String]?
@@ -89,7 +89,7 @@ final class DefinitionService: Sendable {
     }
     state.withLock { [tasks] in $0.tasks = tasks }
   }
-  /// Ends the loops, after a last attempt to store a change that they have not stored yet.
+  /// Ends the loops, and then makes a last attempt to store any change that they have not stored yet.
   func stop() async {
     for task in state.withLock({ $0.tasks }) { task.cancel() }
     for receiver in receivers { receiver.use(nil) }
@@ -174,7 +174,8 @@ final class DefinitionService: Sendable {
     var problem: String?
     do throws(ControlError) {
       try file.apply(ClusterSetting.all.filter { $0.effect == .live }, to: &configuration)
-      // An unchanged scaler keeps its measurements and cooldowns.
+      // The reader scaler is replaced only if its settings have changed, because a replacement discards its
+      // measurements and cooldowns.
       let hasNewScaler = file.changedNames(from: applied).contains { ["readerScaling", "readerClass"].contains($0) }
       blocking { [cluster, configuration] in await cluster.update(from: configuration, replacingScaler: hasNewScaler) }
       // If auto scaling was turned off, this removes its readers. An error is ignored, because its only effect is that
@@ -232,8 +233,8 @@ final class DefinitionService: Sendable {
 
   /// Whether to exchange the definition with etcd and the peers in this second.
   ///
-  /// An API service on several machines runs many hosts, so those exchange an unchanged definition only every five
-  /// seconds.
+  /// An API service on several machines runs many hosts, so each of them exchanges an unchanged definition only every
+  /// five seconds. Adding the process ID spreads their exchanges over those seconds.
   private var isExchangeDue: Bool {
     engine?.network?.service == nil || state.withLock { $0.stored?.revision != $0.revision }
       || (SystemClock.now.nanoseconds / 1_000_000_000 + UInt64(getpid())) % 5 == 0

@@ -15,7 +15,7 @@ final class DefinitionStore: Sendable {
     var saved: DefinitionState?
     /// The last valid contents of `cluster.json`.
     var file: ClusterFile
-    /// The last snapshot with its inputs, because several loops ask for one every second.
+    /// The last `Snapshot` with its inputs, which is cached because several callers read `snapshot` every second.
     var last: (current: DefinitionState, file: ClusterFile, snapshot: Snapshot)?
   }
   /// The state at one moment.
@@ -31,11 +31,11 @@ final class DefinitionStore: Sendable {
     var parameterChanges: [String: String?] { changes.filter { accepted.parameter(of: $0.key) != nil } }
   }
   let directory: String
-  /// The file with which the cluster starts.
+  /// The contents of `cluster.json` with which the cluster starts.
   let started: ClusterFile
   /// The settings that the command line specified.
   let given: Set<String>
-  /// The access to the cluster store, if the directory is one of several hosts and may keep the definition there.
+  /// The access to the cluster store, or nil unless the directory belongs to a host that trusts that store.
   let failover: ClusterHost.FailoverOptions?
   private let state: Guarded<State>
 
@@ -49,7 +49,7 @@ final class DefinitionStore: Sendable {
     self.state = Guarded(state)
   }
 
-  /// Brings the file of a directory that is about to start up to date with the newest definition that is reachable.
+  /// Opens the store before a cluster starts, and updates its settings from the newest definition that is reachable.
   static func open(_ described: ClusterFile, given: Set<String>, in directory: String) async throws -> DefinitionStore {
     let isNew = described.isBegun == true
     var followed: (String, region: String)?

@@ -22,14 +22,16 @@ package struct DirectoryService: Sendable {
   package var tracePath: String?
   /// The shared storage that was requested, or nil for the one in `cluster.json`.
   package var storage: StorageAddress?
-  /// The settings that the command line specifies, with `class` and `readers` for the instances.
+  /// The names of the settings that the command line or the Swift program specifies explicitly.
+  ///
+  /// The names `class` and `readers` stand for the instance class and the number of readers.
   package var givenSettings: Set<String> = []
-  /// The duration from which a statement of SQLite is logged.
+  /// How long a SQLite statement must run to be logged as slow.
   package var slowQueryTime = Duration.seconds(1)
   /// True if this process relays the endpoints' connections, false if the kernel forwards them, and nil for automatic.
   package var isRelayed: Bool?
 
-  /// Describes the service; in the foreground, it prints what happens and stops on a signal.
+  /// Creates the service without starting it; in the foreground, it prints what happens and stops on a signal.
   package init(_ directory: String, isInForeground: Bool) {
     self.directory = directory
     terminal = isInForeground ? TerminalReport(directory) : nil
@@ -38,7 +40,8 @@ package struct DirectoryService: Sendable {
   /// Starts the cluster, or returns nil if it was stopped before it ran.
   ///
   /// - Parameter describe: Returns the cluster's settings; it is called once the directory is locked, and may block.
-  /// - Throws: A `ControlError` with the reason `.taken` if another process runs the cluster, or why it cannot start.
+  /// - Throws: A `ControlError` with the reason `.taken` if another process runs the cluster, or any other error that
+  ///   prevents the start.
   package func start(_ describe: @escaping @Sendable () throws -> ClusterFile) async throws -> Deployment? {
     let (started, continuation) = AsyncStream.makeStream(of: (Deployment, ManagementService).self)
     let task = Task {
@@ -53,7 +56,7 @@ package struct DirectoryService: Sendable {
       deployment.owner = Deployment.Owner(directory: directory, management: management, task: task)
       return deployment
     }
-    // The loop also ends if the caller is canceled.
+    // The loop also ends if the caller is canceled. `task` is then still running, and must be told to stop.
     stopping.raise()
     try await task.value
     return nil
@@ -150,7 +153,7 @@ package struct DirectoryService: Sendable {
     -> ClusterConfiguration
   {
     var configuration = try file.configuration(in: directory, engine: engine?.engine, over: base)
-    // `ProxyService` runs the proxy instead of the cluster, so that its settings can change without a restart.
+    // The cluster gets no proxy of its own. `ProxyService` runs the proxy, and can reconfigure it without a restart.
     configuration.proxy = nil
     configuration.deploymentParts = []
     if engine == nil, file.auditSQL == true {

@@ -58,7 +58,8 @@ import BorealisSystem
         throw error
       }
     }
-    /// Updates the routes after each change, and counts their connections in each status.
+    /// Installs hooks that update the routes when endpoints change, and add the routes' connection counts to the
+    /// status.
     nonisolated func serve(with hooks: inout ManagementService.Hooks) {
       hooks.onStatus = { [self, onStatus = hooks.onStatus] in await counted(onStatus($0)) }
       hooks.onEndpoints = { [self] requested in
@@ -73,7 +74,7 @@ import BorealisSystem
         try await update()
       }
     }
-    /// Closes all ports, and opens the given ones instead; connections that are open stay.
+    /// Stops listening on all ports and then listens on `new`, unless it is nil; established connections stay open.
     func move(to new: [String: UInt16]?) async throws {
       ports = nil
       try await update()

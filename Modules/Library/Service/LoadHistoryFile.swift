@@ -21,6 +21,8 @@ struct LoadHistoryFile: Sendable {
   }
 
   /// Saves the history after the first measurement and then every five minutes, until the cluster stops.
+  ///
+  /// Nothing is saved while the cluster has no predictive scaler.
   func keep(_ cluster: Cluster) async {
     var (savedAt, hasWarned) = (ContinuousClock.Instant?.none, false)
     for await _ in cluster.loads {

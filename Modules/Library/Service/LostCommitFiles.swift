@@ -134,8 +134,8 @@ package struct LostCommitFiles {
 extension BackupSource {
   /// Returns the identifier of another backup history that contains the commit before the lost ones.
   ///
-  /// A cluster begins a new history when its backup has commits that its volume lacks, so the commit may be in an
-  /// earlier one. The result is nil if this history contains the commit, or if none does.
+  /// A cluster begins a new history when its backup has commits that its volume lacks, so the commit `lost.after` may
+  /// be in an earlier history. The result is nil if this history contains the commit, or if none does.
   package func earlierBackup(for lost: LostCommitFiles) throws -> String? {
     let (cluster, after, place) = (try manifest().cluster, lost.after, history.place)
     let (found, failure) = try blocking { () async throws(BackupError) -> ([String], String?) in

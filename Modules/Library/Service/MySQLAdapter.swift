@@ -34,7 +34,7 @@
     }
     func makeLogFilter() -> @Sendable (InstanceIdentifier, String) -> Bool {
       { _, line in
-        // A reader logs an error every second while its writer is down, so only the first attempt is shown.
+        // A reader logs an error for each attempt to reconnect to its writer, once a second. Only the first is shown.
         if line.contains("This was attempt "), !line.contains("This was attempt 1/") { return false }
         return line.contains("[ERROR]") || line.contains("[Borealis]")
       }
@@ -56,7 +56,8 @@
     }
     func command(_ server: ServerEngine, _ address: EngineAddress, connectionString: String?) -> String {
       let client = MySQLInstallation.client(.shell, for: flavor)
-      // MySQL's and MariaDB's clients take different options, so a client outside /usr/bin is named by its full path.
+      // MySQL's and MariaDB's clients take different options, so the shell must not pick another client of the same
+      // name from its search path. A client outside /usr/bin is therefore named by its full path.
       let program = String((client?.path ?? flavor.name).trimmingPrefix("/usr/bin/"))
       let words = [program] + server.mySQLLogin(address, client: client?.flavor ?? flavor) + [database(of: server)]
       let line = "MYSQL_PWD=\(server.passwordExpression) " + words.map { ShellWord.quoted($0) }.joined(separator: " ")

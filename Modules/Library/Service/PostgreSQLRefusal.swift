@@ -11,8 +11,8 @@
   /// A client whose address is denied gets the SQLSTATE 28000, and any other gets `cannot_connect_now` (57P03).
   ///
   /// libpq tries the next host of its list after 57P03, but not after a closed connection, a refusal of TLS, or an
-  /// error in place of the TLS handshake. The dialogue therefore completes the handshake with the certificate of one of
-  /// this host's servers. The dialogue never asks for a password.
+  /// error in place of the TLS handshake. To let the client fail over, this class therefore completes the handshake
+  /// before it sends the error, using the certificate of one of this host's servers. It never asks for a password.
   final class PostgreSQLRefusal: RefusalDialogue, @unchecked Sendable {
     // @unchecked: after its creation, only the client's event loop uses it.
     private static let (cancelRequest, sslRequest, gssRequest): (UInt32, UInt32, UInt32) = (

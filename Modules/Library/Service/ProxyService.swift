@@ -90,7 +90,9 @@ package enum ProxyOperation {
       }
     }
 
-    /// Starts, changes or removes the proxy of this host; unless it `isRequired`, a failure only shows in the status.
+    /// Starts, changes or removes the proxy of this host.
+    ///
+    /// If the proxy fails to start, the call throws only if `isRequired`; otherwise the failure appears in the status.
     func apply(_ new: ProxySettings?, isRequired: Bool) async throws {
       var effective = new
       if new?.host == nil, definition.engine?.listenNames.isEmpty == false {
@@ -113,7 +115,7 @@ package enum ProxyOperation {
         return state.withLock { $0.isStopped || $0.applied == wanted } ? .none : .some(wanted)
       }
       guard await change() != nil else { return }
-      // The settings were validated when they were stored, and a failure to start the proxy appears in the status.
+      // Errors are ignored, because stored settings are already validated and a failed start appears in the status.
       try? await definition.serialized { [self] in
         guard let wanted = await change() else { return }
         state.withLock { $0.applied = wanted }

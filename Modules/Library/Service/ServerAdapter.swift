@@ -22,7 +22,9 @@ protocol ServerAdapter: Sendable {
   /// The query for the names of the parameters that a user has overridden in the database, or nil if the engine allows
   /// no such overrides.
   var overriddenParametersQuery: String? { get }
-  /// Refuses parameters that the database's contents do not allow; `ask` returns nil if there is no writer.
+  /// Refuses parameters that the database's contents do not allow.
+  ///
+  /// `ask` runs a query on the writer, and returns nil if there is no writer.
   func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async throws
   /// Creates or updates the master user of a managed cluster.
   func setUp(_ user: MasterUser, _ server: ServerEngine, in cluster: Cluster) async throws
@@ -66,7 +68,7 @@ struct ServerSettings {
 
   /// Whether each server gets a loopback address of its own, with the engine's standard port.
   var hasAddressForEach: Bool { file.listeningHost ?? file.listen == nil && network == nil }
-  /// Whether TLS is required on the loopback interface, through which the endpoints relay clients of other machines.
+  /// Whether TLS is required even on the loopback interface, because endpoints relay remote clients through it.
   var encryptsLocally: Bool { host != nil || network?.isLoopback == false || file.listen?.hasPrefix("127.") == false }
   /// The fixed range of ports for the servers of a host or a Region, which firewall rules rely on.
   ///

@@ -34,7 +34,7 @@ package struct ServerEngine: Sendable {
     #endif
   }
 
-  /// Creates the engine that a cluster's file names, or returns nil for SQLite.
+  /// Creates the engine that is specified in a cluster file, or returns nil for SQLite.
   ///
   /// - Parameters:
   ///   - showsLog: Whether to show every line of the servers' logs instead of only the failures.

@@ -7,7 +7,7 @@ import BorealisSystem
 
 /// The outcome of a change of settings, in which a parameter has a name such as `parameters.work_mem`.
 public struct SettingsChange: Sendable, Equatable {
-  /// The settings that are in effect.
+  /// The changed settings that are already in effect.
   public private(set) var applied: [String] = []
   /// The settings that apply when the process next starts, and the parameters that apply when the instances restart.
   public private(set) var pendingRestart: [String] = []

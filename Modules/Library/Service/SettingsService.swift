@@ -17,7 +17,7 @@ struct SettingsService: Sendable {
 
   /// Registers the operation `set`, and the operations that each change particular settings.
   ///
-  /// Earlier releases also send the operations for particular settings.
+  /// Earlier releases send the operations for particular settings, so `set` cannot replace those.
   func serve(with hooks: inout ManagementService.Hooks) {
     hooks.operations[Self.operationName] = { values, _ in
       try await change(values)
@@ -124,7 +124,7 @@ struct SettingsService: Sendable {
     Dictionary(names.map(new.key(of:)).map { ($0, new.settings[$0]) }) { $1 }
   }
 
-  // MARK: A change of the access rules or of the proxy fails unless it is in effect on every host
+  // MARK: Confirming that a change of the access rules or of the proxy is in effect on every host
 
   private func serveConfirmations(with hooks: inout ManagementService.Hooks) {
     hooks.operations[SecurityOperation.confirmAccessName] = { arguments, _ in

@@ -4,7 +4,9 @@ import BorealisSystem
 
 // The operations of a running cluster on shared storage, which block and therefore use threads of their own.
 extension SharedDirectory {
-  /// Locks the shared storage of a directory's cluster, with a notice if that is slow, or returns nil for local files.
+  /// Locks the shared storage of a directory's cluster, or returns nil if the cluster uses local files.
+  ///
+  /// A notice is printed if that takes more than two seconds.
   static func take(_ directory: String, requested given: StorageAddress?) async throws -> SharedDirectory? {
     let notice = Task {
       guard (try? await Task.sleep(for: .seconds(2))) != nil else { return }

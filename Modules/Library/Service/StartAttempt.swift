@@ -24,7 +24,7 @@ struct StartAttempt: Sendable {
     self.stopping = stopping
   }
 
-  /// Returns the deployment, or nil if it was told to stop before it ran.
+  /// Returns the deployment, or nil if a stop was requested before the start had finished.
   func run() async throws -> Deployment? {
     let result = try await withCheckedThrowingContinuation {
       (continuation: CheckedContinuation<Deployment?, any Error>) in
@@ -39,7 +39,7 @@ struct StartAttempt: Sendable {
         await stopping.wait()
         guard !once.isOver else { return }
         let end = Task { await start.giveUp() }
-        // The cancellation is awaited only if there are instances to stop, because it can hang on unavailable storage.
+        // The cancellation can hang on unavailable storage, so it gets only 500 ms unless there are instances to stop.
         try? await Task.sleep(for: .milliseconds(500))
         if start.hasInstances { await end.value }
         once.resume(.success(nil))

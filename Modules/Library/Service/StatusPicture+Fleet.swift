@@ -48,7 +48,7 @@ extension ClusterStatus {
       + regions.compactMap { region in region.problem.map { "  \(region.name): \($0)" } }
   }
 
-  /// The lines that say whether the cluster would survive the loss of a machine, and give its downtime in 30 days.
+  /// The lines that say whether the cluster would survive the loss of a machine, and give the writer's recent downtime.
   var summaryLines: [String] {
     var lines: [String] = []
     if let fleet {

@@ -4,7 +4,7 @@ import Synchronization
 
 /// A request to stop, which comes from `raise()` or from SIGINT, SIGTERM or SIGHUP.
 package final class StopSignal: @unchecked Sendable {
-  // @unchecked: `sources` is written once, to keep them alive; all other state is protected by the mutex.
+  // @unchecked: `sources` is written once and only keeps the signal sources alive; the mutex protects the rest.
   private let state = Mutex<(raised: Bool, waiting: [CheckedContinuation<Void, Never>])>((false, []))
   private var sources: [any DispatchSourceSignal] = []
 

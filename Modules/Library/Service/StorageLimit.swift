@@ -13,7 +13,7 @@ final class StorageLimit: Sendable {
     }
   }
 
-  /// Compares the size in a status with the limit, and posts an event when that is reached.
+  /// Compares the space used on the fullest storage node with the limit, and posts an event when the limit is reached.
   func update(_ limit: UInt64?, _ status: ClusterStatus, _ cluster: Cluster) {
     // Log records that are not coalesced yet do not count, because they take a bounded amount of temporary space.
     let used = status.nodes.map { $0.usedBytes - min($0.usedBytes, $0.uncoalescedBytes ?? 0) }.max() ?? 0

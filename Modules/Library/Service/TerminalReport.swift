@@ -68,7 +68,9 @@ final class TerminalReport: Sendable {
     await LineWriter.errors.finish()
   }
 
-  /// Returns the client commands for the endpoints, and for the instances if no other host has endpoints too.
+  /// Returns the commands that connect a client to the endpoints, or an empty text for a managed cluster.
+  ///
+  /// Commands for the instances are included unless other hosts have endpoints too or the setting `listen` is used.
   private func connections(_ status: ClusterStatus, _ engine: ServerEngine, _ nameServer: EngineAddress?) -> String {
     guard engine.network == nil else { return "" }
     let hasSeveral = status.endpoints.contains { $0.addresses != nil }
@@ -99,7 +101,9 @@ final class TerminalReport: Sendable {
     return [takeover, file.backupTo == nil ? backup : nil, adviceOnCopies(file)].compactMap { $0.map { "  \($0)\n" } }
       .joined()
   }
-  /// Returns advice if all copies of the volume are on one disk; the folders of the nodes may be links to other disks.
+  /// Returns advice if the volume has several copies and all are on one disk.
+  ///
+  /// The device of each node's log is checked, because a node's folder may be a link to another disk.
   private func adviceOnCopies(_ file: ClusterFile) -> String? {
     guard let copies = BuiltInPolicies.named(file.replication)?.copies, copies > 1 else { return nil }
     func folders(in path: String, _ prefix: String) -> [String] {

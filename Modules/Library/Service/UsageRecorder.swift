@@ -33,7 +33,7 @@ final class UsageRecorder: Sendable {
     let usage = await cluster.usage
     try await onThread(throwing: { [self] () throws(ControlError) in
       try saved.withLock { saved throws(ControlError) in
-        // A later call has already saved newer values.
+        // A concurrent call may already have saved newer values.
         guard usage.seconds > saved.seconds else { return }
         var (file, new) = (try UsageFile.load(from: directory), usage)
         new.add(saved, times: -1)

@@ -6,7 +6,7 @@ import BorealisTCP
 extension ClusterHost {
   private var audit: ManagementAudit { managementService.withLock { $0 }?.hooks.audit ?? ManagementAudit() }
 
-  /// Answers a request, and records it if it changes something.
+  /// Answers a request, and records it if it is a management request or operation that changes something.
   func audited(_ request: HostRequest) async -> HostReply {
     guard let subject = request.subject else { return await answer(request) }
     let completion = await audit.begin(subject, ManagementAudit.caller ?? "")
@@ -14,7 +14,7 @@ extension ClusterHost {
     if case .failed(let error) = reply { await completion?(error) } else { await completion?(nil) }
     return reply
   }
-  /// Records a request that an application may not make.
+  /// Records that a request was refused because applications are not allowed to make it.
   func auditRefusal(of request: HostRequest, from peer: PeerID) async {
     let subject = request.subject ?? .operation(ManagementOperation("read-or-change-configuration"))
     await audit.begin(subject, link.rpc.name(of: peer))?(ManagementError(.refused, ApplicationAccess.refusal))

@@ -63,7 +63,8 @@ extension ClusterHost {
     let nodes = replies[name]?.nodes ?? []
     let remote = link.rpc.transport.remoteProcesses
     // Maps each certificate name to the machines that use it. A failover controller has no listening address, but
-    // shares its certificate with the other services of its machine, so the certificate shows where it runs.
+    // shares its certificate with the other processes of its machine. If only one machine uses that certificate, it
+    // shows where the controller runs.
     var owners: [String: Set<String>] = [:]
     for machine in link.recentReports().values {
       guard let certificate = remote[machine.peer]?.certificateName else { continue }

@@ -2,7 +2,7 @@ import Borealis
 import BorealisLeadership
 import BorealisSystem
 
-// Planned moves of the writer to another host.
+// Planned moves of the writer to another host. Such a *handover* is unrelated to the handover of a protection group.
 extension ClusterHost {
   /// How long a stopping host waits for the engine's checkpoint, and for the whole handover, in milliseconds.
   private static let (checkpointTimeout, stopTimeout): (UInt64, UInt64) = (15_000, 30_000)

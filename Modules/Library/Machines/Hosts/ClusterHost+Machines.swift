@@ -6,7 +6,7 @@ import BorealisTCP
 
 // Information about the other machines for the `borealis host` process.
 extension ClusterHost {
-  /// The host names and addresses of all machines, and of all hosts that can run the writer.
+  /// The DNS name or IP address of each storage machine, and of each host that has reported an address.
   package var machineNames: [String] {
     let hosts = watch.hosts.compactMap { $0.report.address.flatMap { try? TCPAddress($0) } }
     return (link.addresses + hosts).map(\.host)
@@ -28,7 +28,9 @@ extension ClusterHost {
 
   /// Starts copying the secrets from the writer's host now, instead of at the next periodic copy.
   package func copySecretsNow() async { await driver.copySecretsNow() }
-  /// Returns the names of the other hosts that do not respond, or whose copy of the secrets differs from this one's.
+  /// Returns the names of the other hosts that do not respond, or whose secrets differ from this host's.
+  ///
+  /// Only hosts that can run the writer are asked.
   package func hostsWithOtherSecrets() async -> [String] {
     guard let own = await onThread({ [secrets] in secrets?.read() }) else { return [] }
     var names: [String] = []

@@ -10,7 +10,7 @@ extension ClusterHost {
     let all = [own] + watch.hosts.filter { $0.report.state.name != name }.map(\.report.region)
     return Set(all.compactMap { $0?.name == own?.name ? $0?.address : nil }).sorted()
   }
-  /// The reason not to open the volume if another host belongs to a Region but this one was started without one.
+  /// The reason not to open the volume if another host belongs to a Region but this host does not; nil otherwise.
   ///
   /// If this host ran the writer, its commits would be neither replicated nor subject to the recovery point objective.
   var regionMismatch: String? {

@@ -75,9 +75,10 @@ public final class ClusterHost: Sendable {
     /// The failover policy and its last proposal, if the host is its own failover controller.
     var policy: FailoverPolicy?
     var proposal: FailoverPolicy.Proposal?
-    /// Whether a write quorum of storage nodes reports no later volume epoch than that of this host's writer.
+    /// Whether a write quorum of storage nodes has reported recently, with no volume epoch above this host's.
     ///
-    /// That extends the writer lease without a read of the cluster store.
+    /// The epochs are compared only if this host has opened the volume for writing. On the writer's host, this
+    /// agreement extends the writer lease without a read of the cluster store.
     var nodesAgree = false
   }
   /// The intervals between reports and between reads of the cluster store, in milliseconds.
@@ -344,8 +345,9 @@ public final class ClusterHost: Sendable {
     return group.isWriteQuorum(up)
   }
 
-  /// Reads the writer assignment from the cluster store, and returns a description of the problem if that fails;
-  /// blocks.
+  /// Reads the writer assignment from the cluster store, and returns a description of the problem if that fails.
+  ///
+  /// A host that is its own failover controller may then propose a new assignment. The call blocks.
   @discardableResult
   func readAssignment(_ keys: ClusterKeys, thenWait: Bool = false) -> String? {
     var problem: String?
@@ -374,7 +376,8 @@ public final class ClusterHost: Sendable {
   }
   /// Waits until the next read of the cluster store is due.
   ///
-  /// The many hosts of the API service share one etcd, so they read it less often while their cluster is healthy.
+  /// A host that is its own failover controller waits up to five periods while its cluster is healthy. Such hosts
+  /// belong to a service on several machines, in which many hosts share one etcd.
   private func waitForNextRead() {
     for _ in 0..<5 {
       guard !storeWanted.wait(milliseconds: Self.storeReadPeriod),

@@ -107,7 +107,8 @@ public final class FailoverController: Sendable {
         let stored = try keys.storedAssignment()
         if isStoreDown { onEvent(.info, "the cluster store is reachable again") }
         isStoreDown = false
-        // The policy made the proposal before this read. It is discarded if the stored assignment has changed since.
+        // The policy made the proposal before this read. The proposal is discarded if the stored assignment has changed
+        // since.
         let proposal = state.withLock { state in
           state.failoverPolicy.read(stored.value, now: SystemClock.now)
           return state.proposal.take()

@@ -54,7 +54,7 @@ final class FleetMonitor: Sendable {
 
   // MARK: etcd
 
-  /// Returns the members of etcd, after a new probe unless the last one is less than a second old.
+  /// Returns the members of etcd, after a new probe if the last one is a second old, or ten seconds with `isShared`.
   ///
   /// While a member times out, the call returns the last result instead of waiting for that member each time, and
   /// probes less often, because the member may be overloaded.
@@ -121,7 +121,7 @@ final class FleetMonitor: Sendable {
 
   // MARK: The writer's port
 
-  /// Whether the writer's port accepted a connection recently, and why it did not.
+  /// Whether the writer's port accepted a connection recently, and if it did not, the reason.
   ///
   /// A single failure is reported as unknown, because it also occurs when the writer has just stopped.
   var writerPort: (isReachable: Bool?, problem: String?) {

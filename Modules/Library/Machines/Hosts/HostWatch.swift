@@ -14,7 +14,9 @@ final class HostWatch: Sendable {
     /// Whether the report has been passed to the failure detector.
     fileprivate var isDelivered = false
   }
-  /// The time without a report after which a host is forgotten unless it is assigned the writer, in milliseconds.
+  /// The longest time for which a host without reports is remembered, in milliseconds.
+  ///
+  /// The host that is assigned the writer is never forgotten.
   private static let retention: UInt64 = 600_000
   private static let hostsMax = 1024
 

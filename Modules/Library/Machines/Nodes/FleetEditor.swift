@@ -16,14 +16,15 @@ package final class FleetEditor: Sendable {
     package let index: Int
     /// The name that was given when the machine was added, or else its address.
     ///
-    /// A machine on which the volume was created is named after its zone, if it was the only one there.
+    /// As an exception, a machine that was the only one in its zone when the volume was created is named after the
+    /// zone.
     package let name: String
     package let address: String
     package let zone: String
     package let nodes: [String]
     package let isDraining: Bool
     package let isRemoved: Bool
-    /// The disk usage, or nil unless the machine responds and its disk has not been replaced.
+    /// The disk usage, or nil if the machine has been removed, does not respond, or runs on an obsolete disk.
     package let disk: (segments: Int, usedBytes: UInt64, freeBytes: UInt64?)?
   }
   /// How long a step waits for the machines, in milliseconds.
@@ -64,7 +65,7 @@ package final class FleetEditor: Sendable {
     guard let roster = link.roster else { preconditionFailure("the initializer adopts a roster") }
     return roster
   }
-  /// Returns the members that respond and whose disks have not been replaced, by their index in the roster.
+  /// Returns the members that respond and have the generation that the roster lists, by their index in the roster.
   private func voters(of roster: Roster) -> [Int: (address: TCPAddress, received: NodeLink.Received)] {
     var voters: [Int: (address: TCPAddress, received: NodeLink.Received)] = [:]
     for (address, received) in link.recentReports() {
@@ -222,7 +223,7 @@ package final class FleetEditor: Sendable {
       }
     }
   }
-  /// Returns the number of protection groups that still have a member on a draining machine.
+  /// Returns the number of protection groups that still have a segment on `machine`, which is being drained.
   ///
   /// - Throws: `.network` if another machine does not respond, because it may know a later group configuration.
   package func remainingGroups(on machine: Machine) throws(MachinesError) -> Int {
@@ -241,7 +242,7 @@ package final class FleetEditor: Sendable {
     }
     return Dictionary(grouping: held, by: \.number).values.count { copies in
       // A node that has left the group may keep an old configuration. A node's configuration therefore counts only if
-      // the newest configuration lists that node as a member.
+      // the newest configuration still includes that node.
       let newest = copies.max { ($0.proposedBy, $0.epoch) < ($1.proposedBy, $1.epoch) }?.members ?? []
       let named = newest + copies.filter { newest.contains($0.holder) }.flatMap(\.members)
       return named.contains { roster.machine(of: NodeID($0)) == machine.index }

@@ -66,7 +66,7 @@ struct MachineState: Sendable, Codable {
   @Defaulted var hosts: [String] = []
   var process: ProcessReport?
   var alerts: [StorageAlert]?
-  /// The `VolumeKey.probe` that identifies the key which wraps the nodes' data keys; nil without encryption.
+  /// A value that identifies the key which wraps the nodes' data keys (`VolumeKey.probe`); nil without encryption.
   ///
   /// `keyProblem` says why the last check or rotation of that key failed.
   var keyProbe: String?

@@ -50,8 +50,9 @@ struct NodeBackedMetadataStore: MetadataStore {
   }
   /// Advances the epoch beyond all epochs that the nodes report as promised.
   ///
-  /// A writer's peer ID is derived from its epoch, so a writer that reused an epoch could receive another writer's
-  /// messages, even if its own recovery then failed.
+  /// A store that has lost its contents could otherwise issue an epoch again. A writer's peer ID is derived from its
+  /// epoch, so a writer that reused an epoch could receive another writer's messages, even if its own recovery then
+  /// failed.
   func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     let promised = link.nodes().values.compactMap { $0.running?.promisedEpoch }.max() ?? 0
     return try store.advanceEpoch(from: from, atLeast: max(atLeast, VolumeEpoch(promised).next))

@@ -81,8 +81,8 @@ final class NodeDirectory: Sendable {
     _ = try keys.open(membership.roster)
     try save(membership)
     // The first start formats the nodes. It uses a transport that no writer can reach, so that the nodes acknowledge no
-    // records before `isFormatted` is saved. Until then, a restart would format a node that has lost its files as if it
-    // were new, instead of reporting the loss.
+    // records before `isFormatted` is saved. Such records could be lost unnoticed, because without that flag, a restart
+    // treats a node that has lost its files as new.
     try start(membership, on: InProcessTransport()).stop()
     formatted.isFormatted = true
     try save(formatted)

@@ -67,7 +67,7 @@ final class NodeKeys: Sendable {
       }
     }
   }
-  /// The `VolumeKey.probe` that identifies the applied key, and why its last check or the last rotation failed.
+  /// A value that identifies the applied key (`VolumeKey.probe`), and the error of the last rotation or key check.
   var report: (probe: String?, problem: String?) {
     let known = state.withLock { $0 }
     return (known.applied?.probe, known.failure?.text ?? known.watch?.report.problem.map { "\($0)" })

@@ -115,8 +115,9 @@ extension NodeLink {
     do { stored = try store.load() } catch {
       throw MachinesError(.network, error.detail, advice: error.advice ?? "creating a volume needs the metadata store")
     }
-    // Another host may just have created the volume. It assigns the machines before it writes the metadata, so read
-    // their reports again before concluding that they have lost a volume that the store knows.
+    // Another host may just have created the volume. That host assigns nodes to the machines before it writes the
+    // metadata. Read the machines' reports again, because the older reports could wrongly suggest that the machines
+    // have lost the volume.
     let begun = try commonRoster(self.recentReports())
     if let stored, !stored.isBeingCreated, stored.volume != begun?.volumeID {
       throw MachinesError(

@@ -22,9 +22,10 @@ final class NodeLink: Sendable {
     var topology: [NodePlacement] = []
     /// The machines to which connections are maintained.
     var addresses: [TCPAddress] = []
-    /// The merged rosters from the machines' reports, which is also available if the process does not open the volume.
+    /// The roster merged from the machines' reports, which is set even if the process does not open the volume.
     var reported: Roster?
-    /// The machines between which segments are balanced; empty while the volume has only its original machines.
+    /// The machines between which segments are balanced; empty until a machine or an etcd member is added, drained or
+    /// removed.
     var machines: [StorageMachine] = []
     var stores: [any RelocatableStore] = []
   }
@@ -146,7 +147,7 @@ final class NodeLink: Sendable {
   // MARK: The volume
 
   var roster: Roster? { state.withLock { $0.roster } }
-  /// The merged rosters from the machines' reports; unlike `roster`, it is available before the volume is opened.
+  /// The roster merged from the machines' reports; unlike `roster`, it is available before the volume is opened.
   var reportedRoster: Roster? { state.withLock { $0.reported } }
   var topology: [NodePlacement] { state.withLock { $0.topology } }
   var machines: [StorageMachine] { state.withLock { $0.machines } }
@@ -180,9 +181,10 @@ final class NodeLink: Sendable {
   }
   /// The listening addresses of the hosts that have recently reported to the storage machines.
   var hosts: [TCPAddress] { recentReports().values.flatMap(\.state.hosts).compactMap { try? TCPAddress($0) } }
-  /// The total and the free disk space of the node with the median free space.
+  /// The total and the free disk space for one copy of the volume.
   ///
-  /// The nodes of one machine are assumed to share its disk equally.
+  /// The values are those of the node with the median free space, assuming that a machine's nodes share its disk
+  /// equally. Once the set of machines has changed, the median is taken over zones instead of nodes.
   var diskSpace: (total: ByteCount, free: ByteCount)? {
     let (reports, roster) = state.withLock { ($0.reports, $0.roster) }
     if let roster, roster.hasChanged { return Self.diskSpace(of: roster, reports) }

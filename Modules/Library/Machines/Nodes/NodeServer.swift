@@ -58,7 +58,8 @@ public final class NodeServer: Sendable {
     var hosts: [String: Instant] = [:]
     var lastWarning = ""
   }
-  /// The interval between reports, and the time without a report after which a peer is forgotten, in milliseconds.
+  /// The interval between reports while no host is connected, and the time without a report after which a peer is
+  /// forgotten, both in milliseconds.
   private static let (interval, retention): (UInt64, UInt64) = (200, 5000)
   private static let hostsMax = 64
 
@@ -126,7 +127,7 @@ public final class NodeServer: Sendable {
   /// The name of the server's cluster, or nil while the server is empty.
   public var cluster: String? { membership?.roster.cluster }
 
-  /// The zone, the space on the disk and the counters of each node, which are nil if it is not running; blocks.
+  /// The machine's zone, its free disk space and each node's counters, which are nil for a stopped node; blocks.
   package var measurements: (zone: String, freeBytes: UInt64?, nodes: [(name: String, StorageNodeStatistics?)]) {
     let fleet = state.withLock { $0.fleet }
     let hosts = (fleet?.topology ?? []).map { (name: "\($0.node)", host: fleet?.host($0.node)) }
@@ -209,7 +210,7 @@ public final class NodeServer: Sendable {
       dialMembers(of: new)
     }
   }
-  /// Keeps connections to the other members, and to no machine that has been removed.
+  /// Connects to the volume's other storage machines, and disconnects from those that have been removed.
   private func dialMembers(of own: Membership) {
     let members = own.roster.members.map { own.roster.machines[$0].address }
     for (i, other) in own.roster.machines.enumerated() where i != own.machine {

@@ -93,7 +93,7 @@ final class RollbackWatch: Sendable {
     }
   }
 
-  /// Writes the file if it is outdated; blocks.
+  /// Writes the file if it is outdated, at most once per `saveInterval`; blocks.
   func saveIfDue() {
     let now = SystemClock.now
     let due = state.withLock { state -> RollbackDetector? in
@@ -102,7 +102,7 @@ final class RollbackWatch: Sendable {
       return state.detector
     }
     // A failed write leaves lower positions in the file, which can hide a rollback but cannot cause a false alert. The
-    // storage nodes on the same disk report the disk's failure.
+    // error is ignored, because the storage nodes on the same disk report a failure of that disk.
     if let due { try? Files.write(String(decoding: due.json, as: UTF8.self) + "\n", to: file, mode: 0o644) }
   }
 }

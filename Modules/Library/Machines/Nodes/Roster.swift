@@ -34,12 +34,12 @@ struct Roster: Hashable, Sendable, Codable {
 
     /// Whether its nodes belong to the volume.
     var isMember: Bool { state == nil || state == .draining }
-    /// Decides which of two versions of an entry wins a merge: a removal, or else the higher revision.
+    /// The precedence in a merge: a removal wins, or else the higher revision, or else the draining version.
     ///
-    /// Two reservations have the same rank, so a machine keeps the one that it received first.
+    /// Two reservations of one index have the same rank, so a copy of the roster keeps the one that it received first.
     fileprivate var rank: (Int, Int, Int) { (state == .removed ? 1 : 0, revision ?? 0, state == .draining ? 1 : 0) }
   }
-  /// The client addresses of the etcd members, once one of them has moved to another machine.
+  /// The client addresses of the etcd members, which are recorded only after a member has moved to another machine.
   struct Etcd: Hashable, Sendable, Codable {
     var endpoints: [String]
     var revision: Int
@@ -81,7 +81,7 @@ struct Roster: Hashable, Sendable, Codable {
   var members: [Int] { machines.indices.filter { machines[$0].isMember } }
   /// The number of members that must approve a new machine or a new generation.
   var majority: Int { members.count / 2 + 1 }
-  /// Whether the roster uses a feature that release 0.2.0 does not support.
+  /// Whether the roster requires the format level `changeLevel`, because it has changed or lists encryption keys.
   var needsChangeLevel: Bool { hasChanged || keys != nil }
   /// Whether a machine or an etcd member was added, drained or removed.
   var hasChanged: Bool { etcd != nil || machines.contains { $0.claim != nil || $0.revision != nil } }
@@ -99,7 +99,7 @@ struct Roster: Hashable, Sendable, Codable {
       && settings.chunkSize > 0 && settings.indexMemory >= 0 && settings.stagedLimit > 0
   }
 
-  /// The places of an added machine: as many as the founders have in its zone, and none if the zone is unknown.
+  /// Returns the places of an added machine: as many as the founders in its zone have together, but at most ten.
   func newPlaces(at index: Int, in zone: String) -> [Int] {
     let count = founders.filter { $0.zone == zone }.reduce(0) { $0 + $1.places.count }
     return (0..<min(count, Self.placesOfAdded)).map { Self.firstAdded + Self.placesOfAdded * index + $0 }

@@ -40,7 +40,7 @@ public final class GlobalDatabase: Sendable {
 
   /// Starts all Regions.
   ///
-  /// The volumes record which one is the primary; in a new database it is the first Region.
+  /// The volumes record which Region is the primary; in a new database it is the first Region.
   ///
   /// The call returns when all instances accept connections. A new secondary Region copies all pages before that.
   ///
@@ -126,7 +126,7 @@ public final class GlobalDatabase: Sendable {
     }
     return i
   }
-  /// Returns a Region by name, for its own view of the database and for operations that it performs.
+  /// Returns the `RegionHost` of a Region, through which you can get that Region's status and run operations there.
   ///
   /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is not running.
   public func host(_ name: String) throws(ClusterError) -> RegionHost {

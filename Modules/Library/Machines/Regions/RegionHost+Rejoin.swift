@@ -21,8 +21,9 @@ extension RegionHost {
       let lsn = state.isPrimary ? view.vdl.value : position.lsn
       let shared = record.fork.flatMap { $0.term == position.term ? $0.lsns.upperBound : nil }
       if shared.map({ lsn > $0 }) ?? true {
-        // Only the old primary's backup is certain to contain the commit at the fork. A secondary may have applied it
-        // together with later commits, in which case it cannot be restored separately.
+        // The operator is told the fork's LSN only on the old primary, whose backup is certain to contain that commit.
+        // A secondary may have applied the commit together with later ones, in which case it cannot be restored
+        // separately.
         try await keepLostCommits(before: record, after: state.isPrimary ? shared : nil)
       }
       await cluster.stopReaders()

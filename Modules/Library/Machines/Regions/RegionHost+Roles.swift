@@ -32,8 +32,8 @@ extension RegionHost {
   ///   - region: The new primary. If nil, it is the most up-to-date secondary that is reachable.
   ///   - allowingLoss: If false, nothing changes, and the error describes what would be lost.
   /// - Returns: The result, after the new writer has started to accept connections.
-  /// - Throws: `.refused` if loss is not allowed or the Region is unreachable or incomplete; `.notFound` for an unknown
-  ///   name; `.failed` if the new writer fails to start.
+  /// - Throws: `.refused` if loss is not allowed, or if the new primary is unreachable or its copy of the data is
+  ///   incomplete; `.notFound` for an unknown name; `.failed` if the new writer fails to start.
   @discardableResult
   public func failover(to region: String? = nil, allowingLoss: Bool) async throws(ManagementError) -> RegionChange {
     try change(in: try await handle(.failover(to: region, allowsLoss: allowingLoss)))
@@ -253,8 +253,9 @@ extension RegionHost {
     try await driver.serialized {
       try await replicator.perform { machine throws(VolumeError) in try machine.found(at: address) }
     }
-    // The primary adds every Region whose reports name the primary's global database, so it would undo an early
-    // removal. Once the writer runs here, this Region's reports name its new database, and the removal is safe.
+    // Ask the primary to remove this Region only after the writer runs here, when this Region's reports name its new
+    // database. An earlier removal would be undone, because the primary adds every Region whose reports name the
+    // primary's global database.
     try await awaitWriter(in: name)
     let isForgotten = (try? await ask(state.record.primary, .detach(name), state.record)) != nil
     let rest =

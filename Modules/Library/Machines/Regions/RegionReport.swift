@@ -15,9 +15,9 @@ struct RegionReport: Sendable, Codable {
     @Defaulted var bytesSent: UInt64
   }
   let name: String
-  /// The addresses of its hosts, separated by commas.
+  /// The addresses of the Region's hosts, separated by commas.
   var address: String
-  /// The cluster's name, engine, page size and extent sizes must be the same in all Regions.
+  /// The cluster's name, which must be the same in all Regions, as must `engine`, `pageSize` and `extentPages`.
   let cluster: String
   let engine: String
   let pageSize: Int
@@ -40,7 +40,7 @@ struct RegionReport: Sendable, Codable {
   @Defaulted var areCommitsWaiting = false
   /// The Region's open SQL sessions on the primary, which closes a session when it is no longer listed here.
   @Defaulted var sessions: [UInt64] = []
-  /// The Region's current problem, if any; the property's name is a released JSON key.
+  /// The Region's current problem, if any; the property cannot be renamed, because its name is a JSON key.
   var trouble: String?
   var process: ProcessReport?
 

@@ -87,8 +87,9 @@ final class Replicator: Sendable {
   /// Returns `view`, and if `isReadable` is set in it, guarantees that the pages stay consistent for the rest of its
   /// epoch.
   ///
-  /// The readers of other hosts cannot be stopped reliably, because their hosts may be unreachable. However, a reader
-  /// receives the log of only one epoch, so the volume is reopened before its pages become inconsistent.
+  /// The readers of other hosts cannot be stopped reliably, because their hosts may be unreachable. Instead, the volume
+  /// is reopened with a new epoch before its pages become inconsistent. A reader receives the log of only one epoch, so
+  /// those readers never see the inconsistent pages.
   func shareWithOtherHosts() -> View {
     published.withLock { view in
       if view.isReadable, let epoch = view.epoch { shared.withLock { $0 = epoch } }
@@ -148,7 +149,7 @@ final class Replicator: Sendable {
         pause = try step(&machine!, replicated)
       } catch {
         (replicated, machine, retryAt) = (nil, nil, SystemClock.now.advanced(byMilliseconds: Self.failureDelay))
-        // Fencing is expected, because each new writer of this Region reopens the volume.
+        // A fenced or closed volume is not reported as a problem, because that is normal when the writer changes.
         let isEnd = opened?.hasEnded != false || error.code == .fenced || error.code == .closed
         let problem = !isEnd ? "replication failed and is restarting: \(error)" : nil
         published.withLock { ($0.epoch, $0.problem) = (nil, problem) }

@@ -8,7 +8,9 @@ import BorealisTCP
 ///
 /// That record lists the Regions, and names the primary and its term. Each Region stores a copy in its volume.
 struct RegionMembership: Sendable {
-  /// Whether the Region has its role, and nothing has to be tried again.
+  /// Whether the role driver may poll at its idle rate, as far as the Region is concerned.
+  ///
+  /// That is the case if this host only follows another host, or if the Region has its role and `isRetrying` is false.
   var isSettled = true
   /// The state that was last reported in events, so that no event is repeated.
   var logged = (role: "", problem: String?.none, isHolding: false)
@@ -69,9 +71,10 @@ extension RoleDriver {
     if let report = region.primary?.report, let term = report.record?.term, report.isPrimary, report.epoch > 0,
       membership.primaryOpening.map({ $0 != (term, report.epoch) }) ?? true
     {
-      // The primary has reopened its volume, which ends its replication sessions, so start a new session. The first
-      // report of the primary is no evidence of a reopening, and a needless restart could interrupt the transfer of
-      // pages. The call fails only if replication is not running, and then its next start begins a new session anyway.
+      // A new term or epoch means that the primary has reopened its volume. That ends its replication sessions, so
+      // start a new session. The first report has no predecessor to compare with and causes no restart, because a
+      // needless restart could interrupt the transfer of pages. The call fails only if replication is not running, and
+      // replication begins a new session anyway when it starts.
       if membership.primaryOpening != nil { Task { try? await region.replicator.perform { $0.restartSession() } } }
       membership.primaryOpening = (term, report.epoch)
     }

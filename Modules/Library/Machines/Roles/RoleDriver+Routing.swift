@@ -112,8 +112,9 @@ extension RoleDriver {
 
   // MARK: Readers
 
-  /// Attaches the readers to the stream of the host that has the volume open, which may be this one in a secondary
-  /// Region.
+  /// Attaches the readers to the stream of the host that has the volume open.
+  ///
+  /// In a secondary Region, that host can be this host itself.
   func follow(_ holder: HostWatch.Received?, _ now: Instant) async {
     routing.replica = nil
     if let region, controller.state == .holding { return await followPrimary(of: region) }
@@ -150,7 +151,9 @@ extension RoleDriver {
     await cluster.follow { source(region.replicator.view) }
     if host != nil { routing.replica = source(region.replicator.shareWithOtherHosts()) }
   }
-  /// Restarts the readers if `history` has changed, which means that their cached pages may be invalid.
+  /// Stops the readers if `history` has changed, because their cached pages may then be invalid.
+  ///
+  /// They restart when they are next given a writer to follow.
   func adopt(history: UInt64?) async {
     guard let history, history != routing.history else { return }
     let isFirst = routing.history == nil
@@ -169,7 +172,9 @@ extension RoleDriver {
     /// The secrets have arrived, but could not be saved here.
     case unsaved
   }
-  /// Copies the passwords and the certificate authority of a writer regularly; returns whether this process has them.
+  /// Starts a background copy of a writer's secrets if one is due, and returns whether readers may follow that writer.
+  ///
+  /// `source` identifies the writer. The result is true once its secrets have arrived, or if the engine has none.
   private func copySecrets(
     _ source: UInt64, from peer: PeerID, _ rpc: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?
   ) -> Bool {
@@ -215,7 +220,7 @@ extension RoleDriver {
     }
     return isSaved == false ? .unsaved : .copied
   }
-  /// Waits for another host's secrets, because a host that has lost its directory would generate a new password.
+  /// Waits for another host's secrets if this host has none, so that it does not generate a new password.
   ///
   /// If no reachable host has secrets, the call returns after a warning, so that the cluster can start without them.
   ///

@@ -144,8 +144,9 @@ actor RoleDriver {
     region?.gate.reset()
     // Discard the Region's cached role, because another host may change it before this one reopens the volume.
     if host != nil { region?.replicator.forget() }
-    // Unless the writer has been assigned to another host of this Region, it may have stopped because the Region is
-    // becoming a secondary. The Region's last commits may then be discarded, so the readers must stop serving them.
+    // Unless the writer has been assigned to another host of this Region, the writer may have stopped because the
+    // Region is becoming a secondary. The Region's last commits may then be discarded, so the readers must stop serving
+    // them.
     if region != nil, host == nil || host?.assignment?.host == host?.name { await cluster.stopReaders() }
     controller.finish(failing: kind, now: SystemClock.now)
     wake()
@@ -161,7 +162,9 @@ actor RoleDriver {
     if membership.logged.role.isEmpty, let new { region?.state.withLock { $0.refusal = new } }
   }
 
-  /// Returns why the cluster must not open the volume, or start a writer on the volume that it has just opened.
+  /// Returns why the cluster must not take its next step toward running a writer, or nil if it may.
+  ///
+  /// That step is to start the writer if `isOpen` is true, and otherwise to open the volume.
   private func objection(isOpen: Bool) async -> String? {
     if let host, let keys = host.keys, !isOpen {
       let problem = await onThread { host.readAssignment(keys) }

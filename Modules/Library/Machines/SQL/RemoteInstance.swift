@@ -19,7 +19,7 @@ final class RemoteInstance: EngineInstance {
   let rpc: RPCEndpoint
   /// The RPC endpoint of the instance's host.
   let host: PeerID
-  /// Receives the LSN of each reply if the instance is in another Region.
+  /// Receives the LSN that each reply reports if the instance is in another Region, and is nil otherwise.
   ///
   /// Such an LSN is not stored in `position`, because local readers cannot wait for an LSN of another volume.
   private let onPosition: (@Sendable (LSN) -> Void)?
@@ -35,7 +35,7 @@ final class RemoteInstance: EngineInstance {
   }
 
   var statistics: EngineStatistics { state.withLock { $0.statistics } }
-  /// The highest LSN that the instance has reported in a reply.
+  /// The highest LSN that the instance has reported in a reply; always nil for an instance in another Region.
   var position: LSN? { state.withLock { $0.position } }
   /// The session numbers of the open connections to the instance.
   var sessions: [UInt64] { state.withLock { $0.sessions.sorted() } }

@@ -5,14 +5,14 @@ import Borealis
 /// The encoding is binary, because encoding rows as JSON would take longer than the engines take to produce them.
 struct SQLCall: Hashable, Sendable {
   enum Step: UInt8, Sendable {
-    /// Connects to the instance `texts[0]`, provided that it has not restarted.
+    /// Connects to the instance `texts[0]`, provided that it has not restarted since the caller learned of it.
     ///
-    /// A host's reports identify each start of an instance by a `run` number. `number` is the one that the caller
-    /// expects.
+    /// A host's reports identify each start of an instance by a `run` number. `number` is the `run` number that the
+    /// caller expects.
     case open = 1
     /// These steps run the statement `texts[0]`.
     ///
-    /// `execute` returns no rows, `rows` returns the first ones, and `source` only starts the query. The other host
+    /// `execute` returns no rows, `rows` returns the first rows, and `source` only starts the query. The other host
     /// keeps the remaining rows as a result set, which the caller identifies by `number`.
     case execute, rows, source
     /// These steps fetch more rows of the result set `number`, or discard it.

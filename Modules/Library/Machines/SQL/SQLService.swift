@@ -64,7 +64,8 @@ final class SQLService: Sendable {
 
   /// Denies a connection access to files outside the volume, or closes it if its engine cannot do that.
   ///
-  /// A connection to PostgreSQL has superuser rights, so it could read the server's secrets and run programs.
+  /// Only SQLite connections can be confined. This host connects to PostgreSQL, for example, as a superuser, so an
+  /// application could use such a connection to read the server's secrets and run programs.
   static func confine(_ connection: any SQLConnection) async throws(SQLError) {
     do throws(SQLError) {
       guard let confinable = connection as? any ConfinableConnection else {
@@ -185,7 +186,8 @@ private final class ServedSession: Sendable {
     case .batch: return await run(batch: call.texts)
     case .rows: return try await more(of: (connection.rows(sql, parameters: call.values)[...], nil), call.number)
     case .source:
-      // Do not wait for the first row here. The caller's statement timeout covers only the `more` steps that follow.
+      // Waiting for the first row here would escape the caller's statement timeout, which covers only the `more` steps
+      // that follow.
       keep(([], try await connection.source(of: sql, parameters: call.values)), call.number)
       return SQLReply(hasMore: true)
     default: throw SQLError(.connectionLost, "the transaction has ended")

@@ -78,7 +78,8 @@ extension AuditTrail {
   /// Stores the pending records in the destination; durable on return.
   package func ship() async throws {
     let lock = try await onThread(throwing: { [self] () -> Int32? in
-      // This writes a record with the number of lost records. If that fails, the count is kept for the next attempt.
+      // If earlier records could not be written, this adds a record that says how many were lost. An error is ignored,
+      // because the count is kept for the next attempt.
       try? addGap()
       guard ["pending", "sending"].contains(where: { Files.exists("\(folder)/\($0)") }) else { return nil }
       let descriptor = try openOwn("lock", O_RDWR)
@@ -115,8 +116,8 @@ extension AuditTrail {
     guard let text = Files.text(of: sending, bytesMax: 4 * Self.pendingBytesMax) else {
       throw ControlError("cannot read \(sending); check its owner")
     }
-    // This call only checks that the key is available. Without the key, the loop below would discard every encrypted
-    // line as damaged.
+    // Lines in the local file may be encrypted, and this call throws if their key is unavailable. The loop below would
+    // otherwise discard every encrypted line as damaged.
     _ = try secrets.opened(lines: "")
     var records: [AuditRecord] = []
     for line in text.utf8.split(separator: 10) {

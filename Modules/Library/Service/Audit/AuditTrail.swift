@@ -88,7 +88,9 @@ package final class AuditTrail: Sendable {
       return backup.isOn ? backup.place ?? .beside(directory) : nil
     }
   }
-  /// Opens the trail of the API service; it saves the given settings, or uses the saved ones for nil; blocks.
+  /// Opens the trail of the API service; blocks.
+  ///
+  /// The settings in `given` are saved and used. If `given` is nil, the settings that were saved earlier are used.
   package init(ofServiceIn directory: String, _ given: Settings? = nil) throws {
     let path = directory + "/audit.json"
     if let given { try Files.write(StoredJSON.encode(given) + "\n", to: path, mode: 0o600) }
@@ -169,7 +171,9 @@ package final class AuditTrail: Sendable {
       }
     }
   }
-  /// Opens or creates a file of the folder, which belongs to the directory's owner even if root creates it.
+  /// Opens or creates a file in the folder `audit`.
+  ///
+  /// If this process runs as root, the file is given to the owner of the directory that contains that folder.
   func openOwn(_ name: String, _ flags: Int32) throws(ControlError) -> Int32 {
     if mkdir(folder, 0o700) == 0 {
       assignToDirectoryOwner(folder)

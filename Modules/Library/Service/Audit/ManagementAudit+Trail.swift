@@ -60,8 +60,8 @@ extension PostgreSQLAdapter {
       }
       var caller: String?
       defer { continued.withLock { [caller] in $0[instance] = caller } }
-      // The severity of a line ends at the first colon that two spaces follow. Later ones are ignored, so that a user
-      // cannot forge an audit line by putting its text into a statement that is logged.
+      // The severity, such as LOG, precedes the line's first colon that is followed by two spaces. Only that colon
+      // counts, so that a user cannot forge an audit line by putting its text into a statement that is logged.
       guard let gap = line.firstRange(of: ":  "), line[..<gap.lowerBound].hasSuffix(" LOG") else { return nil }
       let (message, process) = (line[gap.upperBound...], "\(instance) " + line.drop { $0 != "[" }.prefix { $0 != " " })
       if message.hasPrefix("connection authorized: ") {

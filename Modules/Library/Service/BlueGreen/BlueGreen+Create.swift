@@ -81,7 +81,9 @@ extension BlueGreen {
     )
   }
 
-  /// Upgrades green and subscribes it to blue, and returns a digest of its schema with which later DDL is detected.
+  /// Upgrades green if there is a `version`, and subscribes it to blue.
+  ///
+  /// The result is a digest of green's schema, with which later DDL is detected.
   private func follow(_ blue: Side, from directory: String, upgradingTo version: Int?) throws -> String {
     let position: String
     do {

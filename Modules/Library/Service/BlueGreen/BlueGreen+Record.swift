@@ -47,7 +47,8 @@ extension BlueGreen {
     var isReady = false
     /// Set from the beginning of a switch until both clusters are in their roles.
     var unfinished: Switch?
-    /// A digest of each cluster's schema by directory, with which later DDL is detected; nil in earlier releases.
+    /// A digest of each cluster's schema by directory, with which later DDL is detected; nil if an earlier release
+    /// wrote the record.
     var definitions: [String: String]?
 
     init(production: String, standby: String) { (self.production, self.standby) = (production, standby) }
@@ -70,8 +71,8 @@ extension BlueGreen {
         )
       }
       // The copies can disagree about the roles only during a switch, so only then must both be readable. At other
-      // times, an unreadable copy is ignored, so that the deployment can be ended even if the other cluster's disk has
-      // failed.
+      // times, the other directory's copy is ignored if it is unreadable, so that the deployment can be ended even if
+      // the other cluster's disk has failed.
       let copies = try pair.map { side throws(ControlError) in try read(side, mustBeReadable: own.unfinished != nil) }
       return copies.compactMap { $0 }.filter {
         Set([$0.production, $0.standby]) == Set(pair)

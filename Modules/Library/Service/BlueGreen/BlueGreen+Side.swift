@@ -37,7 +37,7 @@ extension BlueGreen {
     deinit { Files.closeLocked(lock) }
 
     private static func writerAddress(in directory: String) throws -> EngineAddress {
-      // A statement resumes a paused cluster, and waits for a failover.
+      // This statement resumes the cluster if it is paused, and waits until any failover in progress has ended.
       _ = try ControlExecutor(directory: directory, endpoint: "cluster").run("SELECT 1") { _ in }
       let writer = try instances(in: directory).first { $0.role == "writer" }
       guard let address = EngineAddress(reported: writer?.address) else {

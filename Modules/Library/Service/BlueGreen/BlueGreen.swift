@@ -16,12 +16,12 @@ package struct BlueGreen {
     package let record: Record
     /// The major versions of production and of the standby.
     package let versions: (production: Int, standby: Int)
-    /// The time that a commit took to reach the standby, or nil if it has not arrived within the timeout.
+    /// The time that a commit took to reach the standby, or nil if it timed out or an obstacle prevented the test.
     package let lag: Duration?
     /// What would keep a switch from succeeding.
     package let obstacles: [String]
   }
-  /// The time for which a switch keeps clients waiting before it is undone.
+  /// The longest wait for the standby to catch up once clients are disconnected, after which the switch is undone.
   private static let catchUpTimeout = Duration.seconds(5)
 
   let onProgress: (String) -> Void
@@ -141,15 +141,16 @@ package struct BlueGreen {
     let comparison = try BlueGreenComparison(production.server, standby.server)
     try comparison.startWatching()
     try refuse(comparison.differencesInRows(timeout: timeout, onProgress: onProgress))
-    // `breaches` scans the WAL since its previous call for changes that invalidate the comparison. Calling it twice now
-    // leaves little to scan during the switch, while clients wait.
+    // `breaches` scans the WAL since its previous call for changes that invalidate the comparison. The first call
+    // covers the whole comparison, and the second covers the WAL written during the first. Little is then left to scan
+    // during the switch, while clients wait.
     try refuse(comparison.breaches() + obstacles(record, production, standby))
     try refuse(comparison.breaches())
     try copyAuthority(from: production, to: standby)
     try catchUp()
     return comparison
   }
-  /// Puts both clusters into their recorded roles, and returns when production began to accept clients.
+  /// Puts both clusters into their recorded roles, and returns the time at which production began to accept clients.
   @discardableResult
   private func settle(_ record: inout Record, production: Side, standby: Side) throws -> ContinuousClock.Instant {
     guard let listeners = record.unfinished, let port = listeners.production.ports["cluster"] else { return .now }

@@ -58,7 +58,8 @@ final class BlueGreenWatch: Sendable {
       while (try? await Task.sleep(for: Self.interval)) != nil, let self { await review() }
     }
   }
-  /// Runs queries until the pool has discarded all connections that a switch has terminated.
+  /// Runs queries until the connection pool of `cluster.writer` has discarded all connections that a blue/green switch
+  /// has terminated.
   ///
   /// Each such connection would otherwise make a later command fail.
   private func discardClosedConnections() async {
@@ -100,7 +101,10 @@ final class BlueGreenWatch: Sendable {
     }
     if isNew { cluster.post("blueGreenProblem", problem, level: .warning) }
   }
-  /// Returns whether the standby has reached `target`, or on the standby, whether it is applying changes; blocks.
+  /// Returns whether the replication works; blocks.
+  ///
+  /// In production, it checks that the standby has reached `target`, and if so advances `target`. In the standby, it
+  /// checks that changes are being applied.
   private func hasProgressed(_ record: BlueGreen.Record, at address: EngineAddress) throws -> Bool {
     let client = try AdminClient(engine, cluster: cluster.identifier, at: address)
     guard record.production == RestoreTarget.resolved(directory) else {

@@ -7,7 +7,8 @@ import BorealisSystem
 // The Swift equivalents of the `borealis` commands. Most of them throw a `ControlError` unless the cluster's
 // configuration contains a `Directory`.
 extension Deployment {
-  /// The service that adds and removes instances and endpoints, saves those changes, and forwards to other hosts.
+  /// The service that adds and removes instances and endpoints, saves those changes, and forwards requests to other
+  /// hosts.
   public var management: ManagementService { get throws(ControlError) { try requireOwner().management } }
   /// The cluster's directory.
   public var directory: String { get throws(ControlError) { try requireOwner().directory } }
@@ -27,7 +28,7 @@ extension Deployment {
     }
     return status
   }
-  /// Changes any settings, or none of them if one is refused.
+  /// Applies all changes that `edit` makes to the settings, or none of them if one is refused.
   @discardableResult
   public func change(_ edit: @escaping @Sendable (inout ClusterFile) -> Void) async throws -> SettingsChange {
     try await onThread(throwing: { try SettingsChange(in: directory, edit) })
@@ -50,7 +51,7 @@ extension Deployment {
     let operation = EngineOperation.patch(isForced: isForced, transactionWaitSeconds: Int(patience.components.seconds))
     return try await perform(operation, needing: .patches)["done"]?.split(separator: "\n").map(String.init) ?? []
   }
-  /// Upgrades PostgreSQL in place after a rehearsal on a clone, and returns the snapshot of the former version.
+  /// Upgrades PostgreSQL in place after a rehearsal on a clone, and returns the name of the pre-upgrade snapshot.
   ///
   /// The rehearsal needs the `borealis` program, beside this program or in the search path.
   @discardableResult

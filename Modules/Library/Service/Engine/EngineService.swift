@@ -14,7 +14,10 @@ final class EngineService: Sendable {
     enum Kind: String { case trial, writer, readers, restart, findVersion }
     var kind: Kind
     var isForced = false
-    /// The seconds that `writer` and `restart` wait for long transactions, or the major version for `findVersion`.
+    /// The argument of the step.
+    ///
+    /// For `writer` and `restart`, it is the time in seconds to wait for long transactions to end before the writer
+    /// restarts. For `findVersion`, it is the major version to look for.
     var number = 0
 
     var arguments: [String: String] { ["kind": kind.rawValue, "force": "\(isForced)", "number": "\(number)"] }
@@ -107,7 +110,7 @@ final class EngineService: Sendable {
 
   // MARK: Hosts and Regions
 
-  /// Performs a step in each Region, the primary last, and returns what was done.
+  /// Performs a step in each Region, the primary last, and passes each Region's lines of output to `onDone`.
   func performInAllRegions(_ step: Step, onDone: ([String]) -> Void = { _ in }) async throws {
     guard let region = definition.deployment.region else { return onDone(try await performInThisRegion(step)) }
     for name in region.regionsInPatchOrder {
@@ -122,7 +125,7 @@ final class EngineService: Sendable {
   private func performInThisRegion(_ step: Step) async throws -> [String] {
     defer { if running.withLock({ $0 == nil }) { cluster.showProgress(nil) } }
     guard step.kind == .restart else { return try await performOnAllHosts(step) }
-    // Restarting the writer also restarts its readers, so they are forced to restart only if the writer did not.
+    // Restarting the writer also restarts its readers, so they are forced to restart only if no writer was restarted.
     let done = try await performOnAllHosts(step.with(.writer))
     return try await done + performOnAllHosts(Step(kind: .readers, isForced: step.isForced && done.isEmpty))
   }

@@ -35,7 +35,7 @@ package struct MaintenanceCheck {
       (name.map { "the cluster has no machine '\($0)'" } ?? "this machine is not among those of the cluster")
         + "; pass one of these to --machine: \(machines.map(\.name).joined(separator: ", "))")
   }
-  /// The reasons why the cluster would not keep working without a machine.
+  /// The reasons why the cluster would not keep working without `machine`.
   package func obstacles(toStopping machine: FleetStatus.Machine) -> [String] {
     // Release 0.2.0 does not report where its failover controllers run, so it can be uncertain whether stopping the
     // machine stops a controller. Such an uncertain loss is ignored, because neither commits nor planned failovers need
@@ -62,11 +62,11 @@ package struct MaintenanceCheck {
     return machines.map { "machine \($0.name) is unreachable" } + hosts.map { "host \($0.name) is unreachable" }
       + reported
   }
-  /// Whether the writer runs on a machine.
+  /// Whether the writer runs on `machine`.
   package func runsWriter(_ machine: FleetStatus.Machine) -> Bool {
     status.fleet?.hosts.contains { $0.isWriter && $0.machine == machine.address } ?? false
   }
-  /// Whether the cluster has available readers, and all of them run on one machine.
+  /// Whether the cluster has available readers, and all of them run on `machine`.
   package func runsLastReader(_ machine: FleetStatus.Machine) -> Bool {
     let hosts = (status.fleet?.hosts ?? []).filter { $0.machine == machine.address }.map(\.name)
     let readers = status.instances.filter { $0.role == "reader" && $0.state == "available" }

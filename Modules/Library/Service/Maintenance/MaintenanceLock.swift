@@ -6,9 +6,10 @@ import Foundation
 
 /// The key in etcd that lets only one machine of a cluster go down at a time.
 ///
-/// Checking the status is not enough, because two machines that check at the same moment both see a healthy cluster. An
-/// operator's *reservation* for maintenance holds the lock for a limited time. The lock of an upgrade never expires, so
-/// an upgrade that fails on one machine does not continue on the next. All calls block.
+/// It is not enough for a machine to check the cluster's status before it goes down, because two machines that check at
+/// the same moment both see a healthy cluster. An operator's *reservation* for maintenance holds the lock for a limited
+/// time. The lock of an upgrade never expires, so an upgrade that fails on one machine does not continue on the next.
+/// All calls block.
 package struct MaintenanceLock {
   /// The value of the key, which is `{}` while the lock is free.
   package struct Holder: Codable, Equatable, CustomStringConvertible {

@@ -16,7 +16,7 @@ package struct ProgressWait {
     while true {
       let found = try obstacles()
       if found.isEmpty || .now >= deadline { return found }
-      // An obstacle in which only the numbers change is repeated every ten seconds.
+      // If the reasons are unchanged apart from the numbers in them, they are printed again only every ten seconds.
       let kinds = found.map { $0.filter { !$0.isNumber } }
       if kinds != shown || .now >= shownAt + .seconds(10) {
         for obstacle in found { printToStderr("waiting: \(printable(obstacle))") }

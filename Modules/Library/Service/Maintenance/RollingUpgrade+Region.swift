@@ -61,7 +61,8 @@ extension RollingUpgrade {
     guard let global = check.global, let state = global.regions.first(where: { $0.name == name })?.state,
       state == .following || state == .writing
     else { return ["Region \(name) is not following the primary yet"] }
-    // Another generation means that an operator has changed the primary since, and that choice is kept.
+    // If the generation differs from the one in the file, an operator has changed the primary since the switchover, so
+    // this Region does not switch back.
     guard state == .following, Files.text(of: switchbackPath) == "\(global.generation)\n" else {
       return check.startingInstances
     }

@@ -8,8 +8,8 @@ import Foundation
 /// Restarts this machine's systemd services with the installed release, when the cluster can run without them.
 ///
 /// A maintenance lock in etcd lets only one machine restart at a time. The running processes may be as old as release
-/// 0.2.0, so only requests of that release are sent. Every step is derived from the current state, so a run that was
-/// interrupted continues when it is repeated. All calls block.
+/// 0.2.0, so an upgrade sends only requests that this old release understands. Every step is derived from the current
+/// state, so a run that was interrupted continues when it is repeated. All calls block.
 package struct RollingUpgrade {
   let directory: String
   let file: ClusterFile
@@ -145,7 +145,8 @@ package struct RollingUpgrade {
         printToStderr("moving the writer to another machine")
         try request(.failover(to: nil))
         // The failover itself causes obstacles for a moment, so wait for them to end while holding the lock. Another
-        // machine could otherwise take the lock and move the writer back to this one.
+        // machine could otherwise take the lock and move the writer back to this one. Each observation takes at least
+        // one second.
         for _ in 0..<10 {
           current = try MaintenanceCheck(observing: directory)
           if try obstacles(current).isEmpty { break }

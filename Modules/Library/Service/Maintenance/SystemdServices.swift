@@ -40,7 +40,7 @@ struct SystemdServices {
   }
   /// Makes systemd reload the unit files, because installing the package of release 0.2.0 does not.
   func reload() throws(ControlError) { _ = try Self.run(["systemctl", "daemon-reload"]) }
-  /// Queues the restarts, which systemd completes in the order of the units even if this process ends.
+  /// Queues the restarts, which systemd completes even if this process ends, in the order that the unit files specify.
   func restart(_ units: [String]) throws(ControlError) {
     _ = try Self.run(["systemctl", "restart", "--no-block"] + units)
   }

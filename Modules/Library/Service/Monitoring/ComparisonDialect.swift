@@ -43,7 +43,8 @@ struct ComparisonDialect {
     return ComparisonDialect(
       setup: ["SET search_path = pg_catalog", "SET TimeZone = 'UTC'", "SET statement_timeout = 0"],
       tables: { query in try query(tables).map { $0[0] } },
-      // The commit of a transaction that has an ID makes the writer flush and send its WAL.
+      // `txid_current()` gives the transaction an ID, so that its commit makes the writer flush and send its WAL.
+      // Readers need that WAL to reach the position.
       position: "SELECT pg_current_wal_insert_lsn()::text, txid_current()",
       hasReached: { position, query in try query("SELECT (pg_last_wal_replay_lsn() >= '\(position)')::int") == [["1"]]
       },
@@ -70,7 +71,8 @@ struct ComparisonDialect {
         let function = isMariaDB ? "MASTER_GTID_WAIT" : "WAIT_FOR_EXECUTED_GTID_SET"
         return try query("SELECT \(function)('\(position)', 0.1)") == [["0"]]
       },
-      // Without autocommit, InnoDB locks the table too, which also holds back XA commits and cascading changes.
+      // With autocommit off, `LOCK TABLES` takes an InnoDB table lock in addition to the server's lock. The InnoDB lock
+      // also keeps XA commits and foreign key cascades from changing the table.
       lock: { table in
         let timeouts = "lock_wait_timeout = \(lockSeconds), innodb_lock_wait_timeout = \(lockSeconds)"
         return [

@@ -30,7 +30,7 @@ package struct MetricSampler: Sendable {
   /// The time of the current sample in seconds since the Unix epoch, and the seconds that its increments cover.
   private var (time, seconds) = (0, 1.0)
 
-  /// Registers `operation`, and samples until the task is canceled; nothing needs to wait for its end.
+  /// Registers `operation`, and returns a task that samples until it is canceled and need not be awaited.
   static func start(
     _ cluster: Cluster, _ deployment: Deployment, _ activity: ActivitySampler, directory: String,
     with hooks: inout ManagementService.Hooks

@@ -40,8 +40,10 @@ package struct ReaderComparison {
   private let status: ClusterStatus
   private let writer: Instance
   private let dialect: ComparisonDialect
-  /// The engine if it is PostgreSQL, which needs direct connections because the control socket reaches only one
-  /// database.
+  /// The engine if it is PostgreSQL, or nil otherwise.
+  ///
+  /// PostgreSQL is queried through direct connections, because all of its databases are compared and the control socket
+  /// reaches only one of them.
   private let postgreSQL: PostgreSQLEngine?
   private let report: (HealthCheck.Finding) -> Void
 

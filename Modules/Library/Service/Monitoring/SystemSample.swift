@@ -8,7 +8,7 @@ package struct SystemSample: Sendable, Codable {
     package let parent: Int32
     /// The title of the process, or the name of its program.
     package let name: String
-    /// The instance whose server it belongs to, or nil for the process of the cluster.
+    /// The instance whose server it belongs to, or nil for the cluster's own process and its other descendants.
     package let instance: String?
     /// The share of all CPUs of the machine.
     package let cpuPercent: Double
@@ -28,7 +28,7 @@ package struct SystemSample: Sendable, Codable {
   /// The processes by descending CPU usage.
   package let processes: [Process]
 
-  /// The share of the CPU time that was not idle.
+  /// The share of the CPU time that was spent neither idle nor waiting for I/O.
   package var busyPercent: Double { max(0, 100 - (cpuPercent["idle"] ?? 100) - (cpuPercent["wait"] ?? 0)) }
 }
 

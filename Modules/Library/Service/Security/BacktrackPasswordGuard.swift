@@ -28,8 +28,8 @@ struct BacktrackPasswordGuard: Sendable {
 
   private func prepare() async -> BacktrackStep {
     let stored = await onThread { try? engine.password() }
-    // If the hashes cannot be read, the next writer sets the stored password instead. That failure must not prevent the
-    // backtrack, which may be the remedy for an unusable database.
+    // If the hashes cannot be read, the next writer instead sets the superuser's password that is stored in the
+    // secrets. The failed read must not prevent the backtrack, which may be the remedy for an unusable database.
     let statements = await withTimeout(milliseconds: 20_000) { () -> String? in
       try? await engine.adapter.loginStatements(engine, in: definition.cluster)
     }

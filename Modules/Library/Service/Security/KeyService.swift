@@ -112,7 +112,7 @@ actor KeyService {
     return holds
   }
 
-  /// Whether the storage machines have a later key, which `follow()` is to apply.
+  /// Whether `follow()` is due: the storage machines have a later key, and any delay after a failed attempt has passed.
   var isBehind: Bool { machines?.all.last != applied && machines != nil && SystemClock.now >= nextRetry }
   /// Applies the key to which another host has rotated.
   func follow() async throws {

@@ -64,7 +64,7 @@ struct LoginToken {
     }
   }
 
-  /// Returns the signatures that the AWS SDKs compute, which differ in the letter case of the host.
+  /// Returns the two valid signatures, because some AWS SDKs sign the host as given and others sign it in lowercase.
   private func signatures(_ secret: String, _ stamp: String, _ scope: [String]) -> [[UInt8]] {
     let query = RequestSigning.query(fields.filter { $0.key != "X-Amz-Signature" })
     return [authority, authority.lowercased()].map { host in

@@ -41,9 +41,9 @@ struct PasswordRotation: Codable, Equatable, Sendable {
 
 /// Rotates the password of the superuser or the master user without failed logins.
 ///
-/// A new password is first saved as *pending* on all hosts, and then set in the database. Once the instances accept it,
-/// it replaces the *stored* password, which clients read from the secrets. Each step can be repeated, and a new writer
-/// completes an interrupted rotation.
+/// A new password is first saved as *pending* on all reachable hosts, and then set in the database. Once the instances
+/// accept it, it replaces the *stored* password, which clients read from the secrets. Each step can be repeated, and a
+/// new writer completes an interrupted rotation.
 actor PasswordService {
   private let definition: DefinitionService
   private let engine: ServerEngine
@@ -135,7 +135,9 @@ actor PasswordService {
     if rotation != nil { try await save { $0.intervalSeconds = nil } }
     return await definition.distributeSecrets(within: .seconds(5))
   }
-  /// Sets a user's password, and stores it if the user is the superuser; an overlap of 0 revokes the old one at once.
+  /// Sets a user's password, and stores it if the user is the superuser.
+  ///
+  /// The previous password stays valid for `overlap` seconds.
   func set(_ password: String, of user: String, overlap: Int) async throws {
     try await checkWriter(overlap: overlap)
     _ = try await load()
@@ -196,6 +198,8 @@ actor PasswordService {
   /// Performs the `Step` that is due, if any.
   ///
   /// `writer` changes whenever the writer's server restarts, and is nil if this process runs no writer.
+  /// `hasStaleOverlap` means that the database is still set up for an overlap that has ended, as can happen after a
+  /// restore. That overlap is cleaned up if no step is due.
   func review(writer: String?, hasStaleOverlap: Bool) async {
     guard SystemClock.now >= nextRetry else { return }
     do {

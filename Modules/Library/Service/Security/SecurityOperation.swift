@@ -7,7 +7,7 @@ package enum SecurityOperation {
   static let (rotateSecretName, copySecretsName, accessName) = ("rotate-secret", "copy-secrets", "set-access")
   static let (confirmAccessName, keepLoginsName) = ("confirm-access", "keep-logins")
 
-  /// Rewraps the data keys with a key, or with the newest version of the current one.
+  /// Rewraps the data keys with the key `name`, or with the newest version of the current key if `name` is nil.
   package static func rotateKey(to name: String?) -> ManagementOperation {
     ManagementOperation(rotateKeyName, arguments: name.map { ["key": $0] } ?? [:], runsOnWriterHost: true)
   }

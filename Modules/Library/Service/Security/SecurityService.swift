@@ -42,7 +42,7 @@ final class SecurityService: Sendable {
   }
   private var cluster: Cluster { definition.cluster }
 
-  /// Starts the loops, and adds the status, the operations and the audit to `hooks`.
+  /// Starts the background tasks, and registers the security status, operations and request auditing in `hooks`.
   func start(with hooks: inout ManagementService.Hooks) async {
     hooks.audit = ManagementAudit(recordingIn: audit)
     definition.deployment.region?.audit.withLock { [audit = hooks.audit] in $0 = audit }
@@ -68,7 +68,7 @@ final class SecurityService: Sendable {
     }
     state.withLock { [tasks] in $0.tasks = tasks }
   }
-  /// Ends the loops, after a last attempt to store the audit records.
+  /// Cancels the background tasks, and then makes a last attempt to store the audit records in the backup destination.
   func stop() async {
     for task in state.withLock({ $0.tasks }) { task.cancel() }
     keys?.watch.stop()
@@ -99,7 +99,8 @@ final class SecurityService: Sendable {
     security.previousPasswordExpires = rotation?.overlapEnds
     var problems = accessProblems + [audit.problem, await passwords?.problem].compactMap(\.self)
     problems += await keys?.problems ?? []
-    // Every host reports the same problems of the storage machines, so those duplicates are dropped.
+    // `security.problems` has the other hosts' problems, each prefixed with the host's name. Every host reports the
+    // problems of the storage machines, so those that this host has already listed are dropped.
     problems += (security.problems ?? []).filter { theirs in
       !problems.contains { theirs.hasSuffix($0) && $0.hasPrefix("storage") }
     }
@@ -142,7 +143,7 @@ final class SecurityService: Sendable {
   private var machineNames: [String] {
     (definition.deployment.host?.machineNames ?? []) + (definition.deployment.region?.machineNames ?? [])
   }
-  /// Applies the access rules of the definition, and returns why a server does not enforce them; blocks.
+  /// Applies the cluster definition's access rules to the servers, and returns an error message if that fails; blocks.
   @discardableResult
   func updateAccess() -> String? {
     guard let access else { return nil }

@@ -6,8 +6,9 @@ import BorealisPostgreSQL
 import BorealisSystem
 
 // Implements a password overlap for PostgreSQL, whose roles have only one password. During an overlap, the role is a
-// member of a group for which `pg_hba.conf` delegates logins to this process. Its previous SCRAM verifier is kept in a
-// second role that cannot log in. The membership and that role reach the readers through ordinary replication.
+// member of a group for which `pg_hba.conf` delegates logins to this process. The role's previous SCRAM verifier is
+// kept in a second role that cannot log in. The membership and the second role reach the readers through ordinary
+// replication.
 extension PostgreSQLAdapter {
   private static let (group, previous) = (PostgreSQLEngine.rotationGroup, PostgreSQLEngine.previousRoleName)
   private static let cleanup = """
@@ -64,8 +65,8 @@ extension PostgreSQLAdapter {
       }
       try await create(group: Self.group, on: connection)
       try await connection.run("GRANT \(Self.group) TO \(role)")
-      // A login that began before the GRANT is still checked by the server itself, so it gets time to read the old
-      // verifier.
+      // A login that began before the GRANT is still checked by the server itself. This delay lets the server read the
+      // old verifier before it is replaced.
       try await Task.sleep(for: .milliseconds(500))
       try await connection.run("BEGIN")
       try await connection.run("ALTER ROLE \(role) PASSWORD '\(new)'")
@@ -80,7 +81,8 @@ extension PostgreSQLAdapter {
   }
   func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String? {
     // The statements restore the current passwords after a backtrack. They use UPDATE, which does not fail if the
-    // backtrack has removed a role. The master user of a managed cluster is a member of rds_superuser.
+    // backtrack has removed a role. They cover the superuser and the members of `rds_superuser`, which include the
+    // master user of a managed cluster.
     let query = """
       SELECT string_agg(format('UPDATE pg_authid SET rolpassword = %L WHERE rolname = %L AND rolsuper = %L',
         rolpassword, rolname, rolsuper), '; ') FROM pg_authid

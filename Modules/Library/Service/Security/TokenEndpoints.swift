@@ -5,7 +5,8 @@ import BorealisSystem
 
 /// The hosts and ports that an IAM authentication token for this cluster may name.
 ///
-/// Clusters can share access keys, but never addresses, so a token for one cluster is not valid for another.
+/// Clusters can share access keys, but never a pair of host and port. Checking the pair that a token names therefore
+/// keeps a token for one cluster from being valid for another.
 struct TokenEndpoints: Equatable, Sendable {
   /// Host names or addresses, each of which is valid with each of the ports; a name may begin with `*.`.
   struct Group: Equatable, Sendable {
