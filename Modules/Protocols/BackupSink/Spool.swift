@@ -5,9 +5,9 @@ import Synchronization
 /// Objects are written to the local sink `near`, and forwarded in order to the destination `far`. The queue is a
 /// separate object so that the forwarding task does not keep the sink alive.
 ///
-/// Each object in `near` has a marker object there, which preserves the order across restarts. The marker's name is the
-/// sequence number, and its content is the object's name. The marker is written before its object, and deleted after
-/// its object.
+/// Each write also stores a marker object in `near`, which preserves the order across restarts. The marker's name is
+/// the sequence number, and its content is the object's name. The marker is written before its object and deleted after
+/// it, so a crash cannot leave an object without its marker.
 final class Spool: Sendable {
   private static let markerPrefix = "zz.spool/"
   static func isMarker(_ name: String) -> Bool { name.hasPrefix(markerPrefix) }
@@ -243,8 +243,8 @@ final class Spool: Sendable {
     }
     guard let bytes else { return }
     do { try await far.write(name, bytes) } catch {
-      // A conflict means that `far` has other contents under this name. A retry cannot resolve it, and would block all
-      // later objects forever.
+      // A conflict means that `far` has other contents under this name. The object is then discarded, because retries
+      // could never succeed and would block all later objects.
       guard error.code == .exists else { throw error }
       let warning =
         "the spooled backup object '\(name)' was discarded, because the destination has different contents under "

@@ -114,7 +114,9 @@ public enum BuiltInScalers {
     return scaler
   }
 
-  /// Returns the text of a built-in capacity scaler, with times in whole seconds, or nil for any other scaler.
+  /// Returns the text of a built-in capacity scaler, with times in whole seconds.
+  ///
+  /// For a custom scaler that was looked up by its registered name, the result is that name. For any other, it is nil.
   public static func name(of scaler: any CapacityScaler) -> String? {
     if let named = scaler as? NamedScaler { return named.name }
     if let provisioned = scaler as? ProvisionedScaler { return provisioned.instanceClass.name }
@@ -126,7 +128,9 @@ public enum BuiltInScalers {
     return "\(predictive == nil ? "serverless" : "predictive") \(text(scaler.range))\(pause)"
       + leadText(predictive?.lead) + windows
   }
-  /// Returns the text of a built-in reader scaler, with times in whole seconds, or nil for any other scaler.
+  /// Returns the text of a built-in reader scaler, with times in whole seconds.
+  ///
+  /// For a custom scaler that was looked up by its registered name, the result is that name. For any other, it is nil.
   public static func name(of scaler: any ReaderScaler) -> String? {
     if let named = scaler as? NamedReaderScaler { return named.name }
     func text(_ range: ClosedRange<Int>) -> String { "\(range.lowerBound)-\(range.upperBound)" }

@@ -4,9 +4,9 @@ public import BorealisCore
 /// Decides the capacity of an instance.
 ///
 /// Each instance has its own copy of the scaler. The cluster starts the instance with `initial`, and then calls
-/// `capacity(for:in:now:)` four times a second, so the call must not block. When the scalers of all instances return 0
-/// ACU, the cluster pauses; until then, an instance whose scaler returns 0 runs with 0.5 ACU. One Aurora capacity unit
-/// (ACU) is 2 GiB of memory and a quarter of a CPU.
+/// `capacity(for:in:now:)` up to four times a second. The call must not block. When the scalers of all instances return
+/// 0 ACU, the cluster pauses; until then, an instance whose scaler returns 0 runs with 0.5 ACU. One Aurora capacity
+/// unit (ACU) is 2 GiB of memory and a quarter of a CPU.
 ///
 /// Install one with `Writer(MyScaler())` or `Reader(MyScaler())`, test it with `CapacityScalerConformance`, and replay
 /// a recorded load through it with `Forecast`.
@@ -69,7 +69,7 @@ public struct InstanceLoad: Hashable, Sendable {
   public var memoryWanted = ByteCount(0)
   /// The size of the distinct pages that the instance has read in the last five minutes.
   public var workingSet = ByteCount(0)
-  /// The upper bound of the instance's scaler, or nil if that is the current capacity.
+  /// The maximum capacity that the instance's scaler can return; nil means that the current capacity is the maximum.
   public var capacityMax: InstanceCapacity?
   /// The number of open connections, excluding idle ones that this process's `ClusterEndpoint` values keep for reuse.
   public var connections: Int
@@ -93,7 +93,7 @@ public struct InstanceLoad: Hashable, Sendable {
 
   /// The number of CPUs in use, from 0 to 4096; setting it sets `processorShare`.
   ///
-  /// A paused instance counts as having 0.5 ACU.
+  /// A paused instance has no CPUs, so the conversion from and to `processorShare` uses those of 0.5 ACU.
   public var processorsUsed: Double {
     get {
       let used = processorShare * (capacity.processors > 0 ? capacity : .leastRunning).processors

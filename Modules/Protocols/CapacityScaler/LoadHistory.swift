@@ -9,7 +9,8 @@ import BorealisCore
 /// The history holds the mean load of each five-minute interval. The expected load of an interval is the median of the
 /// same interval on the previous seven days, so a single unusual day has no effect once three days are known. After two
 /// weeks the weekly pattern counts as well: the expected load is then the median of that daily value and the loads one
-/// and two weeks earlier. Days are 24 hours long, so a change to daylight saving time has to be learned again.
+/// and two weeks earlier. Days are 24 hours long, so after the clocks change for daylight saving time, a load that
+/// follows local time is expected an hour early or late until enough new days are recorded.
 public struct LoadHistory: Hashable, Sendable {
   /// The load of the writer, or of all readers together.
   public struct Level: Hashable, Sendable {

@@ -17,7 +17,7 @@ package struct CacheBudget: Sendable {
   private var buffers: [ObjectIdentifier: UInt64] = [:]
   private var pages: [ObjectIdentifier: UInt64] = [:]
 
-  /// The bytes that are withheld from the page caches because other memory use has exceeded its share.
+  /// The bytes that are withheld from the page caches because memory use has exceeded 80 %; see `observe`.
   private var withheld: UInt64 = 0
   private let memoryBytes: UInt64
   private var nextReview = ContinuousClock.now
@@ -48,7 +48,8 @@ package struct CacheBudget: Sendable {
 
   /// Reserves memory for the buffers of a server in place of its earlier reservation, and returns the granted bytes.
   ///
-  /// Beyond `buffersMin`, a server gets at most half of what is unreserved, so that later servers get buffers too.
+  /// A server gets at most half of the unreserved memory for buffers, so that later servers get buffers too. It can
+  /// always get `buffersMin`, even if that exceeds the budget.
   package mutating func reserveBuffers(_ wanted: UInt64, for owner: ObjectIdentifier) -> UInt64 {
     buffers[owner] = nil
     let (all, taken) = (bytes / 3 * 2, buffers.values.reduce(0, +))
@@ -56,7 +57,7 @@ package struct CacheBudget: Sendable {
     buffers[owner] = granted
     return granted
   }
-  /// Returns the current share of a page cache, which changes when others come, go or are resized.
+  /// Returns the current share of a page cache, which changes when other caches are added, removed or resized.
   package mutating func sharePages(_ wanted: UInt64, for owner: ObjectIdentifier) -> UInt64 {
     pages[owner] = wanted
     let (free, total) = (bytes - min(bytes, buffers.values.reduce(withheld, +)), pages.values.reduce(0, +))

@@ -62,7 +62,9 @@ public struct InstanceStart: Sendable {
   ///
   /// The phrase completes "NAME waits for …". The closure can be called on any thread and does not block.
   public let onWait: @Sendable (String) -> Void
-  /// Posts an event about the instance without blocking, which also makes the endpoints look up its address again.
+  /// Posts an event about the instance without blocking.
+  ///
+  /// Each event also makes the endpoints look up the instance's address again.
   package var onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void = { _, _, _ in }
   /// The cgroup and the memory budget of the instance, or nil if no cluster has started it.
   package var resources: InstanceResources?

@@ -35,11 +35,13 @@ package struct EngineActivity: Sendable {
 
   /// The sessions, whose statements still contain their literals.
   package var sessions: [ActiveSession] = []
-  /// How many of the sessions are committing; nil if the engine times its commits itself.
+  /// The number of sessions that are committing, from which the commit latency is estimated.
+  ///
+  /// It is nil if the engine measures the duration of its commits itself.
   package var committingSessions: Int?
   /// The number and the total duration of the `fsync` calls on the server's mount; nil for an engine without a mount.
   package var flushes: (count: UInt64, nanoseconds: UInt64)?
-  /// The statements since the last sample, from an engine that has no log of its own.
+  /// The failed and slow statements since the last sample, if the engine has no log of its own.
   package var log: [LoggedStatement] = []
   /// How many further statements did not fit in `log`.
   package var omittedStatements = 0

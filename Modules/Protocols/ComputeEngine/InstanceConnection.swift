@@ -33,7 +33,7 @@ package protocol InstanceConnection: SQLConnection {
   func interrupt(_ thread: Thread)
   /// Ends a thread and its connection.
   func end(_ thread: Thread)
-  /// Runs `body` on the `current` thread, between `begin` and `settle`.
+  /// Runs `body` on the thread that `current()` returns, between calls to `begin` and `settle`.
   func run<T: Sendable>(
     _ sql: String?, isQuery: Bool, _ body: @escaping @Sendable (Session) throws -> T
   ) async throws -> T
@@ -122,7 +122,7 @@ extension InstanceConnection {
     if isClosed { throw lost("the connection is closed") }
     return new
   }
-  /// Returns the `current` thread for a query for which `begin` has been called.
+  /// Returns the result of `current()` for a query whose start `begin` has already registered.
   ///
   /// If that fails, it calls `settle` to register the query as failed, and throws.
   package func currentForQuery(wasIn: Bool) async throws(SQLError) -> Thread {
@@ -150,8 +150,8 @@ extension InstanceConnection {
       state.isInTransaction = isIn
       return true
     }
-    // If the connection was closed meanwhile and `wasIn` is true, `close` has already removed it from the count of busy
-    // connections. Passing `wasIn` keeps it from being removed twice.
+    // `end` decrements the instance's count of busy connections unless `isInTransaction` is true. If the connection was
+    // closed during a transaction, `close` has already done that, and passing `wasIn` prevents a second decrement.
     instanceState.end(
       isInTransaction: isOpen ? isIn : wasIn, isQuery: isQuery, failed: failed, commitNanoseconds: commitNanoseconds)
   }

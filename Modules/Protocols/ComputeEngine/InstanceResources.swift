@@ -64,8 +64,8 @@ package final class InstanceResources: Sendable {
   }
   /// Applies the limits of a new capacity.
   ///
-  /// The memory limit is that of the upper bound, and only a restart lowers it, because a server cannot free memory on
-  /// request.
+  /// The memory limit follows the upper end of `bounds` instead of `capacity`, and only a restart lowers it, because a
+  /// server cannot free memory on request.
   package func resize(to capacity: InstanceCapacity, within bounds: ClosedRange<InstanceCapacity>) {
     state.withLock { state in
       state.capacity = capacity

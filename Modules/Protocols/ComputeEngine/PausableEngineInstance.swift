@@ -13,7 +13,7 @@ package protocol PausableEngineInstance: EngineInstance {
 }
 
 extension EngineInstance {
-  /// This instance, or the one that it wraps, if that distinguishes a pause from a stop.
+  /// This instance or an instance that it wraps, whichever is a `PausableEngineInstance`; nil if there is none.
   package var pausable: (any PausableEngineInstance)? {
     self as? any PausableEngineInstance ?? (self as? any WrappingEngineInstance)?.base.pausable
   }

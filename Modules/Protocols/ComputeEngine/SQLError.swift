@@ -1,6 +1,8 @@
 /// The failure of a statement, with a code that all engines share and the engine's own code.
 public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// The category of an error; this enum gains no more cases, and `engineCode` refines it.
+  /// The category of an error, which `engineCode` refines.
+  ///
+  /// Future releases will add no cases.
   public enum Code: String, Hashable, Sendable {
     /// The transaction conflicts with another one, and may succeed if it is retried.
     case busy
@@ -37,7 +39,8 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
   public var instance: String?
   /// Whether the transaction may have been committed despite the error.
   ///
-  /// The commit had been submitted when the instance stopped. Check for its changes before you repeat it.
+  /// The commit had been submitted when the instance stopped. Check whether the transaction's changes exist before you
+  /// repeat the transaction.
   public let isOutcomeUnknown: Bool
   /// Whether a retry cannot succeed, because the cluster was stopped or the calling task was cancelled.
   public let isFinal: Bool

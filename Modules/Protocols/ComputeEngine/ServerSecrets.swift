@@ -44,8 +44,9 @@ package struct ServerSecrets: Sendable {
 
   /// Returns the texts of the files by name.
   ///
-  /// With `asStored`, they are not decrypted, and include the file that has their key in encrypted form. Files that
-  /// cannot be read or decrypted are left out, so use `readAll()` for a set that replaces the files of another machine.
+  /// With `asStored`, the texts are not decrypted, and the result also includes the file with their wrapped key. Files
+  /// that cannot be read or decrypted are left out, so use `readAll()` if the result will replace another machine's
+  /// files, where an omitted file would be deleted.
   package func read(asStored: Bool = false) -> [String: String] {
     var found: [String: String] = [:]
     for name in Self.names { found[name] = asStored ? Files.text(of: path(name)) : try? text(name) }

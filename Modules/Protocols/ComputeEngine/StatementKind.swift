@@ -1,7 +1,7 @@
 /// Classifies SQL text conservatively by whether it can commit a transaction.
 package enum StatementKind: Hashable {
   case commit
-  /// A statement that never commits a transaction.
+  /// A statement that commits no transaction, except for SQLite's `RELEASE`, which the static `mayCommit` handles.
   case harmless
   /// Any other single statement, which commits only in autocommit mode.
   case single
@@ -22,7 +22,8 @@ package enum StatementKind: Hashable {
       "close", "listen", "discard":
       self = .harmless
     case "call", "do", "vacuum", "cluster", "reindex": self = .procedure
-    // This finds commands such as CREATE INDEX CONCURRENTLY, without searching the text of every INSERT.
+    // Commands such as CREATE INDEX CONCURRENTLY commit several times. Only DDL is searched for that keyword, because
+    // other statements, such as INSERT, can be very long.
     case "create", "drop", "alter": self = sql.lowercased().contains("concurrently") ? .procedure : .single
     default: self = .single
     }

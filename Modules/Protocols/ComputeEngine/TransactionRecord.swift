@@ -51,7 +51,7 @@ package struct TransactionRecord: Sendable {
     steps.removeLast(steps.count - before)
     return false
   }
-  /// Encodes the record as the parameter of `statement`; without `commits`, the writer compares and then rolls back.
+  /// Encodes the record as the parameter of `statement`; if `commits` is false, the writer compares and rolls back.
   package func request(_ ticket: CommitTicket, commits: Bool) -> SQLValue {
     var bytes = [Self.version, commits ? 1 : 0]
     bytes.appendInteger(ticket.client)

@@ -82,9 +82,10 @@ public protocol ConnectionPool: Sendable {
   var name: String { get }
   /// The address to which clients connect.
   var address: EngineAddress { get }
-  /// Applies settings with the same addresses and mode, and the engine's current certificates and access rules.
+  /// Applies new settings, together with the engine's current certificates and access rules.
   ///
-  /// The cluster calls this method every second. Clients stay connected.
+  /// The settings have the same addresses and pooling mode as those with which the pool was started. The cluster calls
+  /// this method every second. Clients stay connected.
   func configure(_ settings: ProxySettings) async throws(ProxyError)
   /// Sets the number of server connections for each pair of a database and a role.
   ///

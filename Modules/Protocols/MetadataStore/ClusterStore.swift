@@ -11,7 +11,7 @@ import Synchronization
 /// 3. If `replace` returns false or throws, the swap may still have happened, because a reply can be lost. It returns
 ///    true only to the caller whose own swap happened, even if others write the same text. A delayed request may also
 ///    reach the store after the call has ended, and then takes effect if the key still has the expected value.
-/// 4. Calls block for at most a few seconds, and never run on Swift's cooperative pool.
+/// 4. Calls may block, but for at most a few seconds. Callers never make them on Swift's cooperative pool.
 public protocol ClusterStore: Sendable {
   /// Returns the value of a key, or nil if the key is absent.
   ///

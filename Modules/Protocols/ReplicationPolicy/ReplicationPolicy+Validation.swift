@@ -30,7 +30,7 @@ public struct QuorumFacts: Sendable, Hashable {
 }
 
 extension ReplicationPolicy {
-  /// Checks by enumeration that the quorums overlap as required in every membership.
+  /// Checks by enumeration that the quorums overlap as required, including during changes of membership.
   ///
   /// The check covers the steady state, and the replacement of each member, of each pair, and of each member during
   /// another replacement. It also covers the loss of each zone, replacements while it is lost, its return, and its loss

@@ -14,7 +14,8 @@
 public protocol LogLane: AnyObject, Sendable {
   /// Reports that the job is complete and durable, or reports its first failure.
   ///
-  /// Call it once for each job. It may be called on a thread that serves other nodes too, and does not block for long.
+  /// Call it once for each job. It does not block for long, so it may be called on a thread that serves other nodes
+  /// too.
   func ended(_ job: StorageJob, error: StorageBackendError?)
   /// Reports, instead of `ended`, that the queue cannot run the job after all.
   ///

@@ -68,8 +68,9 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 /// `leadership` form the fast path, which only reduces latency. The remaining rules apply to backends that implement
 /// these calls.
 ///
-/// 10. A job that `begin` accepts has the same outcome as with `perform`, and its `LogLane` is notified exactly once.
-///     `close` waits for accepted jobs. Accepted jobs do not wait for one another.
+/// 10. A job that `begin` accepts has the same outcome as with `perform`, which runs the job with the mandatory calls.
+///     The `LogLane` that was passed to `begin` is notified exactly once. `close` waits for accepted jobs. Accepted
+///     jobs do not wait for one another.
 /// 11. `findLoss` returns nil as long as reopening the storage would show what was written. It may be called
 ///     concurrently with every other call.
 /// 12. If `readIfReady` returns true, the buffer holds what `read` would have returned. The call never waits for a
@@ -86,7 +87,8 @@ public protocol StorageBackend: Sendable {
   func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(StorageBackendError)
   /// Makes all earlier changes to the file durable.
   func sync(_ file: StorageFile) throws(StorageBackendError)
-  /// Allocates space from the current end of the file up to `size`, and does nothing if the file is that long.
+  /// Allocates space from the current end of the file up to `size`, and does nothing if the file is already at least
+  /// that long.
   func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError)
   /// Frees the space of a range, which then reads as zeros, without changing the size of the file.
   func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError)
@@ -117,7 +119,7 @@ public protocol StorageBackend: Sendable {
   func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool
   /// Whether `begin` may accept jobs; the default is false.
   var queuesLogJobs: Bool { get }
-  /// Starts a `StorageJob` that appends to the log without blocking, and returns whether it was accepted.
+  /// Starts, without blocking, a `StorageJob` that appends to the log, and returns whether it was accepted.
   ///
   /// It may be called on any thread. After false, the node performs the job with the mandatory calls. The default
   /// returns false.

@@ -3,7 +3,7 @@ public import BorealisCore
 /// A backend that forwards every call that it does not implement to another backend.
 ///
 /// Use it to count, delay or transform some of the calls. The wrapper is responsible for the contract of
-/// `StorageBackend`. `readIfReady` is not forwarded, so no read bypasses the wrapper's `read`.
+/// `StorageBackend`. As an exception, `readIfReady` is not forwarded, so that no read bypasses the wrapper's `read`.
 public protocol WrappingStorageBackend: StorageBackend {
   /// The wrapped backend.
   var base: any StorageBackend { get }

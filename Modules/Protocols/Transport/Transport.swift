@@ -21,7 +21,7 @@ extension MessageReceiver {
 
 /// Carries messages between instances and storage nodes, and among storage nodes.
 ///
-/// Callers must not hold their own locks during `send`, so a receiver may reply immediately on the same thread.
+/// Callers must not hold their own locks during `send`, because a receiver may reply immediately on the same thread.
 ///
 /// ## Contract
 ///
@@ -48,8 +48,9 @@ public protocol Transport: Sendable {
   func isListening(_ peer: PeerID) -> Bool
   /// Calls `body`, which sends records, on a thread that would otherwise only wait for them to become durable.
   ///
-  /// If the nodes share one disk in this process and no flush is in progress, the thread writes and flushes their logs
-  /// before it returns. This saves the commit a switch to the nodes' thread and back. The default only calls `body`.
+  /// If the nodes run in this process, share one disk and are not already flushing, the calling thread writes and
+  /// flushes their logs before it returns. This saves the commit a switch to the nodes' thread and back. The default
+  /// only calls `body`.
   func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T
 }
 

@@ -4,8 +4,8 @@ public import BorealisCore
 /// A serverless instance that grows before its daily load arrives.
 ///
 /// The scaler follows the rules of `ServerlessScaler`, but applies them to the higher of two loads: the measured one,
-/// and the peak that `ClusterLoad.history` expects within the lead time. Until a day has been recorded, it behaves
-/// exactly like `ServerlessScaler`, and a load that was not expected still makes the instance grow immediately.
+/// and the peak that `ClusterLoad.history` expects within the lead time. An unexpected load therefore still makes the
+/// instance grow immediately. Until a day has been recorded, the scaler behaves exactly like `ServerlessScaler`.
 ///
 /// With a range that starts at 0 ACU, a paused cluster resumes before its clients usually arrive, and does not pause
 /// while they are expected. The price is capacity that is not used when the expected load fails to arrive.
@@ -41,8 +41,8 @@ public struct PredictiveScaler: CapacityScaler, Hashable {
       let sharers = instance.role == .writer ? 1 : max(1, cluster.readers.count)
       load.processorsUsed = max(load.processorsUsed, expected.processors / Double(sharers))
       load.memoryWanted = max(load.memoryWanted, ByteCount(UInt64(expected.memoryBytes)))
-      // Expected clients prevent a pause. Less than 0.1 processors does not count as clients, because even an idle
-      // server uses a little CPU, and the cluster would then never pause again.
+      // Expected connections or CPU use prevent a pause. Less than 0.1 processors is ignored, because even an idle
+      // server uses a little CPU, which would otherwise keep the cluster from ever pausing.
       if expected.connections >= 0.5 || expected.processors >= 0.1 { load.idleNanoseconds = 0 }
     }
     return reactive.capacity(for: load, in: cluster, now: now)

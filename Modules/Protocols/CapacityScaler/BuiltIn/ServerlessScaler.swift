@@ -8,8 +8,10 @@ public import BorealisCore
 /// must grow.
 ///
 /// - When the demand exceeds 90 % of the capacity, the instance grows until the demand is 70 %.
-/// - After a minute in which four fifths of the capacity would have sufficed, it shrinks by an eighth every 15 s.
-/// - A reader in promotion tier 0 or 1 is never smaller than the writer, so that it can take over the writer's load.
+/// - After a minute in which the demand was at most 56 % of the capacity, the instance shrinks by about an eighth every
+///   15 s, for as long as that condition holds.
+/// - A reader in promotion tier 0 or 1 is at least as large as the writer, as far as its range allows, so that it can
+///   take over the writer's load.
 /// - If the range starts at 0, the capacity becomes 0 once no instance has had a client for `pauseAfter`.
 public struct ServerlessScaler: CapacityScaler, Hashable {
   /// The default of `pauseAfter`: five minutes, as in the Aurora user guide, "Scaling to zero ACUs".
@@ -74,7 +76,8 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
     let range = schedule.bounds(at: cluster.wallClockSeconds) ?? range
     let (least, most) = (Self.halves(range.lowerBound), Self.halves(range.upperBound))
     var size = Self.halves(instance.capacity.acu)
-    // If the cluster has enlarged the instance itself, as it may in a failover, the minute before shrinking restarts.
+    // If the instance was enlarged without this scaler, as in a failover, the one-minute wait before shrinking
+    // restarts.
     if size > lastHalves { shrinkAt = nil }
     size = follow(instance, from: max(1, size), now: now)
     // Source: Aurora user guide, "How Aurora Serverless v2 works".

@@ -4,9 +4,10 @@ public import BorealisCore
 /// Keeps as many readers as are needed to hold their mean load at a target.
 ///
 /// Readers are added, several at once, when the load has been above the target for a fifth of `scaleOutCooldown`. One
-/// is removed when the others would have stayed below 90 % of the target for three times `scaleInCooldown`. After each
-/// change in the number of readers, an addition waits at least `scaleOutCooldown`, and a removal at least
-/// `scaleInCooldown`. In a cluster without readers, the writer's load is used.
+/// reader is removed when, for three times `scaleInCooldown`, the load has been so low that the remaining readers could
+/// have served it at less than 90 % of the target. After each change in the number of readers, an addition waits at
+/// least `scaleOutCooldown`, and a removal at least `scaleInCooldown`. In a cluster without readers, the writer's load
+/// is used.
 ///
 /// Source: Aurora user guide, "Amazon Aurora Auto Scaling with Aurora Replicas".
 public struct TargetTrackingScaler: ReaderScaler, Hashable {

@@ -6,8 +6,8 @@ public struct ZoneAwareResolver: EndpointResolver {
   /// Balances clients whose zone is unknown or has no instance.
   private var base: any EndpointResolver
   // A separate resolver for each zone. With a shared resolver, connections from other zones would move a zone's
-  // round-robin position. If clients of two zones connected alternately, each zone's second instance would get no
-  // connections.
+  // round-robin position. If clients of two zones connected alternately, some instances could get no connections at
+  // all.
   private var near: [(zone: ZoneID, resolver: any EndpointResolver)] = []
   private let fresh: any EndpointResolver
   /// Creates a resolver that uses a copy of `base` to choose among the instances of each zone.

@@ -2,10 +2,10 @@ public import BorealisCore
 
 /// Stores a volume's metadata as a checksummed text (`CheckedRecord`) under one key of a `ClusterStore`.
 ///
-/// Each change reads the key and swaps it, and starts over if the swap returns false. If a reply was lost, such a swap
-/// may still have taken effect, and the retry then reads its own result. The change then fails with `.conflict`. The
-/// exception is `create`, which finds the unfinished volume that it has just recorded, and records it again with the
-/// next epoch. An epoch can therefore be skipped, but is never issued twice.
+/// Each change reads the key, attempts a compare-and-swap, and starts over if that returns false. After a lost reply, a
+/// swap can return false although it took effect. The retry then takes its own result for another process's change, and
+/// fails with `.conflict`. The exception is `create`, which finds the unfinished volume that it has just recorded, and
+/// records it again with the next epoch. An epoch can therefore be skipped, but is never issued twice.
 public struct KeyedMetadataStore: MetadataStore {
   private let store: any ClusterStore
   private let key: String

@@ -19,8 +19,8 @@ public struct FullAndTailPolicy: ReplicationPolicy {
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     let full = active.filter(members) { $0.kind == .full }
     var write = [Threshold(4, of: active)]
-    // Write quorums must overlap. A quorum of four out of six omits two segments, so it is certain to include a full
-    // segment only if at least three are full.
+    // The full segments can be a write quorum only if they overlap every other write quorum. A quorum of four out of
+    // six omits two segments, so it is certain to include a full segment only if at least three are full.
     if full.count >= 3 { write.append(Threshold(full.count, of: full)) }
     return QuorumRule(write: [write], read: [[Threshold(3, of: active), Threshold(1, of: full)]])
   }

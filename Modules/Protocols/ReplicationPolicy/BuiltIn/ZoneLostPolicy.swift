@@ -2,8 +2,8 @@ public import BorealisWire
 
 /// Two copies in each of two zones, with a write quorum of three and a read quorum of two.
 ///
-/// A group of six uses these quorums while a zone is lost. P18 §4.1 gives the write quorum, and two is the smallest
-/// read quorum that always overlaps it.
+/// A protection group that normally has six copies uses these quorums while a zone is lost. P18 §4.1 gives the write
+/// quorum, and two is the smallest read quorum that always overlaps it.
 public struct ZoneLostPolicy: ReplicationPolicy {
   /// Creates the policy.
   public init() {}

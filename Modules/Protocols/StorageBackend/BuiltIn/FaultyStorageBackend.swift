@@ -5,8 +5,7 @@ import Synchronization
 ///
 /// Tests and the simulator use it with `InMemoryStorageBackend`, but any backend works. Each change reaches the wrapped
 /// backend, `base`, immediately, so reads see it. The previous contents of its sectors are kept until a sync, and
-/// `crash` restores them sector by sector. The wrapper remains usable afterwards. A crash without unsynced changes
-/// costs only one uncontended lock for each of the four files.
+/// `crash` restores them in the sectors whose changes it loses. The wrapper remains usable afterwards.
 ///
 /// With one thread, the same seed and calls produce the same results. Concurrent calls are allowed, and are serialized
 /// for each file.

@@ -16,7 +16,7 @@ public final class InMemoryStorageBackend: StorageBackend {
     memory = Mutex(Memory(capacity: capacity?.value))
   }
 
-  /// Space taken by written and reserved blocks, in whole blocks of 64 KiB: what counts against the capacity.
+  /// The space that counts against the capacity, which consists of all written and reserved blocks of 64 KiB.
   public var used: ByteCount { memory.withLock { ByteCount(UInt64($0.chargedBlocks) * SparseFile.blockSize) } }
   /// Memory really held, in whole blocks of 64 KiB; reserved blocks hold none.
   public var resident: ByteCount { memory.withLock { ByteCount(UInt64($0.residentBlocks) * SparseFile.blockSize) } }
@@ -92,7 +92,7 @@ public final class InMemoryStorageBackend: StorageBackend {
   public func close() { memory.withLock { $0.isOpen = false } }
 }
 
-/// The four files and their space accounting.
+/// The files of a storage node and their space accounting.
 ///
 /// The unchecked `Sendable` conformance is safe because this noncopyable value owns its blocks, and no pointer escapes.
 private struct Memory: ~Copyable, @unchecked Sendable {

@@ -95,7 +95,7 @@ public enum StorageCrash: Sendable, Hashable {
   case random
   /// All unsynced changes are lost.
   case dropAll
-  /// All unsynced changes are kept, as after `kill -9`.
+  /// All unsynced changes are kept, as after `kill -9`, except those that a `failAndForget` fault has lost.
   case keepAll
 }
 

@@ -38,7 +38,7 @@ struct UnsyncedChanges {
   private var pieces: [Piece] = []
   /// The buffer whose first `used` bytes hold the pieces.
   ///
-  /// It grows by doubling and is never zeroed again, so saving a piece costs only a copy.
+  /// It is reused after a sync without being cleared, so saving a piece usually costs only a copy.
   private var arena: [UInt8] = []
   private var used = 0
   /// The first `forgotten` changes were lost by a failed sync: a later sync does not make them durable.

@@ -64,8 +64,8 @@ public final class InProcessTransport: Transport {
 
   /// Sets the queue through which all storage nodes flush their logs if they share one disk, or nil if they do not.
   ///
-  /// A sender may flush that queue on its own thread. With separate disks it must not, because it would wait for every
-  /// disk although a write quorum suffices.
+  /// A sender may flush that queue on its own thread. With separate disks, the nodes flush their own logs, because a
+  /// sender that did so would wait for every disk although a write quorum suffices.
   package func share(_ flush: (any FlushLeadership)?) { sharedFlush.withLock { $0 = flush } }
   /// Calls `body`, which sends log records, and then flushes the nodes' shared queue unless another thread is doing so.
   public func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T {
