@@ -3,7 +3,7 @@
   import BorealisService
   import BorealisSystem
 
-  /// Records the API requests that change something or are refused.
+  /// Records authentication failures, and the API requests that can change something, except those of the Data API.
   final class APIAudit: AWSAuditor {
     /// The limit on recorded authentication failures per second, without which any client could flood the audit trail.
     private static let refusalsMax = 20

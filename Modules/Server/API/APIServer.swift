@@ -70,7 +70,8 @@
       environment = [
         ("AWS_CONFIG_FILE", configuration), ("AWS_SHARED_CREDENTIALS_FILE", directory + "/credentials"),
         ("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", ClientConfiguration.region),
-        // boto3 and awscli 1 read only this variable, and an inherited value would override `aws-config`.
+        // boto3 and awscli 1 ignore `AWS_REGION` and read `AWS_DEFAULT_REGION`. It is set here because a value that is
+        // already in the user's environment would override the Region in `aws-config`.
         ("AWS_DEFAULT_REGION", ClientConfiguration.region), ("AWS_EC2_METADATA_DISABLED", "true"),
       ]
     }

@@ -82,8 +82,8 @@ struct PutCommand: ParsableCommand {
     guard header.count == 100 else { throw refusal("its header is truncated") }
     let pageSize = number(16..<18) == 1 ? 65536 : number(16..<18)
     guard pageSize >= 512, pageSize.nonzeroBitCount == 1 else { throw refusal("its header has an invalid page size") }
-    // SQLite before 3.7.0 does not update the page count. It is valid only if the change counter (offset 24) equals the
-    // version-valid-for number (offset 92).
+    // SQLite before 3.7.0 does not update the page count. The count is therefore valid only if the change counter
+    // (offset 24) equals the version-valid-for number (offset 92).
     let isCounted = number(28..<32) > 0 && number(24..<28) == number(92..<96)
     let pages = isCounted ? number(28..<32) : (length + pageSize - 1) / pageSize
     guard length >= pages * pageSize else { throw refusal("it has \(length) of \(pages * pageSize) bytes") }

@@ -129,14 +129,14 @@ struct MountCommand: AsyncParsableCommand {
   ) {
     volume.onEvent { event in
       guard case .readPointsExpired = event, isMounted() else { return }
-      // The volume's thread must not block on a slow consumer of the output.
+      // `body` runs in a task, because printing can block, which the volume's thread must not do.
       Task { body() }
     }
   }
 }
 
 extension MountOptions {
-  /// Reports only the free space above a reserve, and refuses the growth of files when only the reserve is left.
+  /// Reports only the free space above a reserve, and stops large files from growing when only the reserve is left.
   ///
   /// If the storage nodes' disks filled up, every write would block, including the deletions that would free space.
   mutating func reserveSpace(of space: @escaping @Sendable () -> MountCapacity) {

@@ -35,7 +35,8 @@ struct MySQLFeed: ParsableCommand {
 private enum ScriptFeed {
   /// Writes the translation of each line of standard input, and returns false if the client has exited first.
   static func copy(translating translate: (ArraySlice<UInt8>) -> [UInt8]) throws -> Bool {
-    // Signals are ignored, so that the feed ends only at the end of the input or when the client has exited.
+    // Ctrl-C must not end the feed in the middle of a statement. SIGPIPE is ignored too, so that the client's exit
+    // shows up as a failed write.
     signal(SIGINT, SIG_IGN)
     signal(SIGPIPE, SIG_IGN)
     var lines = ScriptLines()

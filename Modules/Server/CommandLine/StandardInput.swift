@@ -5,7 +5,7 @@ import Foundation
 final class StandardInput: ShellInput {
   /// Nonzero once the signal handler has seen Ctrl-C.
   nonisolated(unsafe) private static var isInterrupted: sig_atomic_t = 0
-  /// The executor whose statement Ctrl-C cancels, which changes only while the signal handler is not installed.
+  /// The executor whose statement Ctrl-C cancels; the variable changes only while the signal handler is not installed.
   nonisolated(unsafe) private static var executor: (any SQLExecutor)?
   private let isInteractive: Bool
   private var lines = ScriptLines()

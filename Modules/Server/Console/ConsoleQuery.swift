@@ -50,7 +50,7 @@
       return "SET SESSION AUTHORIZATION \(user.asSQLIdentifier)"
     }
 
-    /// Returns the results up to the first error, and the equivalent `borealis` command.
+    /// Runs the statements up to the first error, and returns their results and the equivalent `borealis` command.
     func run() async throws -> JSON {
       let start = ContinuousClock.now
       let (results, isRolledBack) = try await onThread(throwing: {

@@ -28,7 +28,7 @@
     var dimension: String?
     var search: String?
     var isSlowOnly: Bool?
-    /// A point in time in milliseconds since the Unix epoch, or the name of a snapshot.
+    /// A point in time in milliseconds since the Unix epoch.
     var time: UInt64?
     var snapshot: String?
     var sql: String?
@@ -37,7 +37,7 @@
     var action: Action?
     var isPreview: Bool?
     var confirmation: String?
-    /// The name of what an action creates.
+    /// The name of the resource that an action creates, or of the setting that it changes.
     var name: String?
     /// The zone or the Region that an action concerns.
     var target: String?

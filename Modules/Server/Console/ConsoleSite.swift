@@ -47,7 +47,8 @@
 
     /// Answers a request.
     ///
-    /// `hasRedeemedLink` means that an agent has forwarded the request, and has already verified the login link in it.
+    /// `hasRedeemedLink` means that the agent of a machine has forwarded the request, and has already verified and
+    /// invalidated the login link in it.
     package func respond(to request: HTTPRequest, hasRedeemedLink: Bool = false) async -> HTTPResponse {
       var response = await route(request, hasRedeemedLink)
       response.add(headers: [

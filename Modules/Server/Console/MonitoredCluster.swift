@@ -12,7 +12,7 @@
   struct MonitoredCluster: Sendable {
     private static let timeout = Duration.seconds(3)
 
-    /// The resource ID in a service, and otherwise the name of the directory.
+    /// The cluster's resource ID if the API service manages it, and otherwise the name of its directory.
     let id: String
     let name: String
     let engine: String
@@ -27,7 +27,7 @@
     var authority: String?
     /// Whether the cluster belongs to a service on several machines.
     var isOnMachines = false
-    /// Whether such a service has paused the cluster, and ended all its processes.
+    /// Whether a service on several machines has paused the cluster, and ended all its processes.
     var isPaused = false
     /// Copies the logs and metrics from the cluster's machines, unless that was done within the given time; blocks.
     var fetchFiles: @Sendable (Duration) -> Void = { _ in }

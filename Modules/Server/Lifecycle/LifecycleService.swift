@@ -7,14 +7,16 @@ import Foundation
 /// Creates, modifies, snapshots, restores, clones and deletes the clusters in one directory.
 ///
 /// A request is validated, stored in the catalog and answered. The service then brings each cluster to the requested
-/// state in the background. Each cluster runs in a `borealis up` process of its own, which keeps running when the
-/// service stops or is killed. The service prints nothing; it reports through `events(since:)`.
+/// state in the background. In a service on one machine, each cluster runs in a `borealis up` process of its own, which
+/// keeps running when the service stops or is killed. The service prints nothing; it reports through `events(since:)`.
 public final class LifecycleService: Sendable {
   /// The settings of a service.
   public struct Options: Sendable {
     /// The path of the `borealis` program, which runs the clusters.
     public var program = SystemInfo.sibling(named: "borealis")
-    /// The memory that all provisioned instances may use together; instance classes are scaled down to fit.
+    /// The memory that all instances of a fixed class may use together; instance classes are scaled down to fit.
+    ///
+    /// On several machines, the budget is the sum of this setting over all machines except the largest.
     public var memory = ByteCount(SystemInfo.memoryBytes / 4 * 3)
     /// A directory or `s3://bucket/prefix` for the backups of the catalog and of new clusters.
     ///
@@ -109,7 +111,7 @@ public final class LifecycleService: Sendable {
     store.fleet?.onLoss.current = onLoss
     if store.fleet?.hasEnded == true { onLoss() }
   }
-  /// Copies the logs and metrics of a cluster from its machines, unless that was done within `age`; blocks.
+  /// Copies the logs and metrics of a cluster from its machines, unless that was done less than `age` ago; blocks.
   package func fetchFiles(of cluster: ClusterRecord, unlessWithin age: Duration = .seconds(1)) {
     supervisor.views?.mirror(cluster.id, unlessWithin: age)
   }
@@ -166,7 +168,7 @@ public final class LifecycleService: Sendable {
         time: SystemClock.wallClock, region: region, sourceType: sourceType, source: source, category: category,
         message: message))
   }
-  /// Returns a network that no cluster in `catalog` has and in which `port` is free; blocks.
+  /// Returns a cluster network that no cluster in `catalog` has and in which `port` is free; blocks.
   func allocateNetwork(port: UInt16, in catalog: Catalog) throws(LifecycleError) -> String {
     try supervisor.layout.allocateNetwork(port: port, in: catalog)
   }

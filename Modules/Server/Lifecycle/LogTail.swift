@@ -34,7 +34,8 @@ package struct LogTail: Sendable {
     var (entries, reached) = ([Entry](), [UInt64: (marker: String, size: Int)]())
     for instance in Files.names(in: folder).sorted() {
       for file in LogFile.all(in: "\(folder)/\(instance)", engine: cluster.engine).reversed() {
-        // A file that is shorter than before is a new one with the inode of a removed one.
+        // A file that is shorter than before is taken to be a new file that reuses the inode, and is read from its
+        // start.
         let known = positions?[file.inode].flatMap { $0.size <= file.size ? $0.marker : nil }
         var (marker, text) = (positions == nil ? nil : known ?? "0", "")
         while let portion = try? file.read(from: marker, lines: Self.linesMax) {
@@ -53,8 +54,8 @@ package struct LogTail: Sendable {
   package static func entries(in text: String, of instance: String, isSlowLog: Bool) -> [Entry] {
     var entries: [Entry] = []
     for line in text.utf8.split(separator: 10).map({ String(Substring($0)) }) {
-      // Skip the banner that MySQL writes at each start, and the `# Time:` lines, because `SET timestamp=` has the
-      // time.
+      // Skip the banner that MySQL writes at each start. Also skip the `# Time:` lines, because an entry's time is
+      // taken from its `SET timestamp=` line.
       if isSlowLog, line.hasPrefix("# Time: ") || isBanner(line) { continue }
       let time = isSlowLog ? nil : time(atStartOf: line)
       if isSlowLog ? line.hasPrefix("# User@Host: ") : time != nil || entries.isEmpty {

@@ -53,7 +53,8 @@
         guard suspended["DynamicScalingInSuspended"] != true, suspended["DynamicScalingOutSuspended"] != true else {
           throw refusal("Dynamic scaling cannot be suspended; give MinCapacity and MaxCapacity the same value instead.")
         }
-        // Without a policy the load has no effect, and only the minimum is maintained.
+        // Without a policy, the number of readers is fixed at the minimum, so the CPU target in this text has no
+        // effect.
         guard settings["Policy"] != .null else { return "\(least)-\(least) cpu 1" }
         let policy = settings["Policy"]["TargetTrackingScalingPolicyConfiguration"]
         guard policy["DisableScaleIn"] != true else {

@@ -54,7 +54,7 @@
       target = (known, selection)
     }
 
-    /// Returns the time range of a request, whose start is rounded down to a whole minute.
+    /// Returns a request's time range, with its start rounded down to a whole minute.
     static func times(of request: AWSRequest) throws(AWSError) -> Range<Int> {
       guard let start = request["StartTime"].nanoseconds, let end = request["EndTime"].nanoseconds, start < end else {
         throw .invalidMetricValue("The parameter StartTime must be less than parameter EndTime.")

@@ -15,7 +15,7 @@
     /// Copies the metrics from other machines; blocks.
     var fetch: @Sendable () -> Void = {}
 
-    /// The recorded metrics of the whole cluster, which `includes` filters; blocks.
+    /// The recorded metrics of the whole cluster, which the caller must filter with `includes`; blocks.
     var history: MetricHistory {
       fetch()
       return MetricHistory(ofClusterIn: directory)

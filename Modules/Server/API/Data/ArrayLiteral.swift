@@ -8,7 +8,7 @@
 
     /// Returns nested lists of the converted elements, or nil if the text is not an array.
     static func parse(_ text: [UInt8], element: ([UInt8]) -> AWSValue) -> AWSValue? {
-      // Bounds such as `[0:1]=` precede an array that does not begin at 1.
+      // Bounds such as `[0:1]=` precede an array whose first index is not 1, and are skipped.
       var rest = text.drop { $0 != UInt8(ascii: "{") }
       var open: [[AWSValue]] = []
       while let byte = rest.popFirst() {

@@ -2,7 +2,8 @@
   import Borealis
   import BorealisAWSProtocol
 
-  // AWS SDKs retry after an HTTP status of 500 or more. These errors use 400, so that a statement never runs twice.
+  // AWS SDKs retry after an HTTP status of 500 or more. These errors use 400, so that an SDK does not repeat a
+  // statement that may have taken effect.
   extension AWSError {
     static func badRequest(_ message: String) -> AWSError { AWSError("BadRequestException", message, status: 400) }
     static func database(_ message: String) -> AWSError { AWSError("DatabaseErrorException", message, status: 400) }

@@ -5,7 +5,7 @@
   import BorealisSystem
 
   extension APIContext {
-    /// Returns the operations of the Data API, which share one set of transactions.
+    /// Returns the operations of the Data API, which share the connections of the open transactions.
     func dataOperations() -> [AWSOperation] {
       let api = DataAPI(service: service)
       func operation(_ name: String, _ members: [String], _ body: @escaping @Sendable (AWSRequest) throws -> AWSValue)
@@ -92,9 +92,10 @@
       }
     }
 
-    /// Runs `body` with the connection of a transaction or with a new one, and with the ID of that connection.
+    /// Runs `body` with the connection of a transaction or with a new connection, and with that connection's ID.
     ///
-    /// Afterward, the connection is closed unless `keepsTransaction` is set and a transaction is still open.
+    /// Afterward, the connection is closed unless `keepsTransaction` is set, a transaction is still open, and the call
+    /// was not cancelled at its timeout.
     private func call(
       _ request: AWSRequest, in transaction: String?, keepsTransaction: Bool,
       _ body: @escaping @Sendable (DataSession, String) throws -> AWSValue

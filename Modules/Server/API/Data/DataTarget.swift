@@ -71,8 +71,8 @@
 
     private func login() throws(AWSError) -> UserLogin {
       let text = secret.version(labeled: Secret.current)?.string ?? ""
-      // The client libraries would replace an empty value with one from the environment, and truncate a value at a zero
-      // byte.
+      // Empty values and zero bytes are refused, because the client libraries would replace an empty value with one
+      // from the environment, and truncate a value at a zero byte.
       guard let account = try? JSONDecoder().decode(Credentials.self, from: Data(text.utf8)),
         [account.username, account.password].allSatisfy({ !$0.isEmpty && !$0.utf8.contains(0) })
       else {

@@ -15,7 +15,9 @@
 
     let service: LifecycleService
 
-    /// Returns the interval of an instance in seconds, which it takes from its cluster unless it has its own.
+    /// Returns the monitoring interval in seconds: the instance's own if it is above 0, and otherwise its cluster's.
+    ///
+    /// A result of 0 means that the instance is not monitored.
     static func interval(of instance: InstanceRecord, in cluster: ClusterRecord) -> Int {
       [instance.annotations, cluster.annotations].compactMap { $0[attribute: "MonitoringInterval"].int }.first {
         $0 > 0

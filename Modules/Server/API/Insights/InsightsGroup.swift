@@ -11,7 +11,8 @@
       InsightsGroup("db.wait_event", ["name": \.wait, "type": \.waitType]),
       InsightsGroup("db.wait_event_type", ["name": \.waitType]),
       InsightsGroup("db.sql_tokenized", ["id": { identifier(of: $0.statement) }, "statement": \.statement]),
-      // Literals are never stored, so `db.sql` has the same statements with placeholders as `db.sql_tokenized`.
+      // Statements are stored only with placeholders instead of their literals, so `db.sql` has the same texts as
+      // `db.sql_tokenized`.
       InsightsGroup(
         "db.sql",
         [
@@ -56,8 +57,8 @@
       if let name = wanted?.first(where: { !group.dimensions.map(\.name).contains($0) }) { throw unknown(name) }
       guard (1...25).contains(limit) else { throw .insights("Limit must be from 1 to 25.") }
       let dimensions = group.dimensions.filter { wanted?.contains($0.name) ?? true }
-      // A group's key consists of its dimensions' values, joined by line breaks. The key can be split again, because
-      // only a statement can contain a line break, and the statement is always the last dimension.
+      // A group's key consists of its dimensions' values, joined by line breaks. The key can be split again, because a
+      // value that can contain a line break, such as a statement, is always that of the last dimension.
       let groups = profile.groups { session in dimensions.map { $0.value(session) }.joined(separator: "\n") }
       return groups.prefix(limit).map { found in
         let values = found.key.utf8.split(

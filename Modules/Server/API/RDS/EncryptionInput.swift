@@ -38,8 +38,7 @@
       return name
     }
 
-    /// Refuses a request for an instance or a snapshot that asks for a key or IAM authentication that its cluster
-    /// lacks.
+    /// Refuses an instance or snapshot request if it asks for a key or for IAM authentication that the cluster lacks.
     func checkSecurity(of cluster: ClusterRecord, agreesWith request: AWSRequest) throws {
       let name = try keyName(in: request)
       guard name == nil || name == cluster.keyName || request.given("KmsKeyId") == nil && cluster.keyName != nil else {

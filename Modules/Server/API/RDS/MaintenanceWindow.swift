@@ -9,7 +9,7 @@
     private static let weekMinutes = 7 * 24 * 60
 
     private(set) var text = "sun:05:00-sun:05:30"
-    /// The start in minutes since Thursday at midnight, which is when the Unix epoch began.
+    /// The start in minutes since Thursday 00:00, because the Unix epoch began on a Thursday.
     private var start = (3 * 24 + 5) * 60
     private var minutes = 30
 
@@ -80,7 +80,7 @@
   }
 
   extension AWSRequest {
-    /// When the changes of this request that restart a server are applied.
+    /// When to apply those changes of this request that need a server restart.
     var timing: ChangeTiming { self["ApplyImmediately"] == true ? .withDeferred : .deferred }
   }
 #endif

@@ -4,7 +4,9 @@
   import BorealisSystem
   import Foundation
 
-  /// The rules of an EC2 security group, each as its `SecurityGroupRule` structure with its tags as a map.
+  /// The rules of an EC2 security group.
+  ///
+  /// Each is stored as the API's `SecurityGroupRule` structure, except that its tags are a map from key to value.
   struct SecurityGroupRules {
     /// The members that make a rule unique in its group.
     private static let identity = [
@@ -30,7 +32,8 @@
 
     /// The networks that may open TCP connections.
     ///
-    /// A rule whose source is another security group admits nothing, because there are no EC2 instances in any group.
+    /// A rule whose source is another security group admits nothing, because it refers to that group's EC2 instances,
+    /// and Borealis has none.
     var admitted: [SecurityGroupRecord.Rule] {
       all.compactMap { rule in
         guard rule["isEgress"] == false, let written = rule["cidrIpv4"].string ?? rule["cidrIpv6"].string,

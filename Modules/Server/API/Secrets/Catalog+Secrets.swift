@@ -69,14 +69,15 @@
 
     /// Returns the cluster whose master password a secret holds.
     func owner(of secret: Secret) -> ClusterRecord? { clusters.first { Self.masterSecretName(of: $0) == secret.name } }
-    /// Returns whether the master secret has a rotation schedule, without decoding it.
+    /// Returns whether the master secret has a rotation schedule, without decoding the secret's JSON.
     func hasRotationSchedule(_ cluster: ClusterRecord) -> Bool {
       secretDocuments["\(cluster.region):\(Self.masterSecretName(of: cluster))"]?.contains("\"schedule\":") == true
     }
     /// Returns a master secret with its `AWSPENDING` version made `AWSCURRENT`, if the database has that password by
     /// now.
     ///
-    /// A client that reads the current version therefore never gets a password that does not work yet.
+    /// The database has a password once that password is no longer the cluster's `pendingPassword`. Until then, the
+    /// secret is returned unchanged, so that its current version never has a password that does not work yet.
     private func settled(_ stored: Secret) -> Secret {
       guard stored.isManaged, let pending = stored.version(labeled: Secret.pending),
         owner(of: stored)?.pendingPassword != pending.password
@@ -87,8 +88,10 @@
       try? secret.move(Secret.pending, to: nil)
       return secret
     }
-    /// Requests that the secret's current password is set in the database again, because a backtrack may have restored
-    /// an older password.
+    /// Requests that the master secret's current password is set in the database again after a backtrack.
+    ///
+    /// The backtrack may have restored an older password. `backtrack` is its ID, which is recorded so that the request
+    /// is made only once. If it is nil, no request is made.
     mutating func reapplyMasterSecret(of cluster: ClusterRecord, after backtrack: String?) {
       guard var secret = managedSecret(of: cluster), let password = secret.version(labeled: Secret.current)?.password
       else { return }

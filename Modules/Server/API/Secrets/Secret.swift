@@ -51,7 +51,9 @@
       changed = created
     }
 
-    /// Whether the secret holds the master password of a cluster; the name of a user's secret cannot contain `!`.
+    /// Whether the secret holds the master password of a cluster.
+    ///
+    /// The prefix is unambiguous, because the name of a user's secret cannot contain `!`.
     var isManaged: Bool { name.hasPrefix("rds!") }
     var hasExpired: Bool { expires.map { $0 <= SystemClock.wallClock } ?? false }
 
@@ -80,7 +82,9 @@
       for stage in stages { try move(stage, to: version.id) }
     }
 
-    /// Moves a label to a version or removes it, and discards the oldest versions that have no label.
+    /// Moves a label to the version `id`, or removes the label if `id` is nil.
+    ///
+    /// Of the versions without a label, only the newest `maximumUnlabeledVersions` are kept.
     mutating func move(_ stage: String, to id: String?) throws(AWSError) {
       guard (1...256).contains(stage.utf8.count) else {
         throw AWSError("InvalidParameterException", "A staging label must have 1 to 256 bytes.")

@@ -56,7 +56,8 @@ struct BacktrackCommand: ParsableCommand {
         throw ControlError("backtrack was canceled; nothing was changed")
       }
     }
-    // A snapshot is passed by name, because its LSN would be refused if it is older than the retention period.
+    // A snapshot is passed by name, because it can be older than the retention period, and an LSN of that age would be
+    // refused.
     let target: PointInTime = if case .snapshot = moment { moment } else { .lsn(point.lsn) }
     try client.ask(ControlRequest(.backtrack(to: target))) { reply in
       if case .event(_, _, let text) = reply { printToStderr("waiting: \(printable(text))") }

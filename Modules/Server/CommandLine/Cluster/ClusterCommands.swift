@@ -235,7 +235,8 @@ struct DownCommand: ParsableCommand {
   }
   /// Waits for the cluster's process to exit, prints its progress, and throws after one minute.
   ///
-  /// The time in which an instance shuts down does not count, because that has its own timeout.
+  /// The minute starts again whenever the cluster reports that it is waiting for an instance to shut down, because that
+  /// shutdown has its own timeout.
   private func awaitEnd(_ client: ControlClient) throws {
     var busyAt = ContinuousClock.now
     while !client.waitForEnd(seconds: 5) {

@@ -99,8 +99,8 @@ struct FirstStartOptions: ParsableArguments {
     guard readers >= 0 else { throw ControlError("--readers must be from 0 to 15, not \(readers)") }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
     file.storage = try address()?.text ?? known?.storage
-    // Earlier releases used `aurora` by default. If an incomplete first start has chosen it, it remains the default
-    // here.
+    // Earlier releases used the replication policy `aurora` by default. An incomplete first start that chose it must be
+    // able to continue without `--replication`.
     if known?.replication == AuroraPolicy().name { file.replication = AuroraPolicy().name }
     file.replication =
       replication ?? (file.storage == nil ? file.replication : zonePools == nil ? "single" : "majority")

@@ -19,7 +19,7 @@
       }
       guard !target.isCSV, let client = target.engine.mySQLProgram(.shell, at: target.address) else { return nil }
       func options() throws -> [String] {
-        // Ask the cluster for its default database instead of assuming one, because it may have been dropped.
+        // The default database may have been dropped, so ask the cluster for it instead of assuming its name.
         let query = "SELECT COALESCE(DATABASE(), '')"
         var database = target.database
         if database == nil,

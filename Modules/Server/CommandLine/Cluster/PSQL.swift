@@ -52,7 +52,9 @@ struct PSQL: DatabaseClient {
   private var scriptOptions: [String] {
     ["-X", "-q", "-v", "ON_ERROR_STOP=1", "-P", "pager=off"] + (target.isCSV ? ["--csv"] : ["-P", "null=[null]"])
   }
-  /// The connection string of the endpoint; of two values for a key, libpq takes the later one.
+  /// The connection string of the endpoint.
+  ///
+  /// An appended `dbname` overrides an earlier one, because libpq uses the last value of a key.
   private var endpointTarget: String {
     engine.libpqTarget([target.address]) + (target.database.map { " dbname=\(ConnectionTarget.quoted($0))" } ?? "")
   }
@@ -62,7 +64,8 @@ struct PSQL: DatabaseClient {
 
   // MARK: Logging in
 
-  /// Returns the connection string for the Unix socket of the instance to which the endpoint currently routes.
+  /// Returns the connection string for the Unix socket of the endpoint's current instance, or for the endpoint itself
+  /// in a multi-host cluster.
   ///
   /// The socket admits the cluster's operating system user as the superuser without a password. It therefore works even
   /// if a user or the script has changed the password.

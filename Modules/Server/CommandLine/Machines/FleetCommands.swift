@@ -67,8 +67,8 @@ struct MachineCommand: ParsableCommand {
       if IdentifierRules.problem(of: file) != nil || !setup.isInstalled { setup = try install(file, root) }
       let (address, editor) = (try setup.option("--listen", in: "NODE_OPTIONS"), try setup.connect())
       try setup.checkMount(of: setup.nodeDirectory)
-      // Restart the services even if a step below fails. An error of that restart is dropped in favor of the step's
-      // error.
+      // If the services were running, start them again even if a step below fails after stopping one. An error of that
+      // start is ignored, so that the step's error is reported.
       let wasRunning = (try? setup.systemctl("is-active", "--quiet", setup.target)) == true
       defer { if wasRunning { _ = try? setup.systemctl("start", setup.target) } }
       if try editor.hasNodes(of: address, in: setup.nodeDirectory) {
@@ -166,7 +166,9 @@ struct MachineCommand: ParsableCommand {
       (try? TCPAddress(machine.address))?.host ?? machine.address
     }
 
-    /// Returns this machine's setup if `leaving` has an etcd member, or throws if this machine cannot take that over.
+    /// Returns the setup with which this machine takes over the etcd member of `leaving`, or nil if there is no member.
+    ///
+    /// If there is a member, it throws unless this machine is in service, is in the same zone, and is not `leaving`.
     private func etcdSuccessor(of leaving: FleetEditor.Machine, _ file: ClusterFile, _ editor: FleetEditor) throws
       -> MachineSetup?
     {

@@ -110,7 +110,7 @@ struct Invitation: Codable, Equatable {
     for variable in ["HOST_OPTIONS", "CONTROL_OPTIONS"] {
       let nodes = machines.map { $0.at(Self.node) }.joined(separator: ",")
       file.setOptions(["--name": cluster, "--bundle": bundle, "--nodes": nodes], in: variable)
-      // An `--etcd` list with other ports refers to an etcd that the operator runs, so it is kept.
+      // An `--etcd` list with a port other than `Self.etcd` refers to an etcd that the operator runs, so it is kept.
       if listed(file.option("--etcd", in: variable) ?? "").allSatisfy({ $0.hasSuffix(":\(Self.etcd)") }) {
         file.setOptions(["--etcd": etcdMachines.map { $0.at(Self.etcd) }.joined(separator: ",")], in: variable)
       }
@@ -147,8 +147,8 @@ struct Invitation: Codable, Equatable {
       "ETCD_DATA_DIR": data, "ETCD_HEARTBEAT_INTERVAL": "50", "ETCD_ELECTION_TIMEOUT": "500", "ETCD_PRE_VOTE": "true",
       "ETCD_AUTO_COMPACTION_RETENTION": "1",
       // A machine with several addresses may connect from one that its certificate does not list, so etcd must not
-      // compare the two. That is safe: the certificate is still verified, and its holder has full access through the
-      // client port in any case.
+      // check the source address against the certificate. That is safe: the certificate is still verified, and its
+      // holder has full access through the client port in any case.
       "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",
     ]
     for (name, value) in defaults where file[name] == nil { file[name] = value }

@@ -170,8 +170,8 @@ struct CertsCommand: ParsableCommand {
   /// Returns the description of the cluster after applying the command's arguments to the recorded one.
   private func described(_ given: [Invitation.Machine], after recorded: Invitation?) throws -> Invitation? {
     var known = recorded
-    // Three machines with new names, or with a new `--name`, begin another cluster under the same certificate
-    // authority.
+    // Three machines without `--zone` begin another cluster under the same certificate authority, if at least one of
+    // their names is new or `--name` differs from the recorded name.
     if let old = known, given.count == 3, zone == nil,
       name ?? old.cluster != old.cluster || !Set(given.map(\.name)).isSubset(of: old.machines.map(\.name))
     {

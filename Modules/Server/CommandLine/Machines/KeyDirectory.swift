@@ -47,7 +47,7 @@ struct KeyDirectory {
   private var previous: String { path + "/authority.previous.pem" }
   func file(of name: String) -> String { "\(path)/\(name).pem" }
 
-  /// Reads the record, and adds the bundles in the directory that it does not list, such as those from release 0.2.0.
+  /// Reads the record, and adds to it any unlisted bundles in the directory, such as those from release 0.2.0.
   init(_ path: String) throws {
     self.path = path
     if Files.exists(recordFile) {
@@ -132,8 +132,8 @@ struct KeyDirectory {
 
   /// Writes a holder's file with the current authorities and revocation lists.
   ///
-  /// The holder keeps its key and certificate, unless `renewing` is set, the certificate is revoked, or the certificate
-  /// was not signed by the current authority.
+  /// The holder gets a new key and certificate if `renewing` is set, if its file lacks either, or if its certificate is
+  /// revoked or was not signed by the current authority.
   mutating func publish(_ name: String, as role: Role, renewing: Bool) throws {
     var invitation = role == .machine ? record.cluster : nil
     invitation?.machine = name

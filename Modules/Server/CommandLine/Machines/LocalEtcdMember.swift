@@ -6,7 +6,7 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// The etcd member of this machine, which can be created again through the other members; all calls block.
+/// Creates or replaces this machine's etcd member, which gets its data from the other members; all calls block.
 struct LocalEtcdMember {
   private let setup: MachineSetup
   /// This machine's host name or address.
@@ -26,15 +26,15 @@ struct LocalEtcdMember {
   #if Etcd
     /// Returns whether a member serves a read, which it does only as part of a majority.
     private static func isServing(_ member: EtcdMembership) -> Bool {
-      // Try twice, because the etcd client uses a longer timeout after a failure.
+      // The etcd client uses a longer timeout after a failure, so a second attempt can reach a slow member.
       (0..<2).contains { _ in (try? member.members()) != nil }
     }
 
     /// Makes this machine a member in place of the one on `former`, which may be this machine itself.
     ///
-    /// A member that works is kept. A member that does not work is removed and added again, as etcd requires after a
-    /// loss of data. That also replaces a partly created member, so the call can be repeated after an interruption at
-    /// any point.
+    /// Nothing changes if this machine already has a working member. Otherwise the old member is removed and a new one
+    /// is added, as etcd requires after a loss of data. That also replaces a partly created member, so the call can be
+    /// repeated after an interruption at any point.
     ///
     /// - Returns: Whether a member was created.
     func establish(replacing former: String, among endpoints: [String]) throws -> Bool {
@@ -48,7 +48,8 @@ struct LocalEtcdMember {
       }
       try setup.checkMount(of: data)
       let remaining = endpoints.filter { ![Self.endpoint(on: former), Self.endpoint(on: host)].contains($0) }
-      // Both other members must respond, because etcd would otherwise have no majority after the removal.
+      // The other two of etcd's three members must respond, because etcd would otherwise have no majority after the
+      // removal.
       for other in remaining {
         let member = try EtcdMembership(endpoints: [other], bundle: setup.bundle)
         _ = try retrying("reach the etcd member at \(other)", for: .seconds(30)) { try member.members() }

@@ -22,7 +22,7 @@ struct SecurityOptions: ParsableArguments {
   }
 }
 
-/// The options for storage nodes on other machines, which apply at any start and are saved in `cluster.json`.
+/// The options for storage nodes on other machines, which may be given at any start and are saved in `cluster.json`.
 struct NodesOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(

@@ -32,7 +32,7 @@ struct MachineSetup {
   var folder: String { "\(prefix)/etc/borealis/\(cluster)" }
   var bundle: String { folder + "/bundle.pem" }
   var nodeDirectory: String { "\(prefix)/var/lib/borealis/\(cluster).node" }
-  /// The file that keeps systemd from starting etcd on a machine without a member.
+  /// The file that keeps systemd from starting etcd on a machine that is not a member of the etcd cluster.
   var noEtcdMark: String { folder + "/no-etcd" }
   var isInstalled: Bool { Files.exists(folder + "/environment") }
   var environment: EnvironmentFile {
@@ -112,7 +112,7 @@ struct MachineSetup {
     unlink(restartMark)
   }
 
-  /// Refuses an outdated invitation, which would make certificates valid that the installed bundle has revoked.
+  /// Refuses an outdated invitation, with which revoked certificates would become valid again.
   private func checkRevocations(of path: String, _ new: String, against old: String) throws(ControlError) {
     let known = Certificate.all(in: old).dropFirst()
     guard Certificate.revokedCount(in: old) > Certificate.revokedCount(in: new),

@@ -102,7 +102,7 @@ struct MaintenanceCommand: ParsableCommand {
     }
     return (verdict, obstacles)
   }
-  /// Decides whether a cluster or a Region whose instances run in one process may be taken down.
+  /// Decides whether this machine may be taken down, if one process on it runs all instances of a cluster or a Region.
   private func ask(_ check: MaintenanceCheck) -> Answer {
     guard let global = check.global else { return ("", ["it runs all instances of the cluster"]) }
     guard global.primary != global.region else {

@@ -4,7 +4,7 @@ import BorealisClusterDirectory
 import BorealisService
 import BorealisSystem
 
-/// Adds a command to a cluster's audit trail if it accesses the data directly, bypassing the cluster's process.
+/// Writes the audit records of commands that access a cluster's data directly, bypassing the cluster's process.
 struct CommandAudit {
   private let trail: AuditTrail
   private let caller = SystemInfo.describe(user: geteuid(), process: getpid())

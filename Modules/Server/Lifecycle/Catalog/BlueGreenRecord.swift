@@ -8,7 +8,7 @@ package struct BlueGreenRecord: Codable, Equatable, Sendable {
     /// Green is being restored from blue's backup, upgraded, and subscribed to blue's changes.
     case copying
     case following
-    /// A switchover was requested, and blue is still production.
+    /// A switch was requested, and blue is still production.
     case switching
     /// Green is production, and does not accept clients at its new addresses yet.
     case moving
@@ -21,18 +21,18 @@ package struct BlueGreenRecord: Codable, Equatable, Sendable {
   package let region: String
   package let name: String
   package let created: UInt64
-  /// The resource IDs of the original cluster and of the copy, which a switchover does not exchange.
+  /// The resource IDs of the original cluster and of the copy, which a switch does not exchange.
   package let blue: String
   package let green: String
   package var annotations: Annotations
-  /// Why the creation or the last switchover has failed.
+  /// Why the creation or the last switch has failed.
   package internal(set) var failure: String?
   var phase = Phase.publishing
   /// The version and the parameter groups that green gets through a major upgrade.
   var upgrade: ClusterRecord.VersionChange?
   /// The position in the WAL of blue at which green was copied.
   var position: String?
-  /// For how long a switchover waits for green to catch up, in seconds.
+  /// For how long a switch waits for green to catch up, in seconds.
   var timeout = 0
 
   /// Whether green has become production.
@@ -44,7 +44,7 @@ package struct BlueGreenRecord: Codable, Equatable, Sendable {
 extension Catalog {
   package var blueGreenDeployments: [BlueGreenRecord] { storedDeployments ?? [] }
 
-  /// Returns the deployment of which a cluster is a part, unless it has completed its switchover or has failed.
+  /// Returns the deployment of which a cluster is a part, unless it has completed its switch or has failed.
   func deployment(of cluster: ClusterRecord) -> BlueGreenRecord? {
     blueGreenDeployments.first {
       ($0.isReplicating || $0.phase == .moving) && [$0.blue, $0.green].contains(cluster.id)

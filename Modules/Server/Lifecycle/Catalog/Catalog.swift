@@ -4,7 +4,7 @@
 /// All times are in nanoseconds since the Unix epoch, and all identifiers are in lower case.
 public struct Catalog: Codable, Equatable, Sendable {
   var format = 1
-  /// The number of changes, which tells whether the file or its copy in the backup destination is newer.
+  /// The number of changes, which shows whether the catalog's local file or its copy in the backup is newer.
   var revision: UInt64?
   /// The clusters of all Regions, in the order of their creation.
   public internal(set) var clusters: [ClusterRecord] = []

@@ -2,8 +2,8 @@ public import Borealis
 
 /// The desired state of one cluster.
 ///
-/// Times are in nanoseconds since the Unix epoch. Some flags are optional, with nil for false, so that catalogs without
-/// them can be decoded.
+/// Times are in nanoseconds since the Unix epoch. Some flags are optional, with nil for false, so that catalogs that
+/// were stored before those flags existed can be decoded.
 public struct ClusterRecord: Codable, Equatable, Sendable {
   /// The capacity range of the cluster's Serverless v2 instances.
   public struct ServerlessRange: Codable, Equatable, Sendable {
@@ -119,7 +119,8 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   var origin: Origin?
   /// Whether the cluster is meant to replace the one that it was copied from.
   ///
-  /// Otherwise, a copy starts with its subscriptions and similar actions on other systems disabled.
+  /// Any other restored or cloned cluster must not act on behalf of its source. It therefore starts without the
+  /// features that affect other systems, such as logical replication subscriptions.
   var continuesSource: Bool?
   var phase = Phase.new
   /// The time at which the database first had its master user; no earlier time can be restored.
@@ -128,13 +129,13 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   package var isDeleting: Bool { deletion != nil }
   /// The one-time operations that have not finished, in the order of their requests.
   var commands: [ClusterCommand] = []
-  /// The cluster's part in replication between Regions, which stays set after it has left its global cluster.
+  /// The settings for replication between Regions, which are kept even after the cluster has left its global cluster.
   var replication: RegionReplication?
   /// Why the cluster could not be created.
   var failure: String?
   /// Whether the directory was lost, and the cluster has not yet run on the data of its backup; nil for no.
   var isRecovering: Bool?
-  /// Whether the last attempts to start the cluster have failed; nil for no.
+  /// Whether the last attempts to start the cluster have failed, or it was stopped for being unresponsive; nil for no.
   var cannotStart: Bool?
   /// The machines that store and run the cluster, or nil unless it has a volume in a service on several machines.
   var placement: ClusterPlacement?
@@ -169,9 +170,9 @@ public struct InstanceRecord: Codable, Equatable, Sendable {
   package let host: Int
   /// The name of an `InstanceClass`, or `serverlessClass`.
   public internal(set) var instanceClass: String
-  /// The class that waits for the maintenance window or a reboot.
+  /// The new instance class that takes effect in the next maintenance window or at a reboot.
   package internal(set) var deferredClass: String?
-  /// The memory in MiB that the instance gets if the service's budget does not allow that of its class.
+  /// The memory in MiB that the instance gets if the service's memory budget is too small for its instance class.
   var memoryLimit: Int?
   /// The promotion tier, from 0 to 15.
   public internal(set) var promotionTier = 1
@@ -229,7 +230,7 @@ enum ClusterCommand: Codable, Equatable, Sendable {
   case backtrack(id: String)
   /// Restarts the servers if a newer minor version is installed.
   case patch
-  /// Upgrades to the major version of the given engine version, and then stores that in `engineVersion`.
+  /// Upgrades to the major version of the given engine version, and then sets `engineVersion` to the given version.
   case upgrade(to: String)
   /// Makes this secondary cluster the primary of its global cluster.
   case promote(allowsDataLoss: Bool)
@@ -241,6 +242,6 @@ enum ClusterCommand: Codable, Equatable, Sendable {
 struct RegionReplication: Codable, Equatable, Sendable {
   /// The cluster name in the `cluster.json` of every Region, which is the resource ID of the database's first cluster.
   var databaseID: String
-  /// The writer address of the cluster that this one has copied, or nil if it has created the database.
+  /// The writer address of the cluster from which this cluster got its data, or nil for the database's first cluster.
   var sourceAddress: String?
 }

@@ -3,8 +3,9 @@ import BorealisClusterDirectory
 
 /// The DNS names of the endpoints in one Region.
 ///
-/// They follow a `NameTemplate`, or else the form of RDS, which AWS's database drivers recognize. A name is derived
-/// from an identifier and not from a resource ID, so it leads to whichever resource has that identifier now.
+/// They follow a `NameTemplate`, or else the pattern of Amazon RDS's names, which AWS's database drivers recognize. A
+/// name is derived from an identifier and not from a resource ID, so it leads to whichever resource has that identifier
+/// now.
 struct EndpointNames {
   private let domain: String
   private let region: String

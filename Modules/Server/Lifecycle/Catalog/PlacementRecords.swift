@@ -86,7 +86,7 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
 }
 
 extension Catalog {
-  /// The machines, including those that were removed; empty if the service has only one.
+  /// The machines, including those that were removed; empty in a service on one machine.
   package var machines: [MachineRecord] {
     get { storedMachines ?? [] }
     set { storedMachines = newValue }

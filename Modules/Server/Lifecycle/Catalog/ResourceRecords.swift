@@ -36,7 +36,7 @@ public struct SnapshotRecord: Codable, Equatable, Sendable {
   var backup: BackupReference { primaryBackup ?? source.backup }
 }
 
-/// The backup of a cluster, which may have been deleted.
+/// A reference to a cluster's backup, which stays valid after the cluster is deleted.
 struct BackupReference: Codable, Equatable, Sendable {
   /// The resource ID of the cluster.
   var cluster: String

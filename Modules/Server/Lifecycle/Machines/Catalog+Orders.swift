@@ -1,7 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 
-// The orders are derived from the catalog alone, so a new leader issues the same ones.
+// These functions derive the machines' orders from the catalog alone, so a new leader issues the same orders.
 extension Catalog {
   /// Returns the orders of each machine by its name; the caller fills in their `files` and `authority`.
   func orders() -> [String: MachineOrders] {
@@ -68,7 +68,8 @@ extension Catalog {
       cluster.phase == .created, cluster.deletion == nil, cluster.failure == nil
     else { return [] }
     let allow = allowedNetworks(of: cluster)
-    // A client can resume a paused cluster while its hosts are still stopping. It must wait until they run again.
+    // A client can resume a paused cluster while its hosts are still stopping. The routes therefore count as paused
+    // until the hosts run again, which makes the client wait.
     let isPaused = isPaused(cluster) || cluster.placement?.activity != .running
     func route(
       _ address: String, to targets: [Int], port: UInt16? = nil, isReader: Bool = false, excludesWriter: Bool = false

@@ -133,7 +133,7 @@ final class ClusterViews: Sendable {
 
   /// Copies the logs and metrics that have changed, unless that was done within `age`.
   func mirror(_ id: String, unlessWithin age: Duration) {
-    // After a failure, the code that reads the directory reports the missing files.
+    // An error is ignored here, because the code that reads the directory reports any missing files.
     try? update(id)
     guard let record = store.current.cluster(id: id), let placement = record.placement else { return }
     let lead = leadHost(of: id) ?? placement.hosts.first { $0.instance == placement.writer }

@@ -19,9 +19,9 @@ final class Fleet: Sendable {
     var orderedVersion: String?
     /// For each machine, the signal that wakes the thread that sends to it, and the events that are yet to be sent.
     var senders: [String: (signal: ThreadSignal, events: [String])] = [:]
-    /// When each running cluster last had a client, by its network.
+    /// When each running cluster last had a client, keyed by its cluster network.
     var lastUse: [String: ContinuousClock.Instant] = [:]
-    /// When each cluster last had a writer, by its network.
+    /// When each cluster last had a writer, keyed by its cluster network.
     var lastWriter: [String: ContinuousClock.Instant] = [:]
     /// The ongoing problems that have already been posted as events.
     var problems: Set<String> = []
@@ -114,7 +114,9 @@ final class Fleet: Sendable {
     return fetch(namedVersion) ?? fetch(reports.recent().compactMap(\.report.replica).max())
   }
 
-  /// Returns a warning if a catalog lacks acknowledged changes, or throws if an unreachable machine may have them.
+  /// Returns a warning if a catalog lacks acknowledged changes, or nil if it is current.
+  ///
+  /// - Throws: A `ControlError` if changes are missing and a machine that does not respond may still have them.
   func checkIsCurrent(_ catalog: Catalog) throws(ControlError) -> String? {
     let names = reports.recent().map(\.report.machine.name)
     return try catalog.checkIsCurrent(namedRevision, responding: names, invited: reports.identity.members.map(\.name))
@@ -130,8 +132,8 @@ final class Fleet: Sendable {
       files["catalog.json"] =
         catalog ?? old?.files["catalog.json"] ?? Files.text(of: directory + "/catalog.json", bytesMax: 1 << 30)
       guard files != old?.files else { return }
-      // The new version must also exceed the version that etcd names. That can be above the version of `old`, if the
-      // replica that etcd names was lost and the catalog came from the backup.
+      // The new version must also exceed the version that etcd names. The named version can be above that of `old` if
+      // its replica was lost and the catalog came from the backup.
       let last = max(old?.version ?? "", namedVersion ?? "")
       let number = (UInt64(last.prefix(16), radix: 16) ?? 0) + 1
       let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)

@@ -156,9 +156,11 @@ struct FleetDriver: Sendable {
     }
   }
 
-  /// Sends one machine its orders, the current catalog replica and new events, until this process stops leading.
+  /// Sends one machine its orders and new events, until this process stops leading.
   ///
-  /// Orders and replicas that fail are sent again within a second. Events are not, because they are only informational.
+  /// It also sends the catalog replica to an agent that has an older one, but only once per agent process, because
+  /// `Fleet.publish` distributes each new replica. A failed send of orders or of the replica is retried within a
+  /// second. Events are not retried, because they are only informational.
   private func send(to name: String, _ signal: ThreadSignal) {
     var sent: (peer: PeerID?, orders: String?, replica: String?)
     while !fleet.hasEnded {

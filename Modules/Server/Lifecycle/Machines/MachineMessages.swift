@@ -91,7 +91,7 @@ struct MachineReport: Codable, Equatable, Sendable {
   var runsEtcd = false
   /// The addresses of the machines that this one knows.
   var peers: [String] = []
-  /// The highest term that the machine has seen; each new leader has a higher one.
+  /// The highest leader term that the machine has seen; this number increases with each new leader of the service.
   var term: UInt64 = 0
   /// The ID of the orders that are in effect.
   var orders: String?
@@ -102,7 +102,7 @@ struct MachineReport: Codable, Equatable, Sendable {
   var volumes: [String: Volume] = [:]
   /// The volumes that the machine was ordered to delete, and has deleted.
   var collected: [String] = []
-  /// The networks of the clusters that have clients here, or have just had one.
+  /// The networks of the clusters that have, or have just had, a client on this machine.
   var used: [String] = []
   /// The access keys, if an operator has edited them on this machine.
   var credentials: String?

@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 
 // Decides which machines store each volume, and schedules maintenance. Repairs and scrubs need a running cluster, so
-// maintenance starts a stopped or paused cluster until they are complete.
+// *maintenance* starts a stopped or paused cluster, and keeps it running until they are complete.
 extension PlacementPlan {
   static let maintenanceMax = 4
   private static let scrubInterval = Duration.days(7).nanoseconds
@@ -32,7 +32,8 @@ extension PlacementPlan {
     }
     noteMissingCopies(of: cluster, &placement, states)
     guard let copies = view.copies[cluster.id], copies.areComplete, placement.rebuilding.isEmpty else {
-      // Only `maintenanceMax` clusters are maintained at once, so one that cannot be repaired now yields to the others.
+      // Only `maintenanceMax` clusters are maintained at once, so the maintenance of a cluster that cannot be repaired
+      // at present is postponed, which lets that of another cluster begin.
       if placement.maintenance != nil, cluster.cannotStart == true || placement.machines.contains(where: view.isLost) {
         postponeMaintenance(&placement)
       }
@@ -97,7 +98,9 @@ extension PlacementPlan {
 }
 
 extension Catalog {
-  /// Returns the machine of a zone with the most free space per volume, except those with the volume of `placement`.
+  /// Returns the responding machine of a zone that has the most free space per volume.
+  ///
+  /// Machines that store the volume of `placement`, or have yet to delete it, are excluded.
   func emptiestMachine(inZone zone: String?, _ view: FleetView, without placement: ClusterPlacement? = nil) -> String? {
     let candidates = machines.filter { machine in
       machine.zone == zone && [.active, .draining].contains(machine.state) && view.report(of: machine.name) != nil
@@ -120,7 +123,8 @@ extension Catalog {
       throw LifecycleError(
         .unavailable, .cluster, "a new volume needs all zones, but no machine of zone \(zone) responds")
     }
-    // The port of a volume that was just deleted may still be open, so the search starts at a different port each time.
+    // The port of a volume that was just deleted may still be open, so the first port to try changes with the catalog's
+    // revision, which makes an immediate reuse unlikely.
     let taken = Set(clusters.compactMap(\.placement?.port))
     let ports = (0..<8000).lazy.map { [first = revision ?? 0] in
       MachineIdentity.Port.firstVolume + UInt16((first + $0) % 8000)

@@ -4,7 +4,7 @@ import BorealisClusterDirectory
 extension PlacementPlan {
   mutating func placeHosts(of cluster: ClusterRecord, _ placement: inout ClusterPlacement) {
     var wanted = cluster.instances.filter { !$0.isDeleting }.map { (id: $0.id, zone: $0.zone) }
-    // Readers need a database, which the first instance creates.
+    // The other instances get no host until the first instance has created the database, which they need.
     if cluster.phase != .created { wanted = Array(wanted.prefix(1)) }
     switch placement.activity {
     case .stopping: return noteEnd(&placement)
@@ -32,8 +32,8 @@ extension PlacementPlan {
     // The writer keeps running until another instance can take over from it.
     let hasSuccessor = staying.contains { view.report(of: $0)?.ports?.hasInstance == true }
     placement.hosts = placement.hosts.filter { staying.contains($0) || $0 == writer && !hasSuccessor }
-    // A removed host that runs the writer hands it over to another host when it stops, and must not choose a host that
-    // is still starting. New hosts are therefore added only after the removed ones have exited.
+    // A removed host that runs the writer passes the writer role to another host when it stops, and must not choose a
+    // host that is still starting. New hosts are therefore added only after the removed ones have exited.
     guard !hasSuccessor || !hasFormerHost(cluster, besides: placement.hosts) else { return }
     // No host is added during a failover either, because its start would slow down the promotion.
     let isPromoting = writer == nil && staying.contains { view.report(of: $0)?.ports != nil }
@@ -62,7 +62,8 @@ extension PlacementPlan {
     else { return false }
     guard !isWriter else { return true }
     // A reader leaves a machine that it shares with another instance, once another machine has been up for a minute in
-    // a zone in which the cluster has no host.
+    // a zone in which the cluster has no host. The reader stays if users have requested its current zone for at least
+    // as many instances as run there.
     guard placement.hosts.count(where: { $0.machine == host.machine }) > 1,
       placement.hosts.last(where: { $0.machine == host.machine && view.report(of: $0)?.ports?.writer == nil }) == host
     else { return true }
@@ -77,7 +78,10 @@ extension PlacementPlan {
     catalog.clusters.first { $0.placement?.hosts.contains(host) == true }
   }
 
-  /// Prefers a machine without another instance of the cluster, then the instance's zone, then the lowest load.
+  /// Chooses the machine for a new host of an instance that was requested in `zone`.
+  ///
+  /// The first choice is a machine in that zone that runs no other host of the cluster. The next criteria are the
+  /// fewest hosts of the cluster, and then the fewest running hosts of all clusters relative to the machine's memory.
   private func best(of candidates: [MachineRecord], zone: String, besides hosts: [ClusterPlacement.Host])
     -> MachineRecord?
   {
@@ -97,7 +101,8 @@ extension PlacementPlan {
     return candidates.min { rank($0) < rank($1) }
   }
 
-  /// Marks a cluster as stopped once all its hosts have exited, and records whether its backup has all commits.
+  /// Marks a cluster as stopped once all its hosts have exited or lost their machines, and records whether its backup
+  /// has all commits.
   private func noteEnd(_ placement: inout ClusterPlacement) {
     var ends: [UInt64] = []
     var isComplete = true

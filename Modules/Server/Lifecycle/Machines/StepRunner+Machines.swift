@@ -19,8 +19,8 @@ extension StepRunner {
     case .start: try startHosts(views)
     case .stop, .kill: try stopHosts(driver)
     case .setSettings where !plan.hasOtherAccess:
-      // This operation leaves the reader scaler as it is, because each host receives a new one with its machine's
-      // orders.
+      // The current reader scaling is passed back unchanged, because hosts receive changes of that setting with their
+      // machine's orders instead.
       try process.perform(
         ManagedOperation.settings(
           readerScaling: plan.seen.file?.readerScaling, backupDays: record.backupRetentionDays,
@@ -89,8 +89,8 @@ extension StepRunner {
 
   private func stopHosts(_ driver: FleetDriver) throws {
     guard record.placement?.activity == .running else { return }
-    // Archive the log, so that the status below has the final restorable time. After a failure, the commits are still
-    // in the volume, and are archived at the next start.
+    // Archive the log, so that the status below has the final restorable time. If archiving fails, the commits are
+    // still in the volume, and are archived at the next start.
     if plan.seen.status != nil {
       _ = try? ControlClient(directory: directory).ask(ControlRequest(.archive), within: 30)
     }

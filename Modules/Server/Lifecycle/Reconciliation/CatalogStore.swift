@@ -7,7 +7,7 @@ import Foundation
 ///
 /// One file holds all resources, so that a request that changes several of them is atomic.
 final class CatalogStore: Sendable {
-  /// The size in bytes beyond which a request cannot enlarge the file, because each change rewrites the whole file.
+  /// The limit on the file's size in bytes, which is needed because each change rewrites the whole file.
   private static let bytesMax = 32 << 20
 
   let backup: CatalogBackup
@@ -94,8 +94,8 @@ final class CatalogStore: Sendable {
   /// Applies `body` to the catalog, and returns when the result is durable; blocks.
   ///
   /// The changed catalog is also copied to the backup destination, unless that destination is failing. With
-  /// `isLimited`, a catalog above `bytesMax` may grow by only 64 bytes, which is enough to mark a resource for
-  /// deletion.
+  /// `isLimited`, a change is refused if the result exceeds `bytesMax` and has grown by more than 64 bytes. That
+  /// allowance is enough to mark a resource of a full catalog for deletion.
   func change<Value>(isLimited: Bool = false, _ body: (inout Catalog) throws -> Value) throws -> Value {
     try isOpen.withLock { isOpen in
       guard isOpen else { throw LifecycleError(.unavailable, nil, "The service has stopped, so nothing was changed.") }

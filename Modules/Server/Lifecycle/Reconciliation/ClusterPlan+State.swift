@@ -1,7 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 
-// Derives the state that users see by comparing a cluster's target with its observation, as `steps` does.
+// Derives the state that users see by comparing a cluster's target with its observation.
 extension ClusterPlan {
   var state: ClusterState {
     let record = target.record
@@ -100,9 +100,9 @@ extension ClusterPlan {
       isWriter: found.role == "writer", isScaled: true, address: record.address(ofHost: host),
       needsReboot: found.pendingRestart != nil)
   }
-  /// The restorable times, with the start rounded up and the end rounded down.
+  /// The restorable window, with its start rounded up to a second and its end rounded down to a millisecond.
   ///
-  /// They then stay restorable when a client truncates the fraction of a second.
+  /// Both ends then stay restorable when a client truncates the fraction of a second.
   private var restorableTimes: ClosedRange<UInt64>? {
     // A cluster that has never had an instance has been empty since its creation.
     if target.record.hasNoData, !target.isSecondary, target.record.failure == nil, target.instances.isEmpty {

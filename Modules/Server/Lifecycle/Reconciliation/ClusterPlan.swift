@@ -22,7 +22,7 @@ enum ClusterStep: Equatable, Sendable {
   case setUpDatabase, setPassword
   case setParameters([String: String?])
   case setSettings
-  /// Tells the cluster the identifiers and the DNS names of its endpoints.
+  /// Tells the cluster the identifiers of its instances, the DNS names of its endpoints, and its storage limit.
   case setNames
   case rotateKey
   case setProxy
@@ -96,7 +96,8 @@ struct ClusterPlan {
 
   /// Whether the cluster has to run, either for clients or temporarily, for example for a snapshot or a repair.
   private var needsProcess: Bool {
-    // A secondary cluster that is leaving its global cluster cannot finish copying a primary that is down.
+    // A secondary cluster that is leaving its global cluster need not run if its first copy of the primary is
+    // unfinished and the primary is down, because the copy could not finish.
     if isLeaving, record.phase != .created, dependencies.isPrimaryDown { return false }
     if target.staysUp || isMaintained { return true }
     guard record.failure == nil else { return false }
@@ -118,7 +119,7 @@ struct ClusterPlan {
       // A killed cluster starts once even if it is not needed, to remove its stale mounts and archive its last commits.
       steps.append(.start)
     }
-    // A cluster that cannot start must still be possible to delete.
+    // The remaining steps do not wait for a start that is failing, so that such a cluster can still be deleted.
     let isSettled = steps.isEmpty || isStartFailing
     if isSettled, !(needsProcess && !isStartFailing) { steps += dependencies.snapshots.map(ClusterStep.snapshot) }
     if isSettled {
@@ -138,8 +139,8 @@ struct ClusterPlan {
       return (isReady ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
     }
     let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
-    // After a blue/green switchover, leaving the deployment makes the cluster writable. That must precede the restart
-    // at its new addresses, where clients expect to write.
+    // After a blue/green switch, leaving the deployment makes the cluster writable. That must precede the restart at
+    // its new addresses, where clients expect to write.
     if needsProcess, hasToLeaveDeployment, !seen.failing.contains(.deployment) { return [.leaveDeployment] }
     guard needsProcess, !needsRestart else { return snapshots.isEmpty ? [.stop] : snapshots }
     var steps = record.isRecovering == true ? [ClusterStep.confirmRecovery] : []

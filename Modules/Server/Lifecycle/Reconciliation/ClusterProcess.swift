@@ -55,7 +55,7 @@ package struct ClusterProcess: Sendable {
   /// Runs `body` while no process can start the cluster.
   func whileAbsent(_ body: () throws -> Void) throws {
     var lease: ClusterLease?
-    // Retry, because `observe` and `exists` take the same lock briefly.
+    // Retry, because `observe` and `exists` briefly take the lease's file lock to test whether it is held.
     for _ in 0..<20 where lease == nil {
       lease = try ClusterLease.take(directory)
       if lease == nil { Thread.sleep(forTimeInterval: 0.01) }
@@ -96,7 +96,7 @@ package struct ClusterProcess: Sendable {
     guard waitUntil(seconds: 30, { !exists }) else { throw ControlError("its process has not ended after SIGKILL") }
   }
 
-  /// Returns the `borealis up` processes whose directory matches, even if that directory no longer exists.
+  /// Returns the `borealis up DIR --existing` processes whose `DIR` satisfies `isIncluded`, even if `DIR` was deleted.
   static func all(where isIncluded: (String) -> Bool) -> [Int32] {
     Files.names(in: "/proc").compactMap { Int32($0) }.filter { pid in
       let arguments = Files.bytes(of: "/proc/\(pid)/cmdline", bytesMax: 4096).split(separator: 0).map {

@@ -16,7 +16,9 @@ struct ClusterTarget: Equatable, Sendable {
   /// The unfinished blue/green deployment of which the cluster is a part.
   let deployment: BlueGreenRecord?
   private let dnsNames: [String]?
-  /// Whether the cluster shares a global cluster with others, so that it has to run even without instances.
+  /// Whether the cluster shares a global cluster with others and has not failed.
+  ///
+  /// Such a cluster has to run for replication even if it has no instances.
   let isReplicating: Bool
   /// Whether the cluster is paused with all its processes ended, which happens only on several machines.
   let isPaused: Bool
@@ -31,8 +33,9 @@ struct ClusterTarget: Equatable, Sendable {
     if record.stopTime ?? 0 > SystemClock.wallClock { record.isStopped = false }
     self.record = record
     (key, deployment) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.deployment(of: record))
-    // Blue must admit green's replication connection. The connection stays within this machine, so its source address
-    // equals its destination, which is blue's writer address.
+    // In a blue/green deployment, the blue cluster must admit the green cluster's replication connection. The
+    // connection stays within this machine, so its source address equals its destination, which is blue's writer
+    // address.
     let standby = deployment?.blue == record.id ? [record.writerAddress + "/32"] : []
     service = catalog.storedMachines.map { machines in
       .init(
@@ -55,7 +58,8 @@ struct ClusterTarget: Equatable, Sendable {
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
     isReplicating = global?.members.count ?? 0 > 1 && record.failure == nil
     // A restore or a clone must not act on behalf of its source, for example by consuming the changes of the source's
-    // logical replication subscriptions. `copyParameters` disables such actions.
+    // logical replication subscriptions. `copyParameters` disables such actions, unless the copy is meant to replace
+    // its source (`continuesSource`).
     let isCopy = record.origin != nil && record.continuesSource != true
     let defaults = !isCopy ? [:] : (try? EngineKind.named(record.engine))?.copyParameters ?? [:]
     let isSecondary = global.map { $0.members.first != record.id } ?? false
@@ -144,7 +148,8 @@ struct ClusterTarget: Equatable, Sendable {
       (server.identifier, server.role) = ("storage", .writer)
       file.instances = [server]
     }
-    // Drop the custom endpoints that were deleted or name a removed instance. A later step adds missing ones again.
+    // Drop the custom endpoints that were deleted or name a removed instance. A later reconciliation step recreates any
+    // of them that the catalog still lists.
     file.endpoints.removeAll { known in
       !record.endpoints.contains { $0.id == known.name }
         || !Set(file.instances.map(\.identifier)).isSuperset(of: known.only ?? known.allExcept ?? [])

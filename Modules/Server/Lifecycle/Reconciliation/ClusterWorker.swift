@@ -65,7 +65,7 @@ final class ClusterWorker: Sendable {
     wake()
   }
 
-  /// Reconciles the cluster until it is deleted, `Supervisor.retire` finds it idle, or the service stops.
+  /// Reconciles the cluster until it is deleted, it is stopped and has no pending work, or the service stops.
   func run() {
     var last: (target: ClusterTarget, dependencies: ClusterDependencies, until: ContinuousClock.Instant)?
     while !supervisor.isStopped, case let catalog = supervisor.store.current, let record = catalog.cluster(id: id) {

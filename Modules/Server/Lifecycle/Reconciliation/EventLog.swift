@@ -1,7 +1,7 @@
 import BorealisSystem
 import Foundation
 
-/// The events of the last 14 days, in memory and in the file `events.log`.
+/// The API service's events of the last 14 days, up to a size limit, in memory and in the file `events.log`.
 ///
 /// The file is not flushed, and an event that cannot be written is kept only in memory.
 final class EventLog: Sendable {

@@ -49,7 +49,8 @@ final class HostsFile: Sendable {
       } catch { return "\(error)" }
     }
   }
-  /// Replaces the section in place, because a container's `/etc/hosts` is a mount point that cannot be renamed.
+  /// Replaces the section in place, because a container's `/etc/hosts` is a mount point that cannot be replaced by
+  /// renaming a new file.
   private func write(_ section: String, label: String) throws(ControlError) -> Files.Version? {
     let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
     guard descriptor >= 0 else { throw ControlError("cannot write \(path): \(Files.reason())") }

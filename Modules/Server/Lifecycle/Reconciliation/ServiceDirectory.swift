@@ -166,7 +166,8 @@ final class ServiceDirectory: Sendable {
   func hasVolume(_ cluster: ClusterRecord) -> Bool { Self.mayHaveVolume(in: directory(of: cluster.id)) }
   /// Returns false only if a cluster directory is known to have no volume.
   ///
-  /// Such a directory is deleted and restored from its backup, so an error must not be taken for an empty listing.
+  /// A directory without a volume is deleted and restored from its backup. The result is therefore true if the
+  /// directory exists but cannot be listed.
   static func mayHaveVolume(in directory: String) -> Bool {
     guard let stream = opendir(directory) else { return errno != ENOENT && errno != ENOTDIR }
     defer { closedir(stream) }
@@ -220,7 +221,7 @@ final class ServiceDirectory: Sendable {
   {
     guard let text else {
       let name = try machine.map(MachineIdentity.init(in:))?.service
-      // The default network is derived from an FNV-1a hash, so that two services on one machine seldom have the same.
+      // The default network is derived from an FNV-1a hash, so that two services on one machine seldom share a network.
       let hash = (name ?? path).utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
       guard name == nil else { return (127 << 24 | (1 + hash % 14) << 20, 4096) }
       return (127 << 24 | (1 + hash % 254) << 16, 256)

@@ -3,8 +3,8 @@ import BorealisService
 import BorealisSystem
 
 // The reconciliation steps of a blue/green deployment. The blue cluster's worker creates the publications for logical
-// replication, and later performs the switchover. The green cluster's worker creates the subscriptions, and later marks
-// the switchover as complete. They coordinate only through the deployment's phase in the catalog.
+// replication, and later performs the switch. The green cluster's worker creates the subscriptions, and later marks the
+// switch as complete. They coordinate only through the deployment's phase in the catalog.
 extension StepRunner {
   /// The phrases in error messages that recommend a `borealis` command, each with its replacement for users of the API.
   private static let advice = [
@@ -74,7 +74,8 @@ extension StepRunner {
 
   /// Switches production to green, or returns the deployment to the phase `following` after a failure.
   ///
-  /// The change of the catalog commits the switchover. Both clusters then restart at their new addresses.
+  /// The switch becomes final when the exchange of the roles is stored in the catalog. Both clusters then restart at
+  /// their new addresses.
   private func switchOver(_ deployment: BlueGreenRecord) throws {
     let steps = steps(of: deployment)
     // An interrupted attempt may have left blue refusing clients.

@@ -98,7 +98,8 @@ extension StepRunner {
           "Database cluster major version has been upgraded. The downtime was \(report.milliseconds) ms", "maintenance")
       } catch { return "\(error)" }
     }
-    // Set up the master user again, because pg_upgrade does not keep changes to PostgreSQL's predefined roles.
+    // Setting up the master user includes changes to PostgreSQL's predefined roles. It is repeated here, because
+    // pg_upgrade does not keep such changes.
     try process.perform(ManagedOperation.masterUser(name: record.masterUsername, password: nil, database: nil))
     let catalog = supervisor.store.current
     var refusal: (any Error)?
@@ -119,15 +120,16 @@ extension StepRunner {
       if let primary { try awaitCommits(of: primary) }
       try process.send(.global(.detach(record.region)))
     } else if let primary {
-      // This cluster cannot detach itself, or has already done so, but the primary may still list its Region. An error
-      // is ignored, because the removal must also succeed if the primary is down or does not know the Region.
+      // This cluster either is not running or no longer lists another Region, so it is not asked to detach itself. The
+      // primary may still list this cluster's Region, and is asked instead. An error is ignored, because the removal
+      // must also succeed if the primary is down or does not know the Region.
       try? ClusterProcess(directory: supervisor.layout.directory(of: primary.id)).send(.global(.detach(record.region)))
     }
     guard regions == nil else {
       return post("The DB cluster was removed from its global cluster", "configuration change")
     }
-    // The cluster was not detached, and would follow its former primary if it started. It is therefore marked as
-    // failed.
+    // The cluster was not running, so it has not recorded its removal, and would follow its former primary if it
+    // started. It is therefore marked as failed.
     if record.phase != .created { try removeDirectory() }
     let when = record.phase == .created ? "while it could not run" : "before it had received the database"
     try update { $0.failure = $0.failure ?? "the cluster was removed from its global cluster \(when)" }

@@ -27,7 +27,8 @@ struct StepRunner {
     case .setParameters(let changes): try process.perform(ParameterReport.operation(changing: changes))
     case .setNames:
       try target.network.save(in: directory)
-      // The operation only makes the cluster read the saved file sooner, and earlier releases lack it, so it may fail.
+      // A failure is ignored, because the operation only makes the cluster read the saved file sooner, and clusters of
+      // earlier releases do not support it.
       _ = try? process.perform(ManagedOperation.names)
     case .rotateKey: try process.perform(SecurityOperation.rotateKey(to: target.key))
     case .setProxy: try process.perform(ProxyOperation.set(target.proxy, isChecked: false))
@@ -72,7 +73,7 @@ struct StepRunner {
     }
   }
 
-  /// Records in the catalog that a step keeps failing, which ends the retries of a restore, a snapshot or a command.
+  /// Records in the catalog that a step keeps failing, if it is a restore, start, snapshot, command or blue/green step.
   func giveUp(_ step: ClusterStep, _ error: any Error) throws {
     switch step {
     case .prepare where record.startingPoint != nil: try update { $0.failure = "\(error)" }
@@ -80,7 +81,7 @@ struct StepRunner {
     case .snapshot(let id):
       try supervisor.change { catalog in
         catalog.update(snapshot: id) { if $0.status == .creating { $0.status = .failed } }
-        // The data must not be deleted without its final snapshot.
+        // Cancel any deletion of the cluster, because its data must not be deleted without a final snapshot.
         catalog.update(cluster: record.id) { $0.deletion = nil }
       }
       if record.deletion != nil { post("The DB cluster was not deleted, because its snapshot has failed", "failure") }
@@ -118,8 +119,8 @@ struct StepRunner {
   func resolve(_ origin: ClusterRecord.Origin) throws -> (source: BackupSource, point: ArchivedPoint) {
     let reference = BackupReference(cluster: origin.cluster, location: origin.backupLocation)
     let backup = ClusterBackup(reference, keys: target.sourceKeys, supervisor)
-    // If this cluster was restored before but lost its directory before it ran, its hold still marks the commit. That
-    // works even if the snapshot has since been deleted.
+    // If this cluster was restored before but lost its directory before it ran, its hold still marks the commit to
+    // restore. The hold keeps that commit even if the origin is a snapshot that has since been deleted.
     if let held = try backup.point(heldBy: record.id) { return held }
     guard case .snapshot(let id) = origin.point else { return try backup.resolve(origin.point) }
     let history = supervisor.store.current.snapshots.first { $0.id == id }?.history

@@ -1,7 +1,9 @@
 import Borealis
 import BorealisSystem
 
-/// Runs a worker for each cluster in the catalog, and the maintenance of the backups.
+/// Runs the workers of the clusters in the catalog, and the maintenance of the backups.
+///
+/// In a service on several machines, a stopped or paused cluster without pending work is *dormant*, and has no worker.
 final class Supervisor: Sendable {
   private struct State {
     var workers: [String: ClusterWorker] = [:]
@@ -69,7 +71,7 @@ final class Supervisor: Sendable {
     try store.change(body)
     catalogChanged()
   }
-  /// Starts the workers of new clusters, and makes all others look at the catalog.
+  /// Wakes the existing workers, and starts a worker for each cluster that has none and is not dormant.
   func catalogChanged() {
     let (known, new) = state.withLock { state in
       let known = Array(state.workers.values)
@@ -89,7 +91,7 @@ final class Supervisor: Sendable {
     maintenance.raise()
     store.fleet?.changed.raise()
   }
-  /// Unregisters the worker of a cluster that is stopped and has no pending work, and returns whether it did.
+  /// Unregisters the worker of a cluster if that cluster is dormant, and returns whether it did.
   func retire(_ id: String) -> Bool {
     state.withLock { state in
       guard store.current.dormantClusters.contains(id) else { return false }

@@ -149,7 +149,8 @@ extension CatalogBackup {
         "this service was rebuilt from its backup in \(copy.directory), so \(directory) is outdated; use the rebuilt "
           + "service, and stop the clusters in \(directory)/clusters with `borealis down`")
     }
-    // Refuse a duplicated directory, except on several machines (`isShared`), where all have the same identity.
+    // Refuse a duplicated directory. In a service on several machines (`isShared`), the directories of all machines are
+    // meant to have the same identity.
     guard !isShared, !isSame(copy.directory, directory), (try? ServiceIdentity.load(from: copy.directory)) == identity
     else {
       return
@@ -189,7 +190,8 @@ extension CatalogBackup {
       throw refusal("whose process \(pid) is still running")
     }
     let (last, now) = (try archive.lastHeartbeat(of: copy.service.id), SystemClock.wallClock)
-    // A heartbeat is considered recent for ten minutes, because the other machine's clock may differ.
+    // If the last heartbeat is recent, wait to see whether another follows. A heartbeat counts as recent for as long as
+    // ten minutes, because the other machine's clock may differ.
     guard let last, last + Duration.seconds(600).nanoseconds > now else { return }
     for _ in 0..<CatalogArchive.heartbeatSeconds {
       ThreadSignal().wait(milliseconds: 2500)

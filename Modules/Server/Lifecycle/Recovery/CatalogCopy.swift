@@ -9,8 +9,8 @@ struct ServiceIdentity: Codable, Equatable, Sendable {
   var id = String(UInt64.random(in: 1 << 60...UInt64.max), radix: 16)
   /// The number of times that the service was rebuilt from its backup.
   ///
-  /// If a directory's generation is lower than that in the backup, a rebuilt service has replaced it. The service in
-  /// the old directory must then change nothing.
+  /// If the generation in a service's directory is lower than that in the backup, a rebuilt service has replaced that
+  /// service. The service in the old directory must then change nothing.
   var generation: UInt32 = 0
 
   private static func path(in directory: String) -> String { directory + "/service.json" }

@@ -35,7 +35,10 @@ struct ClusterBackup: Sendable {
       return (source, try start ?? source.resolve(.time(first)))
     }
   }
-  /// Returns the last commit at or before a point, searching the earlier histories if the current one lacks it.
+  /// Returns the last commit at or before a point.
+  ///
+  /// All histories are searched if the cluster or its directory no longer exists, or if the point is a time that the
+  /// current history cannot resolve.
   func resolve(_ point: PointInTime) throws -> Found {
     var (found, failure): ([Found], (any Error)?) = ([], nil)
     let record = supervisor.store.current.cluster(id: reference.cluster)

@@ -14,7 +14,8 @@ extension StepRunner {
         return post("The cluster's directory was lost, and is recreated from Ceph", "recovery")
       }
     }
-    // Existing storage nodes are never deleted, because they may have commits that the backup lacks.
+    // Unless they belong to an interrupted restore, existing storage nodes are never deleted, because they may have
+    // commits that the backup lacks.
     guard isUnfinished || !supervisor.layout.hasVolume(record) else {
       throw ControlError(
         "\(ClusterFile.path(in: directory)) is missing, but the directory still has data; put that file back, or move "

@@ -3,7 +3,8 @@ enum AuroraParameters {
   private static let (on, off): (Set<String>, Set<String>) = (["1", "on", "true"], ["0", "off", "false"])
   /// The values that are accepted but not passed to the server, by RDS engine name and parameter.
   ///
-  /// They describe what a cluster does anyway, except for `rds.logical_replication`, which is mapped to `wal_level`.
+  /// These values describe what a cluster does anyway, except for `rds.logical_replication`, which is mapped to
+  /// `wal_level`.
   private static let inEffect: [String: [String: Set<String>]] = [
     "aurora-postgresql": ["ssl": on, "rds.logical_replication": on.union(off)],
     "aurora-mysql": [

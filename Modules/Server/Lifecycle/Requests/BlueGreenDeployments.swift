@@ -69,8 +69,9 @@ extension LifecycleService {
   package func deleteDeployment(_ deployment: BlueGreenRecord, deletingGreen: Bool) async throws(LifecycleError) {
     try await submit { [self] catalog in
       let deployment = try catalog.deployment(id: deployment.id)
-      // A switchover cannot complete while one of the clusters is down. The deployment may then be deleted even during
-      // the switchover, because a cluster cannot be deleted while it is part of a deployment.
+      // A switch cannot complete while one of the clusters is down, and a cluster cannot be deleted while it is part of
+      // a deployment. Deleting the deployment is therefore allowed during such a switch. Otherwise, the cluster that is
+      // down could never be deleted.
       let isStuck = [deployment.blue, deployment.green].contains { supervisor.observation(of: $0)?.isDown == true }
       guard deployment.phase != .switching && deployment.phase != .moving || isStuck else {
         throw deployment.stateError("is switching over. Wait until that has ended.")
@@ -133,7 +134,7 @@ extension LifecycleService {
 
   /// Returns the record of the green cluster, a read-only copy of `blue` with the same settings.
   ///
-  /// Each instance keeps the last byte of its address, by which a switchover pairs it with its original.
+  /// Each instance keeps the last byte of its address (`host`), by which `exchangeRoles` pairs it with its original.
   private func copy(of blue: ClusterRecord, instanceClass: String?, in catalog: inout Catalog) throws -> ClusterRecord {
     let suffix = "-green-" + hexadecimal(.random(in: 0..<1 << 24), digits: 6)
     var green = try newCluster(

@@ -39,6 +39,8 @@ extension LifecycleService {
   }
 
   /// Makes a reader the writer; the default is the available reader with the lowest promotion tier.
+  ///
+  /// A reader that auto scaling has added cannot be chosen.
   @discardableResult
   public func failOver(_ cluster: ClusterRecord, to target: InstanceRecord? = nil) async throws(LifecycleError)
     -> ClusterRecord

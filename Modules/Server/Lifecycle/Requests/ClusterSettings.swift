@@ -177,8 +177,8 @@ public struct ClusterSettings: Sendable {
     if let seconds = range.secondsUntilPause {
       try Catalog.check(seconds, in: 1...86_400, as: "The number of seconds until a pause")
     }
-    // Only a minimum of 0 allows a pause. Otherwise the delay is dropped instead of refused, because clients send the
-    // old delay again when they raise the minimum.
+    // Only a minimum of 0 allows a pause. With a higher minimum, `secondsUntilPause` is dropped instead of refused,
+    // because clients send its old value again when they raise the minimum.
     return range.minimum == 0 ? range : .init(minimum: range.minimum, maximum: range.maximum)
   }
 }

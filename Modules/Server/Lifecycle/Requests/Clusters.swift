@@ -88,8 +88,9 @@ extension LifecycleService {
   /// - Parameters:
   ///   - cluster: The cluster.
   ///   - finalSnapshot: The identifier of a snapshot to take first.
-  ///   - backupRetention: How long to keep the backup; snapshots and clones keep what they need in any case.
-  ///     Without a final snapshot, the backup of a cluster that has failed is never removed.
+  ///   - backupRetention: How long to keep the backup; snapshots and clones keep what they need in any case. Without a
+  ///     final snapshot, the backup of a cluster that has failed after its creation is never removed, because it may be
+  ///     the only copy of the data.
   @discardableResult
   public func deleteCluster(
     _ cluster: ClusterRecord, finalSnapshot: String? = nil, backupRetention: Duration = .seconds(86_400)
@@ -197,7 +198,7 @@ extension Catalog {
     return current
   }
 
-  /// Returns the current record of a cluster, unless it is being deleted, is stopped or has failed.
+  /// Returns the current record of a cluster, unless it is being deleted, is stopped or could not be created.
   func started(_ cluster: ClusterRecord) throws(LifecycleError) -> ClusterRecord {
     let current = try changeable(cluster)
     try current.checkHasNotFailed()

@@ -85,7 +85,7 @@ extension LifecycleService {
     }
   }
 
-  /// Changes the settings of a custom endpoint that are not nil.
+  /// Changes the settings of a custom endpoint for which the argument is not nil.
   @discardableResult
   public func modifyEndpoint(
     _ identifier: String, in region: String, kind: CustomEndpoint.Kind? = nil, staticMembers: [String]? = nil,

@@ -69,8 +69,8 @@ public struct InstalledEngine: Equatable, Sendable {
 
   /// Validates a requested engine version, and returns the version to record for the cluster; may block.
   ///
-  /// A PostgreSQL version must not be newer than the installed one. A major version alone, such as `15`, means
-  /// `current` if `current` has that major version, and otherwise the installed version.
+  /// A PostgreSQL version other than `current` must not be newer than the installed one. A major version alone, such as
+  /// `15`, means `current` if `current` has that major version, and otherwise the installed version.
   static func version(_ requested: String?, of rdsEngine: String, replacing current: String?) throws(LifecycleError)
     -> String
   {

@@ -21,7 +21,7 @@ public struct InstanceSettings: Sendable {
     (self.promotionTier, self.parameterGroup, self.tags) = (promotionTier, parameterGroup, tags)
   }
 
-  /// Validates the settings and writes them to the instance of a cluster at an index.
+  /// Validates the settings and writes them to `cluster.instances[index]`.
   fileprivate func apply(to cluster: inout ClusterRecord, at index: Int, in catalog: Catalog) throws(LifecycleError) {
     if let promotionTier {
       try Catalog.check(promotionTier, in: 0...15, as: "The promotion tier")
@@ -78,8 +78,8 @@ extension LifecycleService {
         throw LifecycleError(
           .quotaExceeded, .instance, "A cluster can have one writer and 15 readers. Delete an instance first.")
       }
-      // On several machines, a tie goes to the zone with the fewest instances of all clusters, which spreads the
-      // writers.
+      // On several machines, a tie goes to the zone with the fewest instances of all clusters. A cluster's first
+      // instance always ties and becomes its writer, so this spreads the writers over the zones.
       let all = options.machine == nil ? [] : catalog.clusters.flatMap(\.instances)
       let counts = zones.map { zone in
         (zone: zone, count: (others.count { $0.zone == zone && !$0.isDeleting }, all.count { $0.zone == zone }))
@@ -137,7 +137,7 @@ extension LifecycleService {
         throw instance.stateError("is already rebooting. Wait until it is available.")
       }
       cluster.commands.append(.reboot(instance: instance.id))
-      // As in RDS, the cluster that a blue/green switchover has replaced stays read-only until a reboot.
+      // As in RDS, the cluster that a blue/green switch has replaced stays read-only until a reboot.
       if catalog.deployment(of: cluster) == nil { cluster.isReadOnly = nil }
       _ = try catalog.store(cluster)
     }
@@ -202,7 +202,7 @@ extension LifecycleService {
           + InstanceClass.all.map(\.name).joined(separator: ", ") + ".")
     }
     let others = catalog.clusters.flatMap(\.instances).filter { $0.id != instance.id && !$0.isDeleting }
-    // The instances must still fit after the loss of the largest machine.
+    // On several machines, the budget omits the largest machine, so that the instances still fit after its loss.
     let sizes = catalog.machines.filter { $0.state == .active || $0.state == .draining }.map(\.memory).sorted()
     let budget = sizes.count > 1 ? ByteCount(sizes.dropLast().reduce(0, +)) : options.memory
     let unused = others.reduce(Int(budget.value >> 20)) { $0 - ($1.memoryLimit ?? $1.classMemory ?? 0) }

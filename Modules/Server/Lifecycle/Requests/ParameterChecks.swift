@@ -6,13 +6,13 @@ import BorealisPostgreSQL
 import BorealisSystem
 
 // Callers of the service have no access to the machine, so they may set fewer parameters than the owner of a cluster's
-// directory may: nothing that runs a command, names a file, or loads a library from a path.
+// directory may: they may set none that runs a command, names a file, or loads a library from a path.
 extension InstalledEngine {
   private static let libraryLists = ["shared", "session", "local"].map { $0 + "_preload_libraries" }
   /// The string parameters of PostgreSQL that require a superuser, but that parameter groups may set.
   static let harmlessTexts =
     libraryLists + ["log_timezone", "ssl_ciphers", "ssl_ecdh_curve", "ssl_groups", "ssl_tls13_ciphers"]
-  /// The PostgreSQL modules whose parameters groups may set.
+  /// The PostgreSQL modules whose parameters may be set in a parameter group.
   private static let modules = ["auto_explain", "hnsw", "ivfflat", "pg_stat_statements", "pg_trgm", "pgaudit"]
   private static let managedPostgreSQLPrefixes = [
     "archive_", "bonjour", "db_user_namespace", "krb_", "log_file_mode", "log_rotation_", "log_truncate_",

@@ -39,8 +39,8 @@ extension InstalledEngine {
           (parameter.isPreset, parameter.defaultValue) = (true, preset == large[parameter.name] ? preset : nil)
         }
         parameter.isModifiable = parameter.isModifiable && !isManaged(parameter)
-        // The built-in default of an unmodifiable parameter, such as a path, is not what a cluster uses, so it is
-        // hidden.
+        // Unless Borealis presets it, an unmodifiable parameter such as a path shows no default, because the server's
+        // built-in value may not be the one that a cluster uses.
         if !parameter.isModifiable, !parameter.isPreset { parameter.defaultValue = nil }
         all[parameter.name] = parameter
       }
@@ -82,11 +82,11 @@ extension ParameterDefinition {
     guard fields.count >= 8, fields[1] != "internal" else { return nil }
     self.init(name: fields[0].lowercased(), isStatic: fields[1] == "postmaster", description: fields[7])
     dataType = ["BOOLEAN": "boolean", "INTEGER": "integer", "REAL": "float"][fields[3]] ?? "string"
-    // For numbers and Booleans, the program prints zero or false instead of the real default.
+    // Only the defaults of strings are used, because the program prints zero or false for numbers and Booleans.
     if dataType == "string", !fields[4].isEmpty { defaultValue = fields[4] }
     if !fields[5].isEmpty { allowedValues = "\(fields[5])-\(fields[6])" }
-    // Most string parameters that require a superuser are commands or paths, so only those known to be safe are
-    // allowed.
+    // Most string parameters that ordinary users cannot set are commands or paths, which would give access to the
+    // machine. Of these string parameters, a parameter group may set only those known to be safe.
     isModifiable = fields[3] != "STRING" || fields[1] == "user" || InstalledEngine.harmlessTexts.contains(name)
   }
 

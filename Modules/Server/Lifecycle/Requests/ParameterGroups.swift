@@ -152,7 +152,8 @@ extension LifecycleService {
 
   /// Sets parameters of a group, or resets those whose value is nil; the clusters that use the group then load them.
   ///
-  /// A value that takes effect only at a start is first tried on a temporary server, which takes a few seconds.
+  /// A value that takes effect only when a server starts is first tried on a temporary server, which takes a few
+  /// seconds.
   public func modifyParameterGroup(
     _ name: String, kind: ParameterGroupRecord.Kind, in region: String, values: [String: String?]
   ) async throws {

@@ -29,7 +29,7 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
   package var settings: ProxySettings
   package var annotations: Annotations
   package var readerEndpoint: ReaderEndpoint?
-  /// The resource ID of the target, which may have been deleted.
+  /// The resource ID of the target cluster, which may have been deleted.
   package var cluster: String?
 
   package var address: String { network + ".1" }

@@ -12,8 +12,8 @@ extension LifecycleService {
   ) async throws(LifecycleError) -> ClusterRecord {
     try await submit { [self] catalog in
       let snapshot = try catalog.available(snapshot)
-      // An empty snapshot is restored as a new database, which needs a master password. Earlier releases took empty
-      // snapshots of secondary clusters, which have no master password of their own.
+      // An empty snapshot is restored as a new database, which needs a master password. The password is missing if an
+      // earlier release took the empty snapshot of a secondary cluster, which has no master password of its own.
       guard !snapshot.isEmpty || snapshot.source.pendingPassword != nil else {
         throw LifecycleError(
           .invalidState, .snapshot,
@@ -61,7 +61,8 @@ extension LifecycleService {
     _ identifier: String, from source: ClusterRecord, at point: PointInTime, isCopied: Bool, _ settings: ClusterSettings
   ) async throws(LifecycleError) -> ClusterRecord {
     let current = try catalog.restorable(source)
-    // A cluster without data can be restored only to its creation time, which clients may truncate to whole seconds.
+    // A cluster without data has been empty since its creation, so any time from then on gives an empty database. One
+    // second of tolerance allows for clients that truncate the creation time to whole seconds.
     let isEmpty =
       if case .time(let time) = point { current.hasNoData && time + 1_000_000_000 > current.created } else { false }
     let point = isEmpty ? .latest : point.absolute
@@ -100,7 +101,9 @@ package struct DeletedCluster: Sendable {
   package let record: ClusterRecord
   let lastCommit: UInt64
 
-  /// The restorable times in whole milliseconds, so that they stay restorable when a client truncates them.
+  /// The restorable window in nanoseconds since 1970.
+  ///
+  /// Both ends are whole milliseconds, so that they stay restorable when a client truncates them to milliseconds.
   package var restorableTimes: (earliest: UInt64, latest: UInt64) {
     let period = (Duration.days(record.backupRetentionDays) - .seconds(600)).nanoseconds
     let (start, latest) = (max(record.firstAvailable ?? 0, SystemClock.wallClock - period), lastCommit / 1_000_000)
@@ -126,7 +129,7 @@ extension Catalog {
     }
   }
 
-  /// Returns the current record of a cluster if another cluster can begin with its data.
+  /// Returns the current record of a cluster, or throws if the cluster cannot be restored or cloned at present.
   fileprivate func restorable(_ cluster: ClusterRecord) throws(LifecycleError) -> ClusterRecord {
     let cluster = try changeable(cluster)
     try cluster.checkHasNotFailed()

@@ -29,7 +29,9 @@ extension LifecycleService {
     }
   }
 
-  /// Deletes a snapshot that is available or has failed, once no pending restore or copy needs it.
+  /// Requests the deletion of a snapshot that is available or has failed.
+  ///
+  /// The snapshot is deleted in the background, once no pending restore or copy needs it.
   @discardableResult
   public func deleteSnapshot(_ snapshot: SnapshotRecord) async throws(LifecycleError) -> SnapshotRecord {
     try await submit { catalog in

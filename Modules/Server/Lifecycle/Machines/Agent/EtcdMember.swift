@@ -4,10 +4,11 @@
   import BorealisEtcd
   import BorealisSystem
 
-  /// Runs this machine's etcd member, if the leader has assigned one to it.
+  /// Runs this machine's etcd member, if the machine is meant to have one.
   ///
-  /// Each of the three zones has one member. Until the leader assigns them, they run on the founders, which are the
-  /// service's first three machines. A member without data joins in place of its zone's former member.
+  /// Each of the three zones has one member. Until the service's leader assigns the members to machines, they run on
+  /// the founders, which are the service's first three machines. A member without data joins in place of its zone's
+  /// former member.
   final class EtcdMember: Sendable {
     private struct State: Sendable {
       /// The machines according to the leader's orders, or nil until orders have arrived.
@@ -68,8 +69,8 @@
         }
         if known.process != nil { failures += 1 }
         do {
-          // etcd keeps exiting if its data is damaged or its member was replaced. After three such exits, the data is
-          // discarded, and this machine joins as a new member.
+          // etcd keeps exiting if its data is damaged or its member was replaced. After three exits in quick
+          // succession, this machine therefore tries to join as a new member, without its data.
           try start(discardingData: failures >= 3, known.machines)
           startedAt = .now
           if failures >= 3 { note("the etcd member keeps exiting: \(known.lastLine.suffix(300))") }

@@ -47,7 +47,7 @@
     ///   - given: The machine's directory.
     ///   - options: The options of the service, with `machine` set.
     ///   - etcdVariables: The environment of the etcd member.
-    ///   - leaderArguments: The arguments with which `options.program` becomes the leader.
+    ///   - leaderArguments: The arguments with which `options.program` is started as the leader process.
     ///   - log: Receives warnings.
     package init(
       directory given: String, options: LifecycleService.Options, etcdVariables: [String], leaderArguments: [String],
@@ -77,7 +77,7 @@
     private var hasStopped: Bool { state.withLock { $0.hasStopped } }
     private var own: MachineIdentity.Member { reports.identity.own }
 
-    /// Waits for the leader to move the instances to other machines, and then stops everything; blocks.
+    /// Waits up to a minute for the leader to move the instances to other machines, and then stops everything; blocks.
     package func stop() {
       state.withLock { $0.isStopping = true }
       changed.raise()

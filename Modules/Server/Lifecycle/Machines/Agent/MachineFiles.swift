@@ -8,7 +8,8 @@
     private let hostsFile: HostsFile?
     /// The text of the file `credentials` as the leader last sent it, and a local edit that the leader lacks.
     ///
-    /// An edit reaches the leader in the machine's report, and is not overwritten meanwhile.
+    /// A local edit is sent to the leader in the machine's report. Until the leader's orders contain the edited text,
+    /// `apply` does not overwrite the file.
     private let credentials = Guarded<(installed: String?, edited: String?)>((nil, nil))
     private var replicas: String { directory + "/replicas" }
 
@@ -53,7 +54,8 @@
 
     // MARK: The files for users
 
-    /// Writes the files in the orders and the endpoints' DNS names, and returns the failures.
+    /// Writes the files that the orders contain, updates the endpoints' names in the hosts file, and returns any
+    /// errors.
     ///
     /// `id` is nil if the orders are the same as in the previous call.
     func apply(_ orders: MachineOrders, id: String?) -> [String] {

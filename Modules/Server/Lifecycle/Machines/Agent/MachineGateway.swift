@@ -42,7 +42,7 @@
       }
     }
 
-    /// Listens on the endpoints in the orders, and returns the failures; blocks.
+    /// Listens on the endpoints in the orders, and returns up to three failures; blocks.
     ///
     /// With nil, it keeps the previous endpoints and retries those that have failed.
     func apply(_ orders: MachineOrders?) -> [String] {

@@ -135,8 +135,8 @@
       let (process, directory) = (process(order.name), process(order.name).directory)
       try ClusterDirectory.prepare(directory)
       try process.whileAbsent {
-        // Only the flag for an incomplete first start is kept from the old `cluster.json`, so the file can be replaced
-        // even if it is damaged.
+        // Only `isBegun`, which marks an incomplete first start, is kept from the old `cluster.json`. If that file is
+        // missing or damaged, this start counts as the first one.
         file.isBegun = (try? ClusterFile.load(from: directory)).map(\.isBegun) ?? true
         file.bundle = machines.bundle
         for path in [HostPorts.path(in: directory), BackupState.path(in: directory)] { unlink(path) }
@@ -173,7 +173,10 @@
       try file.save(in: directory)
     }
 
-    /// Stops a host, deletes its directory if it has no order, and returns whether the host's thread can exit.
+    /// Performs the next step in stopping a host, and returns whether the host's thread can exit.
+    ///
+    /// If the process is running, the call stops it. A later call then deletes the directory if the host has no order,
+    /// unless the agent itself is stopping.
     private func finish(_ report: inout MachineReport.Host, _ order: MachineOrders.Host?, isStopped: Bool) -> Bool {
       let (name, process) = (report.name, process(report.name))
       if process.exists {
@@ -246,9 +249,10 @@
       }
       return .files(found, isComplete: true)
     }
-    /// Reads a regular file, or returns nil if its stamp is `known`.
+    /// Reads a regular file, or returns nil if it cannot be read or its stamp equals `known`.
     ///
-    /// Links are not followed, because the database server can create them in the folder of its slow query log.
+    /// A symbolic link is not followed. The database server can write to the folder of its slow query log, and could
+    /// otherwise use a link there to expose any file that the agent can read.
     private static func read(_ path: String, unless known: String?) -> (stamp: String, contents: Data)? {
       let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
       guard descriptor >= 0 else { return nil }

@@ -17,7 +17,7 @@
       var takeoverFailures: [String: Int] = [:]
       var isStopped = false
     }
-    /// The time within which the nodes verify all data during a scrub, in nanoseconds.
+    /// The time within which the nodes verify all data when the leader orders a scrub, in nanoseconds.
     private static let scrubPeriod: UInt64 = 30_000_000_000
 
     private let folder: String
