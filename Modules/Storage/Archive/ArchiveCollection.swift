@@ -6,8 +6,8 @@ import BorealisCore
 /// Modules/Storage/Protocol.md). This is a pure state machine, whose driver performs the steps one at a time.
 ///
 /// The collection stores an announcement with the names that it will delete, reads the snapshots and holds again,
-/// deletes the objects that are still not needed, and then deletes the announcement. A process that reads the backup
-/// first writes a hold and then reads the announcements. Therefore either the collection sees the hold, or the reading
+/// deletes the objects that are still not needed, and then deletes the announcement. Before a process reads the backup,
+/// it writes a hold and then reads the announcements. Therefore either the collection sees the hold, or the reading
 /// process sees the announcement. If a collection is interrupted, the next one completes its work.
 package struct ArchiveCollection: Sendable {
   /// The data that is kept in addition to the objects that snapshots and holds need.
@@ -52,7 +52,8 @@ package struct ArchiveCollection: Sendable {
   ///
   /// - Parameters:
   ///   - listed: All objects of the history, including those that are announced for deletion.
-  ///   - runs: The archiver runs of this volume. Objects that a copy of the cluster has written are not deleted.
+  ///   - runs: The archiver runs of this volume. Only the objects of these runs, and of the runs that lead to `head`,
+  ///     may be deleted, because other runs may belong to a copy of the cluster.
   ///   - inProgress: The name prefixes of the parts of base backups that were being written during the listing.
   ///   - number: A number that makes the names of this collection's announcements unique.
   ///   - unusable: Listed objects that a restore cannot use. They never make an older object obsolete, and stay until
@@ -89,7 +90,7 @@ package struct ArchiveCollection: Sendable {
       }
     case .nothing: break
     }
-    // The archiver keeps writing during the collection, so its new objects are excluded.
+    // The archiver keeps writing during the collection, so its new objects must not count as obsolete.
     obsolete = obsolete.filter { name in !inProgress.contains { name.hasPrefix($0) } && !all.isBeyond(head, name) }
     for base in bases where !obsolete.contains(base.name) { obsolete.subtract(all.names(of: base)) }
   }
@@ -158,7 +159,9 @@ package struct ArchiveCollection: Sendable {
       obsolete.subtract(all.plantedBug == .collectLogOfSnapshot ? all.names(of: plan.base) : all.names(of: plan))
     }
   }
-  /// Keeps every object that a position could need if its base backup was completed after the listing.
+  /// Keeps every object that may be needed to restore a position for which the listing has no base backup.
+  ///
+  /// Such a base backup may have been completed after the listing.
   private mutating func keepObjectsOfLateBase(of position: ArchivePosition) {
     let layers = all.steps(backFrom: position).map(\.layer)
     obsolete.subtract(layers.map(\.name))

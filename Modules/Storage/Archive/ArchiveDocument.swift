@@ -72,7 +72,7 @@ package struct HistoryManifest: ArchiveDocument, Hashable {
   }
 }
 
-/// A snapshot or a hold, which protects the objects that restore its position from deletion.
+/// A snapshot or a hold, which prevents the deletion of the objects that are needed to restore its position.
 package struct ArchivePin: ArchiveDocument, Hashable {
   package static let kind: UInt16 = 3
   package var position: ArchivePosition

@@ -7,7 +7,8 @@ package struct ArchiveMap: Sendable {
   /// A log file in the chain that leads to a position.
   ///
   /// Each log file names the position that it continues, and these links form the chain. The file's records above
-  /// `upTo` are not part of it, because they follow the target or because the next run continued from `upTo`.
+  /// `upTo` are not part of the chain, because they follow the requested position or because the next run continued
+  /// from `upTo`.
   package struct Step: Hashable, Sendable {
     package let layer: LogLayer
     package let upTo: LSN
@@ -149,11 +150,13 @@ extension ArchiveMap {
   /// Returns the objects that are needed to restore every commit from the time `start` on.
   ///
   /// These are the newest base backup that was completed at or before `start`, and everything after it. If they exceed
-  /// `budget` bytes, the window begins at a later base backup.
+  /// `budget` bytes, the restorable window begins at a later base backup. The newest base backup and its log are
+  /// included regardless of the budget.
   package func needed(upTo head: ArchivePosition, since start: UInt64, budget: UInt64) -> Set<String> {
     var (needed, bytes, isRestorable): (Set<String>, UInt64, Bool) = ([], 0, false)
     for (number, stretch) in stretches(upTo: head).enumerated() {
-      // The newest stretch keeps its log even without a base backup, because its first one may still be in progress.
+      // The newest stretch keeps its log even without a base backup, because its first base backup may still be in
+      // progress.
       if stretch.bases.isEmpty, number == 0 { needed.formUnion(stretch.steps.map(\.layer.name)) }
       if isRestorable, stretch.steps.allSatisfy({ $0.layer.lastTime < start }) { continue }
       var steps = stretch.steps[...]
@@ -178,7 +181,7 @@ extension ArchiveMap {
   }
   /// Returns the log files and base backups that `runs` wrote, including the parts of those base backups.
   package func objects(of runs: Set<UInt32>) -> [String] {
-    // The volume records only its latest runs, so a reused part may have been written by a run that is not in `runs`.
+    // An incremental base backup may reuse parts that were written by an older run, which need not be in `runs`.
     let reused = Set(allBases.filter { runs.contains($0.run) && lists[$0.name] != nil }.flatMap { names(of: $0) })
     return names.filter { name in
       let run =

@@ -3,7 +3,8 @@ import BorealisCore
 /// A position in a volume's backup history: an LSN, and the archiver run that archived it.
 ///
 /// A run is one uninterrupted period of archiving, comparable to a PostgreSQL timeline. A copy of a cluster directory
-/// assigns the same LSNs as the original but has different runs, so a restore cannot mix the two.
+/// assigns the same LSNs as the original, but to different records. Because the copy has different runs, a restore
+/// cannot mix the two logs.
 package struct ArchivePosition: Hashable, Sendable {
   package var lsn: LSN
   /// A random number that identifies the run; 0 means that the log up to this position is not archived.

@@ -101,8 +101,9 @@ package struct ArchiveVerifier: Sendable {
     }
     expected = usable.sizes.filter { $0.key.hasPrefix("log/") || $0.key.hasPrefix("base/") }
 
-    // A base backup also needs the log file that contains its end, because only log files list the commits among which
-    // the target of a restore is looked up.
+    // A stretch is a range of archived log without gaps, and the newest comes first. Its `bases` are the base backups
+    // whose end lies in one of its log files. A restore needs such a file, because only log files list the commits
+    // among which its target is looked up.
     let stretches = usable.stretches(upTo: head)
     let plan = stretches.first?.bases.isEmpty == false ? head.flatMap(usable.plan) : nil
     return Report(
@@ -124,7 +125,7 @@ extension ArchiveMap {
 extension ArchiveMap.Stretch {
   /// The restorable times from `start` on, or nil if there are none.
   fileprivate func window(head: ArchivePosition?, since start: UInt64) -> ClosedRange<UInt64>? {
-    // The first commit of a volume has no timestamp, so it cannot be the target of a restore by time.
+    // A `lastTime` of 0 means that there is no timestamp to restore to, as with the first commit of a volume.
     guard let base = bases.first, let last = steps.last, last.layer.lastTime > 0 else { return nil }
     // The commit at the head is still the volume's current state, so it stays restorable even if it precedes `start`.
     let isHead = ArchivePosition(last.upTo, run: last.layer.through.run) == head

@@ -18,7 +18,7 @@ package struct BaseList: ArchiveDocument {
   package static let kind: UInt16 = 2
   private static let versionOfIncremental: UInt16 = 2
   package var parts: [Part] = []
-  /// The number of incremental base backups since the last full one, including this one.
+  /// The number of incremental base backups since the last full one, including this one; 0 for a full base backup.
   package var generation: UInt32 = 0
   package var version: UInt16 { generation > 0 ? Self.versionOfIncremental : 1 }
 

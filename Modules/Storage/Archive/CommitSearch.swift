@@ -11,7 +11,9 @@ package struct CommitSearch: Sendable {
     /// - Parameter complete: The time up to which all commits are known to be archived, or nil if that is unknown.
     case time(UInt64, complete: UInt64?)
   }
-  /// The log files that are searched backward for one commit, and the earliest LSN that they can restore.
+  /// A sequence of log files that is searched from its end for a matching commit.
+  ///
+  /// `earliest` is the end of the oldest base backup in that range of the log, before which no commit can be restored.
   private struct Candidate: Sendable {
     var steps: ArraySlice<ArchiveMap.Step>
     let earliest: LSN

@@ -51,7 +51,7 @@ package struct DurableLog: Sendable {
   package var reached: LSN { stream.chainEnd }
   /// The number of buffered bytes.
   package var bytes: Int { stream.bytes }
-  /// Whether the records after `reached` can no longer be obtained.
+  /// Whether the records after `reached` count as lost, because repeated requests for them have brought no progress.
   package var isLost: Bool {
     requests >= Self.requestsMin && rounds >= (refusals > 0 ? Self.refusedRounds : Self.unansweredRounds)
   }
@@ -94,8 +94,8 @@ package struct DurableLog: Sendable {
       // The reply time is measured only if one request was sent, because a reply does not show which of several
       // requests it answers.
       if requests == 1 { waitRounds = min(Self.waitRoundsMax, max(waitRounds - 1, 2 * (rounds - requestRound) + 1)) }
-      // The first pull is delayed, because the writer's batches normally arrive without one. After a pull has made
-      // progress, the next one follows immediately.
+      // The first pull is delayed, because the missing records normally still arrive from the writer. After a pull has
+      // made progress, the next one follows immediately.
       (stalledAt, rounds, refusals, requests) = (reached, 0, 0, 0)
       nextPull = isPulling ? now : now.advanced(byNanoseconds: Self.pullAfter)
     }

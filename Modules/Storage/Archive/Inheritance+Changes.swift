@@ -9,7 +9,7 @@ import BorealisVolume
 // Invariant I21: a read returns either the volume's own version of a page or the inherited one. A page that was
 // discarded (freed) never shows its inherited contents again, and the background copy never overwrites a later write.
 extension Inheritance {
-  /// Returns `transaction` extended to mark its pages as owned by the volume, or nil if all are already owned.
+  /// Returns `transaction` with added writes that mark its pages as owned, or nil if all are already owned.
   ///
   /// - Parameter inherited: Returns an inherited page, or nil if the page is absent.
   package func owning(

@@ -14,13 +14,13 @@ package struct ArchivedCommit: Hashable, Sendable {
 
 /// Encodes a layer; pages must be added in ascending order.
 package struct LayerWriter: Sendable {
-  /// The changes; with a compressor, only those of the frame (`LayerFrame`) that is being filled.
+  /// The encoded changes; with a compressor, only those of the current *frame*, which is the unit of compression.
   private var data: [UInt8] = []
   private var index: [UInt8] = []
   private var open: (page: PageID, start: Int)?
   private let pageSize: Int
   private let compressor: Zstandard?
-  /// The finished frames, their table, and the size of their changes.
+  /// The finished frames, their table, their number, and their total size before compression.
   private var frames: (stored: [UInt8], table: [UInt8], count: UInt32, size: Int) = ([], [], 0, 0)
 
   /// Starts a layer, in the compressed format (version 2) if `compresses` is true and libzstd is installed.

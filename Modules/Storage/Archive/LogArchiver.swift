@@ -80,6 +80,8 @@ package struct LogArchiver: Sendable {
   }
 
   /// Returns the records of the next log file if it is full, if the clock was set back, or if `isDue` is true.
+  ///
+  /// The result is nil otherwise, and also if there are no new records.
   package mutating func take(isDue: Bool) -> Cut? {
     while cut.size < Self.layerBytes, !isClockSetBack, let (bytes, offset) = log.first() {
       bytes.withUnsafeBytes { raw in
@@ -115,7 +117,8 @@ package struct LogArchiver: Sendable {
     if record.isConsistencyPoint && record.timestamp > 0 || plantedBug == .cutTakenForCommit {
       let isSetBack = record.timestamp + Self.clockJitter < cut.layer.lastTime
       if isSetBack, !cut.commits.isEmpty { return isClockSetBack = true }
-      // Threads read the clock before their commits are ordered, so timestamps can be slightly out of order.
+      // A timestamp that has decreased by at most `clockJitter` is raised to the previous one, so that the commit times
+      // within a log file never decrease.
       cut.layer.lastTime = isSetBack ? record.timestamp : max(record.timestamp, cut.layer.lastTime)
       if cut.commits.isEmpty { cut.layer.firstTime = cut.layer.lastTime }
       cut.commits.append(ArchivedCommit(lsn: record.lsn, time: cut.layer.lastTime))

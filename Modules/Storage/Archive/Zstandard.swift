@@ -2,8 +2,9 @@ import BorealisSystem
 
 /// The system's libzstd, which is loaded when it is first needed.
 ///
-/// Every program that can restore a backup must be able to decompress it, so the library is loaded at run time instead
-/// of being an optional build dependency. Without the library, backups are written uncompressed.
+/// If the library were an optional build dependency, some builds could never restore a compressed backup. Loading it at
+/// run time lets every build do so wherever libzstd is installed. Without the library, backups are written
+/// uncompressed.
 package struct Zstandard: Sendable {
   private typealias Compress = @convention(c) (UnsafeMutableRawPointer?, Int, UnsafeRawPointer?, Int, Int32) -> Int
   private typealias Decompress = @convention(c) (UnsafeMutableRawPointer?, Int, UnsafeRawPointer?, Int) -> Int
@@ -29,7 +30,7 @@ package struct Zstandard: Sendable {
     }
     return frame.isEmpty ? nil : frame
   }
-  /// Returns the contents of a frame, or nil unless it is intact and has exactly `size` bytes.
+  /// Returns the contents of a frame, or nil if the frame is damaged or does not expand to exactly `size` bytes.
   func decompressed(_ frame: ArraySlice<UInt8>, size: Int) -> [UInt8]? {
     let bytes = [UInt8](unsafeUninitializedCapacity: size) { bytes, count in
       count = frame.withUnsafeBytes { max(0, decompress(bytes.baseAddress, size, $0.baseAddress, $0.count)) }

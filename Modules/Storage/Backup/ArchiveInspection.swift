@@ -80,7 +80,7 @@ extension ArchiveMap {
 }
 
 extension BackupDestination {
-  /// The free space of a destination on a disk that has no size limit of its own, or nil for any other destination.
+  /// The free space on the destination's disk, or nil if the destination is not on a disk or has its own size limit.
   func freeBytes() async -> Int64? {
     sink.capacity == nil ? await (unspooled.storedSink as? any DiskBackupSink)?.freeBytes() : nil
   }

@@ -80,7 +80,7 @@ private struct CommitSizer {
   /// The changes after the last commit, which belong to a commit in a later file.
   private var open = Sum()
 
-  /// Returns the commits of a file that change pages.
+  /// Returns those commits in a log file that change at least one page.
   ///
   /// The first commit that the sizer sees is omitted, because it may have begun in an earlier file.
   mutating func add(_ layer: WholeLayer, upTo end: LSN) -> [CommitSize] {

@@ -10,7 +10,8 @@ import BorealisSystem
 extension BackupHistory {
   /// Keeps a commit restorable until the hold is released or expires.
   ///
-  /// If the volume inherited pages at that commit, their source is held too.
+  /// If the volume inherited pages at that commit, their source is held too, unless this history has its own copy of
+  /// the source.
   ///
   /// - Throws: `.damaged` if the commit has just left the restorable window, in which case nothing is held.
   package func hold(
@@ -42,9 +43,9 @@ extension BackupHistory {
   }
   /// Releases the hold that a pin at `position` has in its source backup.
   ///
-  /// It throws a transient failure, so that the caller keeps its pin and the release can be repeated. A source that is
-  /// unreachable, damaged or read-only keeps its hold, and no error is thrown, because the pin could otherwise never be
-  /// deleted.
+  /// Only retryable errors are thrown, so that the caller keeps its pin and can repeat the release. Other errors, and
+  /// any failure to read the source's manifest, are ignored even if the hold then remains. Otherwise, a pin whose
+  /// source is missing, damaged or read-only could never be deleted.
   private func releaseInherited(_ name: String, at position: ArchivePosition, _ places: KnownPlaces)
     async throws(BackupError)
   {

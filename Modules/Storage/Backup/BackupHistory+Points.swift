@@ -21,7 +21,8 @@ extension BackupHistory {
   ///   - end: An LSN that the cluster is known to have reached.
   ///   - complete: The time up to which nothing was committed after `head` or `end`, if it is known.
   ///   - retention: The cluster's retention period, or nil for the one that the backup has recorded.
-  /// - Throws: `.notRestorable`, with the points that can be restored. `.latest` never selects a commit before a gap.
+  /// - Throws: `.notRestorable`, with the points that can be restored. If the latest commit is in a backup gap,
+  ///   `.latest` throws instead of selecting an earlier commit.
   package func resolve(
     _ point: PointInTime, head: ArchivePosition? = nil, reaching end: LSN = .zero, complete: UInt64? = nil,
     retention: Duration? = nil
@@ -87,7 +88,8 @@ struct Timeline {
     (self.history, self.map, self.head, stretches) = (history, map, head ?? map.head, restorable)
     reachesEnd = last?.upTo == known
     self.complete = last?.upTo == known ? until : nil
-    // The period is counted back from the last activity, so the backup of a stopped or deleted cluster does not expire.
+    // The retention period is counted back from the last time that the backup covers, and not from the present. The
+    // commits of a stopped or deleted cluster therefore stay restorable.
     let newest = max(head == nil ? record?.time ?? 0 : complete ?? 0, all.first?.steps.last?.layer.lastTime ?? 0)
     let reference = min(newest, SystemClock.wallClock)
     start = (retention?.nanoseconds ?? map.checkpoint?.retention).map { reference - min(reference, $0) } ?? 0

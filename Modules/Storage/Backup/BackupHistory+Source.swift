@@ -46,7 +46,7 @@ extension BackupHistory {
   /// The states that snapshots and holds keep count as restorable.
   ///
   /// A volume inherits from another backup only from its creation until its pages are copied. If the oldest state
-  /// inherits nothing from another backup, neither does any later state.
+  /// inherits nothing from another backup, neither does any later state, so only the oldest state is examined.
   func oldestOrigin(in map: ArchiveMap) async throws(BackupError) -> VolumeOrigin? {
     var positions = map.stretches(upTo: map.head).compactMap(\.bases.first).map { ArchivePosition($0.end, run: $0.run) }
     for folder in [ArchiveName.snapshots, ArchiveName.holds] {

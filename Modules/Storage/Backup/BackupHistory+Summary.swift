@@ -68,7 +68,7 @@ extension BackupHistory {
       return (timeline, try await timeline.windows())
     }
     var source: BackupSummary.Source?
-    // A damaged backup can still be listed, and `verify` names the damage.
+    // Damage is ignored here, so that a damaged backup can still be listed. `verify` reports the damage.
     do throws(BackupError) { source = try await self.source(in: timeline, places) } catch {
       guard error.code == .damaged else { throw error }
     }

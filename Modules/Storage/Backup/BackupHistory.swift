@@ -4,7 +4,7 @@ import BorealisBackupSink
 import BorealisCore
 import BorealisSystem
 
-/// The backups of one volume, stored in a folder of a sink that is named by a random number.
+/// The backups of one volume, stored in a sink under a folder whose name is a random number.
 ///
 /// Each history also has a manifest, `histories/IDENTIFIER`, with its cluster's name, engine and page size.
 public struct BackupHistory: Sendable {
@@ -166,8 +166,9 @@ public struct BackupHistory: Sendable {
 
   /// Lists the objects that a restore can use: those neither in an archive storage class nor announced for deletion.
   package func map() async throws(BackupError) -> ArchiveMap {
-    // Garbage collection's announcements of deletions are read first. An announcement is removed only after the objects
-    // that it names, so the listing below cannot contain the objects of an announcement that is already gone.
+    // Garbage collection deletes the announced objects, and then their announcement. The announcements are therefore
+    // read before the objects are listed. In the opposite order, an object could be listed and then deleted together
+    // with its announcement, and would appear to be usable.
     var announced: [String] = []
     for name in try await sizes(ArchiveName.trash).keys {
       announced += try await (document(name) as TrashList?)?.names ?? []

@@ -28,7 +28,7 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var fullCopyBytes: UInt64?
   /// A description of the problem that has stalled the backup, or nil if there is none.
   public var trouble: String?
-  /// Descriptions of what the last check found not to be restorable, such as a damaged snapshot, or nil if nothing.
+  /// The problems that the last check found, such as a snapshot that cannot be restored, or nil if it found none.
   public var problems: [String]?
   /// The source backup and commit of a clone, or of a restore or backtrack that is still copying pages.
   public var origin: String?
@@ -40,7 +40,7 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var dependsOn: String?
 }
 
-/// An event of a cluster's backup that is identified by its name instead of a case of `BackupEvent`.
+/// A backup event that has no case in `BackupEvent`, and is identified by `name` instead.
 package struct BackupNotice: Sendable {
   package let name: String
   package let message: String

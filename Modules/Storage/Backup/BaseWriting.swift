@@ -23,7 +23,9 @@ struct LivePages: PageSource {
   let volume: Volume
   /// The objects at the start of the scan; all pages of objects that are created later are in the log.
   let objects: [ObjectID]
-  /// A reader with its own small cache, so that the scan does not evict the writer's; nil if no page is read.
+  /// A reader with its own small cache, so that the scan does not evict pages from the writer's cache.
+  ///
+  /// It may be nil if only `span` is used.
   var reader: VolumeReaderHost?
 
   var pageSize: Int { volume.pageSize }
@@ -121,7 +123,8 @@ extension PageSource {
   ) {
     var writer = LayerWriter(pageSize: pageSize, compresses: compresses)
     var (last, next, looked): (PageID?, PageID?, Int) = (nil, first, 0)
-    // Cancellation is checked only between parts, so the work for one part is bounded even if all pages are absent.
+    // Cancellation is checked only between parts, so a part must not take long. Absent pages add nothing to its size,
+    // so the number of examined pages is limited too.
     while let from = next, writer.size < LogArchiver.layerBytes / 2, looked < 1 << 16 {
       let span = try span(from: from)
       next = span.flatMap { $0.end <= end ? $0.end : nil }

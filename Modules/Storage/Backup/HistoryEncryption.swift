@@ -87,9 +87,10 @@ struct HistorySink: BackupSink {
 }
 
 extension BackupHistory {
-  /// Returns whether a cluster can continue this history; an encrypted one cannot if its data key is missing.
+  /// Returns whether a cluster can continue this history, and stores its data key again if that was deleted.
   ///
-  /// It also stores the history's data key again if that was deleted.
+  /// Without a key for writing, it does nothing and returns true. With such a key, the result is false if the history
+  /// is in plaintext, or if it has objects but no data key that could decrypt them.
   func maintainKey() async throws(BackupError) -> Bool {
     guard let encryption = place.encryption, encryption.keys.keyName != nil else { return true }
     return try await calling { () async throws(BackupSinkError) in

@@ -7,7 +7,8 @@ import BorealisWire
 
 /// Reconstructs from a backup the pages that the storage nodes had at one archived position.
 ///
-/// Its synchronous methods block. The caller should have a hold on the position, so that its objects are not deleted.
+/// Its synchronous methods block. The caller should have a hold on the position, so that the backup objects from which
+/// the pages are read are not deleted.
 ///
 /// Invariant I13: applying all later records to a page's image in the base backup yields the page that the volume had.
 final class PastPages: Sendable {
@@ -104,7 +105,7 @@ final class PastPages: Sendable {
       return try history.decoding(name) { () throws(DecodeError) in try PageChange.page(from: found, size: pageSize) }
     }
   }
-  /// Returns the first span of pages at or after `page`, in any object, that may contain data.
+  /// Returns the first span of pages at or after `page`, in any object of the volume, that may contain data.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
     try withRetries { layers throws(BackupError) in
       let first = try part(from: page, layers).flatMap { part throws(BackupError) in
@@ -117,7 +118,7 @@ final class PastPages: Sendable {
 
   /// Returns the images of the next `count` pages in `first...last`, except absent ones, and the page to continue at.
   ///
-  /// It reads one object after the other, whereas `page` would visit several log files for each page.
+  /// It reads one backup object after the other, whereas `page` would visit several log files for each page.
   func images(from first: PageID, through last: PageID, count: Int) throws(BackupError) -> (
     images: [PageID: [UInt8]], next: PageID?
   ) {

@@ -105,8 +105,8 @@ extension PastPages {
 extension KnownPlaces {
   /// Opens the pages that a volume inherits.
   ///
-  /// If the source backup cannot be opened, it looks in `own` for the copy of the source that a clone's backup may
-  /// contain. If that search fails too, it throws the source's error.
+  /// If the source backup cannot be opened, it searches `own`, the volume's own backup destination, because a clone's
+  /// backup may contain a copy of its source. If that search fails too, it throws the source's error.
   fileprivate func open(_ origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> PastVolume {
     do throws(BackupError) {
       return try await PastVolume(history(of: origin, own: own), at: origin.position, self)

@@ -10,7 +10,7 @@ import Synchronization
 /// A write within a file's size, or a change of a directory's entries, updates that inode's timestamps only in memory.
 /// These *unwritten timestamps* are committed later, for example by a sync, and the inode stays in `live` until then.
 struct FileSystemCore: Sendable {
-  /// The maximum number of closed inodes that are kept in memory only because of unwritten timestamps.
+  /// The usual limit on the number of closed inodes that are kept in memory only because of unwritten timestamps.
   static let closedMax = 128
   /// The maximum number of other inodes whose timestamps are included when those of one inode must be written.
   private static let timestampBatchMax = 64
@@ -24,6 +24,8 @@ struct FileSystemCore: Sendable {
   /// Inodes in `live` that are not open, oldest first.
   var closedInodes: [InodeNumber] = []
   /// The number of closed inodes above which their timestamps are written.
+  ///
+  /// It is raised above `closedMax` when that write would block, which postpones the next attempt.
   private var closedLimit = FileSystemCore.closedMax
   /// An upper bound on the LSN of the last change of every inode that is not in memory.
   ///
@@ -100,7 +102,7 @@ struct FileSystemCore: Sendable {
   /// Adds the attributes of a new inode to the current operation.
   mutating func add(_ attributes: FileAttributes) throws(FileSystemError) {
     try tree.insert(TreeKey.attributes(attributes.inode), InodeRecord.encode(attributes))
-    // Creation counts as the inode's first change, for which a sync must wait.
+    // Staging makes `finish` record the LSN of the creation, for which a sync of the inode must wait.
     staged.append(attributes)
   }
   /// Adds an object to the persistent deletion queue, from which the `Reclaimer` frees it.

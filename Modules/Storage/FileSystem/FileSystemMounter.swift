@@ -54,7 +54,8 @@ public struct MountOptions: Sendable {
   public var scratch: ScratchFiles?
   /// Returns the capacity that `statfs` reports, and must not block.
   ///
-  /// If nil, an overlay reports its limit, and any other mount reports 128 TiB, all free.
+  /// If nil, the mount of a reader's view reports the size limit of its overlay, and any other mount reports 128 TiB,
+  /// all free.
   public var capacity: (@Sendable () -> MountCapacity)?
   /// Returns whether free space is too low for files to grow, and must not block.
   ///
@@ -73,7 +74,7 @@ public struct MountOptions: Sendable {
   public var growingFreely = ByteCount.mebibytes(1)
   /// Returns whether new symbolic links are currently refused with `EPERM`, and must not block.
   ///
-  /// The target of a link may be outside the volume. If nil, links are always allowed.
+  /// A reason to refuse links is that their targets may be outside the volume. If nil, links are always allowed.
   public var refusesLinks: (@Sendable () -> Bool)?
   /// The translation of file owners, or nil to show the stored ones; only an `OwnerMappingMounter` applies it.
   package var ownerMapping: OwnerMapping?

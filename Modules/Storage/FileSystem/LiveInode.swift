@@ -43,8 +43,8 @@ final class LiveInode: Sendable {
 
   /// Sets mtime and ctime to those of a committed change, even if that moves them backward.
   ///
-  /// The previous values can be later if they were set explicitly or the clock was set back. The caller must hold
-  /// `order`, so that the time of an older change cannot replace that of a newer one.
+  /// The previous timestamps can be later than the new ones if they were set explicitly or the clock was set back. The
+  /// caller must hold `order`, so that the time of an older change cannot replace that of a newer one.
   func setTimes(from written: FileAttributes) {
     state.withLock { state in
       state.attributes.modified = written.modified

@@ -5,9 +5,10 @@ import Synchronization
 // The operations with which `ViewFollower` and `ViewPreserver` move an overlay's base to newer read points.
 //
 // The *base* is the read point that supplies each page that the overlay lacks. A newer base also contains the writer's
-// later changes, which the view must not see in every object. Only the objects that are passed to `follow`, the
-// *followed* objects, therefore remain visible in the base, each up to a fixed size. Other pages of the base are
-// *hidden* and read as zeros. A page whose old contents are still needed must first be copied into the overlay.
+// later changes, and there are objects in which the view must not see those changes. Only the objects that are passed
+// to `follow`, the *followed* objects, therefore remain visible in the base, each up to a fixed size. Other pages of
+// the base are *hidden* and read as zeros. A page whose old contents are still needed must first be copied into the
+// overlay.
 extension OverlaySpace {
   /// Records that a file was truncated to `end` pages.
   ///
@@ -126,7 +127,9 @@ extension OverlaySpace {
       return found
     }
   }
-  /// Returns the overlay's version of a page and the page's address in the base, or nil if it has changed since `lsn`.
+  /// Returns the overlay's version of a page, and the page's address in the base.
+  ///
+  /// The result is nil if the overlay has no bytes for the page with the LSN `lsn`, or the base's object is hidden.
   func ownBytes(of page: PageID, at lsn: LSN) throws(VolumeError) -> (bytes: [UInt8], there: PageID)? {
     let (found, object) = state.withLock { ($0.objects[page.object]?.pages[page.index], $0.below(page.object)) }
     guard let found, found.lsn == lsn, let object else { return nil }
@@ -141,6 +144,8 @@ extension OverlaySpace {
     }
   }
   /// Removes the overlay's version of a page if it still has `lsn` or `lsn` is nil, and returns whether it did.
+  ///
+  /// Once `follow` has limited the visible part of the base, only pages of followed objects are removed.
   func drop(_ page: PageID, ifStillAt lsn: LSN?) -> Bool {
     serialLock.withLock { _ in
       state.withLock { state in

@@ -17,7 +17,7 @@ public final class OverlaySpace: WritablePageSpace {
     public var bytes: UInt64 = 0
     /// The number of pages that were discarded or overwritten with zeros.
     public var discardedPages = 0
-    /// The number of objects that were discarded.
+    /// The number of discarded objects for which the overlay keeps an entry that hides their pages in the base.
     public var discardedObjects = 0
     /// The number of mini-transactions that were applied.
     public var commits: UInt64 = 0
@@ -58,7 +58,9 @@ public final class OverlaySpace: WritablePageSpace {
     var objects: [ObjectID: Changed] = [:]
     /// The objects whose pages in the base are hidden.
     var hidden: Set<ObjectID> = []
-    /// The objects that are visible in the base, or nil if all except `hidden` are.
+    /// The objects that the view still reads from the base, or nil if it reads all except `hidden`.
+    ///
+    /// It is set in preparation for replacing the base with newer read points.
     var followed: [ObjectID: Followed]?
     /// The smallest size in pages to which each object was truncated while `followed` was nil.
     ///

@@ -9,18 +9,19 @@ import Synchronization
 /// full disk. So the decision whether files may grow must account for both. The mount reports every write and every
 /// change of a file's size to this object.
 package final class PromisedSpace: Sendable {
-  /// The length of a period in seconds; the zeros of a new page are counted for one to two periods.
+  /// The length of an accounting period in seconds.
   ///
-  /// After that, the page is assumed to be coalesced and included in the measured disk usage. The nodes do not report
-  /// when they coalesce a page, but a reader's read point normally delays coalescing by at most 30 seconds.
+  /// The zeros of a new page count as promised space in the period of its first write and in the next period. After
+  /// that, the page is assumed to be coalesced and included in the measured disk usage. The nodes do not report when
+  /// they coalesce a page, but a reader's read point normally delays coalescing by at most 30 seconds.
   private static let coalescingSeconds: UInt64 = 60
   /// The minimum length in bytes of a run of zeros that is counted, because records save little on shorter runs.
   private static let run = 16
-  /// The number of zero bytes from which a removed file's zeros remain counted until their periods have ended.
+  /// The number of counted zero bytes that a file must have for those bytes to stay counted after the file is removed.
   ///
   /// The nodes coalesce a file's records before they process its removal, so the removed file still needs the space
-  /// briefly. Smaller files are subtracted at once, or thousands of short-lived temporary tables would make the disk
-  /// appear full.
+  /// briefly. A smaller count is subtracted at once, because thousands of short-lived temporary tables would otherwise
+  /// make the disk appear full.
   private static let fewZeros: UInt64 = 1 << 20
 
   /// Bytes of zeros in the pages that were first written in the current period, and in the one before.

@@ -29,7 +29,7 @@ public struct ScratchFiles: Sendable {
   public var limit: ByteCount?
   /// Returns whether free disk space is too low for files of 1 MiB or more to grow, and must not block.
   ///
-  /// Such growth then fails with `ENOSPC`. If nil, files may grow until the disk is full.
+  /// Such growth then fails with `ENOSPC`. If nil, files may grow until they reach `limit` or the disk is full.
   public var refusesGrowth: (@Sendable () -> Bool)?
   /// The patterns that select the scratch files.
   public var places: [Place]

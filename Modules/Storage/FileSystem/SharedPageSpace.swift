@@ -3,7 +3,7 @@ import BorealisVolumeHost
 
 /// A writable page space that has concurrent readers and limited disk space.
 package protocol SharedPageSpace: WritablePageSpace {
-  /// The oldest open read point, or the VDL if there is none.
+  /// The oldest open read point, even if storage no longer keeps page versions for it, or the VDL if there is none.
   var oldestReadPoint: LSN { get }
   /// The free bytes on a disk that holds one copy, or nil if that is unknown.
   var freeBytes: UInt64? { get }

@@ -4,9 +4,9 @@ import Synchronization
 
 /// Sends the pages of a large commit in bounded mini-transactions (slices), between which other commits can proceed.
 ///
-/// A commit is durable only when the whole log before it is. Slices in flight therefore delay concurrent commits. While
-/// other transactions are committing, only one small slice is in flight at a time. Otherwise, several large slices are
-/// in flight.
+/// A commit is durable only when all earlier log records are durable. Slices in flight therefore delay concurrent
+/// commits. While other transactions are committing, only one small slice is in flight at a time. Otherwise, several
+/// large slices are in flight.
 struct SliceWriter {
   private static let (bytesAlone, slicesAlone) = (1 << 20, 4)
   private static let bytesShared = 128 << 10
@@ -30,9 +30,11 @@ struct SliceWriter {
   private var othersLast: UInt64
   private var sharedLeft = 0
 
-  /// - Parameter total: The total size in bytes of the pages to be written.
+  /// Prepares to write pages with a combined size of `total` bytes.
   ///
-  /// ⏎ - Throws: `.tooLarge` with `isFull` if not even one copy of them fits.
+  /// Each storage node holds at most one copy of a page, so `total` is compared with the free space per node.
+  ///
+  /// - Throws: `.tooLarge` with `isFull` if that space is less than `total` plus the reserve (see `reserveMax`).
   init(
     _ files: VolumeFileSystem, _ target: any WritablePageSpace, total: UInt64,
     progress: @escaping (UInt64, UInt64) -> Void

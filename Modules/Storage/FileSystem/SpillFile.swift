@@ -51,7 +51,7 @@ package final class SpillFile: Sendable {
   }
   deinit { close(descriptor) }
 
-  /// The size of the pages in the file.
+  /// The total size of the pages that are in use.
   package var usedBytes: UInt64 { places.withLock { $0.usedBytes } }
   /// The space that the file may still use, and the reserve that it leaves for storage nodes on the same disk.
   package var availableSpace: (bytes: UInt64, reserve: UInt64) {

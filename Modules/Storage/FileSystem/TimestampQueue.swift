@@ -8,7 +8,7 @@ import Synchronization
 final class TimestampQueue: Sendable {
   private struct State: Sendable {
     var inodes: [InodeNumber] = []
-    /// The entries of `inodes` that have been evicted from memory, which are removed lazily.
+    /// The queued inodes that the file system has evicted from memory; their entries in `inodes` are removed lazily.
     var gone: Set<InodeNumber> = []
   }
   /// The number of evicted entries up to which the queue is never compacted.

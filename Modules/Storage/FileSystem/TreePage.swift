@@ -171,7 +171,8 @@ struct TreePage: Sendable, Equatable {
   }
   /// Replaces the first key of a branch with an empty one, which sorts before all keys.
   ///
-  /// The first subtree has no lower bound, so it may receive keys below the one that its cell had before.
+  /// The first subtree has no lower bound, so it may receive keys below the cell's former key. If that key were kept, a
+  /// later split of the subtree could add a second cell with a lower key, which would break the key order.
   mutating func clearFirstKey() {
     let value = Array(value(0))
     remove(at: 0)

@@ -167,8 +167,8 @@ extension TreeStore {
 
   /// Rebalances after a removal.
   ///
-  /// An empty page is freed. A page that is less than a third full is merged with a sibling if the result is at most 80
-  /// % full.
+  /// An empty page is freed. A page that is less than a third full is merged with a sibling if the result is at most
+  /// four fifths full.
   private mutating func shrink(
     _ index: UInt64, level: Int, used: Int, count: Int, path: [Step]
   ) throws(FileSystemError) {

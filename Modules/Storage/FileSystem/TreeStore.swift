@@ -17,7 +17,7 @@ struct TreeStore: Sendable {
     var index: UInt64
     var lsn: LSN
   }
-  /// The maximum bytes that `transaction` retains between operations, so that a large one does not pin its memory.
+  /// The maximum bytes that `transaction` retains between operations, so that a large operation's memory is freed.
   private static let retainedBytesMax = 4 << 20
   let space: any PageSpace
   let isStill: Bool

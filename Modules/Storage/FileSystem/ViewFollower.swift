@@ -7,8 +7,9 @@ import Synchronization
 /// The view's read point is its *base*, and its private pages are those in the overlay. This type is for a server that
 /// replays the writer's WAL into a view of the writer's files, so that each replayed page matches what the writer has
 /// written or will write. The files whose pages match in this way are *followed*: the view reads their unchanged pages
-/// from each new base. All other files are copied into the overlay before the view leaves its first read point, so that
-/// a new base never changes them. Files that the writer and the replay both create later can be added with `follow`.
+/// from each new base. The other files that are still needed are copied into the overlay before the view leaves its
+/// first read point, so that a new base never changes them. Files that the writer and the replay both create later can
+/// be added with `follow`.
 ///
 /// ## Contract
 /// The caller may pass a new base to `advance` once its replay has passed everything that the writer had logged when
@@ -19,7 +20,7 @@ import Synchronization
 /// Only one thread may call the follower, but other threads may use the view concurrently.
 /// Plugins/ComputeEngine/PostgreSQL.md explains why PostgreSQL meets the contract.
 public final class ViewFollower {
-  /// The limit on the pages that are copied for one file that the writer has removed and the view has not.
+  /// The limit on the pages that `advance` copies for one file that the writer has removed and the view has not.
   private static let keptPagesMax = 8192
 
   /// The inode and object of a followed file in the base.
@@ -45,7 +46,7 @@ public final class ViewFollower {
     self.overlay = overlay
   }
 
-  /// Starts following the given files, and copies all others into the overlay.
+  /// Starts following the given files, and copies all others except the `forgotten` ones into the overlay.
   ///
   /// - Parameters:
   ///   - inodes: The files to follow. Those that are not in the base are ignored.

@@ -9,7 +9,7 @@ import BorealisVolume
 /// that the writer has changed is therefore copied into the overlay before the view moves on. Pages that neither side
 /// changes stay shared.
 ///
-/// One thread calls it, and the view may be used meanwhile.
+/// Only one thread at a time may use this object, but other threads may use the view meanwhile.
 package final class ViewPreserver: @unchecked Sendable {
   // @unchecked: only one thread at a time calls it.
   private typealias SharedFile = (inode: InodeNumber, object: ObjectID, pages: UInt64)

@@ -34,8 +34,8 @@ extension VolumeFileSystem {
         guard error.code == .corrupt else { throw error }
         check.report.problems.append("\(error)")
       }
-      // The check used a copy of the tree. Store the copy back, because it has recorded which pages were read. `query`
-      // repeats the check if any of those pages has changed in the meantime.
+      // The check used a copy of the tree. Store the copy back, because it has recorded which pages were read. The lock
+      // does not keep another instance from changing those pages, in which case `query` repeats the check.
       core.tree = check.tree
       return check.report
     }

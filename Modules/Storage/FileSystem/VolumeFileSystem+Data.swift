@@ -20,8 +20,9 @@ extension VolumeFileSystem {
 
   /// Reads from `offset` into `buffer`; bytes that were never written read as zeros.
   ///
-  /// It does not wait for concurrent writes, but retries if pages are removed during the read. Each page is read
-  /// atomically, so a page that was written as a whole is never seen torn.
+  /// It does not wait for concurrent calls of `write`. It may wait or retry during a change that can remove pages, such
+  /// as a truncation or `writeAtomically`. Each page is read atomically, so a page that was written as a whole is never
+  /// seen torn.
   /// - Returns: The number of bytes read, which is less than requested only at the end of the file.
   /// - Throws: `.badHandle`, `.isDirectory`, `.volume`.
   public func read(
@@ -123,9 +124,9 @@ extension VolumeFileSystem {
 
   /// Writes `bytes` at `offset`, extending the file if necessary; any hole that this leaves reads as zeros.
   ///
-  /// The write is one mini-transaction. If it is larger than `FileSystemOptions.writeBytesMax`, it is split at the
-  /// multiples of that size and written in order. A write within the file's size changes only data pages, and one
-  /// beyond it also changes the inode.
+  /// The write is normally one mini-transaction. If it is larger than `FileSystemOptions.writeBytesMax`, it is split at
+  /// the file offsets that are multiples of that size, and the parts are committed in order. A write within the file's
+  /// size changes only data pages, and one beyond it also changes the inode.
   /// - Returns: The LSN of the last mini-transaction, or nil if `bytes` is empty. Call `sync` to make it durable.
   /// - Throws: `.tooLarge` beyond 16 TiB, `.isDirectory`, `.badHandle`, `.noSpace`, `.volume`. The parts before the one
   ///   that failed remain written.
@@ -181,7 +182,7 @@ extension VolumeFileSystem {
       }
     }
   }
-  /// Commits data pages within a file's size, without changing the tree or taking the file system's lock.
+  /// Commits data pages within a file's size, without changing the metadata tree or taking the file system's lock.
   ///
   /// Under backpressure, it waits without holding the file's lock. Sending the records to storage may be delayed until
   /// the next sync.

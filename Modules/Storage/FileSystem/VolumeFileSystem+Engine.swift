@@ -30,8 +30,8 @@ extension FileAttributes {
 extension VolumeFileSystem {
   /// Writes pages of several files and sets their sizes, all in one mini-transaction.
   ///
-  /// A commit to a single file whose size stays the same changes only data pages. The caller must prevent concurrent
-  /// changes to these files.
+  /// A commit to a single file whose size stays the same changes no metadata, unless it is a large commit. The caller
+  /// must prevent concurrent changes to these files.
   /// - Parameter writes: One entry for each file.
   /// - Returns: The LSN of the mini-transaction.
   /// - Throws: The errors of `writeAtomically`.

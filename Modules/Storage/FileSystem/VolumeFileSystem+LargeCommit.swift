@@ -8,7 +8,7 @@ package struct LargeChange {
   package var size: UInt64
   /// The pages that differ from the file's current contents.
   ///
-  /// All other pages beyond its current end are zeros.
+  /// A page beyond the file's current end that is not in this set consists of zeros.
   package var changed: PageSet
   /// Reads the final contents of any page of the file.
   package var read: (UInt64, UnsafeMutableRawBufferPointer) throws(VolumeError) -> Void
@@ -33,7 +33,7 @@ package struct PreparedPages: Sendable {
   }
   let kind: Kind
 
-  /// The new object, which stays in the deletion queue until the commit, so that it is freed after a crash.
+  /// The new object, which stays in the deletion queue until the commit, so that an earlier crash does not leak it.
   var object: UInt64? {
     switch kind {
     case .replacement(let object): object
@@ -68,8 +68,8 @@ package enum LargeCommitBug: String, CaseIterable, Sendable {
 extension VolumeFileSystem {
   /// Performs steps 1 and 2, and blocks while the pages are written.
   ///
-  /// If at least half of the file has changed, the whole file is rewritten, which is cheaper than writing the changed
-  /// pages twice, first as shadow pages and again in step 4.
+  /// If at least half of the file has changed, the whole file is rewritten, which costs no more than writing the
+  /// changed pages twice, first as shadow pages and again in step 4.
   /// - Throws: `.noSpace` before the disks are full, `.tooLarge`, `.volume`. The file's contents are then unchanged.
   package func prepare(_ file: OpenFile, _ change: LargeChange) throws(FileSystemError) -> PreparedPages {
     let live = try file.check("commit", self)

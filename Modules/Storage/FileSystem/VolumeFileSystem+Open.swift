@@ -75,7 +75,10 @@ extension FileSystemCore {
     live.state.withLock { $0.opens += 1 }
     return live
   }
-  /// Evicts an inode after its last close, unless it has since been reopened or evicted.
+  /// Writes an inode's timestamps or deletes an unlinked file after the last close, and evicts the inode from memory.
+  ///
+  /// It does nothing if the inode has since been reopened or evicted. A directory with unwritten timestamps stays in
+  /// memory, in `closedInodes`, so that they are written later.
   mutating func retire(_ live: LiveInode) throws(FileSystemError) {
     let (opens, hasDirtyTimes) = live.state.withLock { ($0.opens, $0.hasDirtyTimes) }
     guard opens == 0, self.live[live.inode] === live, !closedInodes.contains(live.inode) else { return }

@@ -69,7 +69,7 @@ extension FileSystemCore {
     }
     try unlinked(try attributes(found.inode))
   }
-  /// Updates the ctime of a renamed inode and, for a directory, its parent.
+  /// Updates the ctime of a renamed inode and, if the inode is a directory, records `directory` as its new parent.
   fileprivate mutating func moved(
     _ entry: (inode: InodeNumber, type: FileType), to directory: InodeNumber
   ) throws(FileSystemError) {

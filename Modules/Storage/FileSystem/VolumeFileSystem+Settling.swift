@@ -4,7 +4,7 @@ import Synchronization
 
 /// A token that becomes invalid when `write`, `truncate` or a similar call changes a file.
 ///
-/// An engine's commits to the file leave the token valid.
+/// A commit that an engine makes directly to the file's pages, without those calls, leaves the token valid.
 ///
 /// An engine's background work on a database file, such as freeing unused pages, can continue after the last connection
 /// to that database has closed, after which any caller may change the file. The work uses the lease to detect that its
@@ -31,7 +31,8 @@ extension VolumeFileSystem {
   package func settleStep(_ lease: EngineLease) throws(FileSystemError) -> LSN? {
     try settleStep(try lease.file.check("settle", self), lease)
   }
-  /// Invalidates all leases and performs all remaining steps, because `write` and `truncate` ignore shadow pages.
+  /// Invalidates all leases and performs all remaining steps, because `write` and `truncate` cannot handle shadow
+  /// pages.
   func settle(_ live: LiveInode) throws(FileSystemError) {
     let isUnsettled = live.state.withLock { state in
       state.byteChanges += 1
@@ -126,7 +127,10 @@ extension FileSystemCore {
       return try live.cut { () throws(FileSystemError) in try finish() }
     }
   }
-  /// Adds new attributes to the current operation, allowing for the longer inode record of a file that is not settled.
+  /// Adds new attributes to the current operation.
+  ///
+  /// The inode record is longer while the file is not settled. `stage` cannot change a record's length, so the record
+  /// is removed and inserted again when that state changes.
   mutating func stageLayout(_ attributes: FileAttributes, of live: LiveInode) throws(FileSystemError) {
     guard attributes.isUnsettled != live.isUnsettled else { return try stage(attributes) }
     try tree.remove(TreeKey.attributes(attributes.inode))

@@ -108,7 +108,8 @@ extension VolumeFileSystem {
   }
   private func pagesInUse(_ attributes: FileAttributes, from index: UInt64) throws(FileSystemError) -> Range<UInt64>? {
     guard attributes.object != 0 else { return nil }
-    // Shadow pages may cover holes of the main object, so the whole file counts as in use.
+    // Shadow pages are stored in a separate object, and may hold data where `attributes.object` has holes. The whole
+    // file therefore counts as in use.
     if attributes.shadow != nil { return index..<max(index + 1, pages(in: attributes.size)) }
     do throws(VolumeError) { return try space.pagesInUse(of: ObjectID(attributes.object), from: index) } catch {
       throw FileSystemError(error, operation: "seek", inode: attributes.inode)
@@ -137,7 +138,8 @@ extension VolumeFileSystem {
           attributes.accessed = new.accessed ?? attributes.accessed
           attributes.changed = core.time
           if let modified = new.modified {
-            // A commit normally keeps the later of the in-memory and the new mtime. `retimed` lets it move backward.
+            // A commit normally keeps the later of the in-memory and the new mtime. Listing the inode in `retimed`
+            // makes the commit use the new mtime even if that is earlier.
             attributes.modified = modified
             core.retimed.append(inode)
           }
@@ -220,7 +222,10 @@ extension FileSystemCore {
       PageID(object: ObjectID(object), index: index), at: Int(begin % page),
       [UInt8](repeating: 0, count: Int(end - begin)))
   }
-  /// Adds a truncation to the current mini-transaction, which must already contain the writes in `written`.
+  /// Adds a truncation from `old` bytes to `size` bytes to the current mini-transaction.
+  ///
+  /// The mini-transaction must already contain the writes in `written`, whose pages beyond `size` are discarded too.
+  /// The method throws `.tooLarge` if it would discard more than `most` pages.
   mutating func stageCut(
     _ object: UInt64, from size: UInt64, to old: UInt64, _ most: Int, written: [FileWrite]
   ) throws(FileSystemError) {

@@ -4,11 +4,11 @@ import Synchronization
 
 /// A file system with directories, files and symbolic links, stored in the objects of a volume.
 ///
-/// Each operation is one mini-transaction, so at any LSN the volume holds a consistent file system that reflects a
-/// prefix of the operations. `write`, `truncate` and `punchHole` use several for large ranges, each of which leaves a
-/// consistent state. An operation is visible to all threads when it returns, and durable when a later `sync` returns.
-/// All methods are thread-safe and blocking, and are intended for an engine's threads.
-/// Modules/Storage/FileSystem.md describes the semantics.
+/// Each operation is normally one mini-transaction, so at any LSN the volume holds a consistent file system that
+/// reflects a prefix of the operations. `write`, `truncate` and `punchHole` split a large range into several
+/// mini-transactions, each of which leaves a consistent state. An operation is visible to all threads when it returns,
+/// and durable when a later `sync` returns. All methods are thread-safe and blocking, and are intended for an engine's
+/// threads. Modules/Storage/FileSystem.md describes the semantics.
 ///
 ///     let files = try VolumeFileSystem.format(on: volume)
 ///     let log = try files.open(try files.create("log", in: .root))
@@ -166,9 +166,9 @@ public final class VolumeFileSystem: Sendable {
 
   /// Runs a change under the lock, and rolls it back if it throws.
   ///
-  /// The lock is never held while waiting for the volume, which can take until a write quorum is available again. If
-  /// the commit would block, the change is rolled back, and `body` runs again when the volume can accept it. Any effect
-  /// of `body` that the rollback does not undo must therefore be safe to repeat.
+  /// The lock is never held while a commit waits for the volume to accept it, because that wait can last until a write
+  /// quorum is available again. If the commit would block, the change is rolled back, and `body` runs again when the
+  /// volume can accept it. Any effect of `body` that the rollback does not undo must therefore be safe to repeat.
   /// - Parameter isReclaiming: Whether the caller is itself emptying the deletion queue, so that the background thread
   ///   for that need not be woken.
   func change<T: Sendable>(

@@ -1,9 +1,9 @@
 /// Selects the files of a mount that are only ever written in whole, aligned blocks.
 ///
 /// Linux may split one `write` into several requests to a mount. It copies from the caller's buffer without handling
-/// page faults, and stops at a page that is not mapped in the calling process, as happens with shared memory that
-/// another process has filled. For the selected files, the mount reassembles such parts, so that a crash never leaves a
-/// torn block.
+/// page faults, and ends a request at a memory page that is not mapped in the calling process, as happens with shared
+/// memory that another process has filled. For the selected files, the mount reassembles such parts, so that a crash
+/// never leaves a torn block.
 public struct WholeBlocks: Sendable {
   /// The block size in bytes.
   public var size: Int
@@ -14,7 +14,8 @@ public struct WholeBlocks: Sendable {
 
   /// Creates a selection of files.
   ///
-  /// Writes of partial blocks to them may be lost, because the start of a block is buffered until the rest arrives.
+  /// A write of a partial block to a selected file may be lost, because the mount buffers the start of a block until
+  /// the rest arrives.
   public init(size: Int, in directories: [[FileName]], _ isIncluded: @escaping @Sendable (FileName) -> Bool) {
     precondition(size > 0, "the block size must be positive")
     self.size = size

@@ -28,7 +28,8 @@ package struct DigestList: Hashable, Sendable {
   /// Returns the keyed digest of a page, which is 0 exactly if the page contains only zeros.
   ///
   /// Two different pages collide with a probability of about 2^-64. The function is not cryptographic, but the key is
-  /// chosen at random for each comparison, after the pages were written, so contents cannot be chosen to collide.
+  /// chosen at random for each replication session, after the pages were written, so contents cannot be chosen to
+  /// collide.
   package static func digest(_ page: UnsafeRawBufferPointer, key: UInt64) -> UInt64 {
     func mix(_ a: UInt64, _ b: UInt64) -> UInt64 {
       let (high, low) = a.multipliedFullWidth(by: b)

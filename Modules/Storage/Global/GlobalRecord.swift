@@ -2,7 +2,7 @@ import BorealisCore
 
 /// A period in which one Region is the primary and assigns the LSNs.
 ///
-/// A partitioned former primary may have assigned the same LSNs, so a position must include the term.
+/// A partitioned former primary and its successor may assign the same LSNs, so a position must include the term.
 package struct Term: Hashable, Comparable, Sendable, Codable {
   /// A counter that starts at 1 and increases with each switchover and failover.
   package var generation: UInt32
@@ -49,7 +49,7 @@ package struct GlobalRecord: Hashable, Sendable, Codable {
 
     package func holds(_ position: GlobalPosition) -> Bool { position.term == term && lsns.contains(position.lsn) }
   }
-  /// A primary and up to ten secondaries.
+  /// The maximum number of Regions: one primary and ten secondaries.
   ///
   /// Source: Aurora user guide, "Using Amazon Aurora Global Database".
   package static let membersMax = 11

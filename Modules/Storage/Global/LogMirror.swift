@@ -6,11 +6,12 @@ import BorealisWire
 ///
 /// Each volume also has local data: its catalog, its backup state and its `RegionState`. A secondary writes those
 /// records in LSN gaps, which the primary leaves before the first record of an extent and on request. The `MirrorMark`
-/// is a page of the secondary that states how many LSNs a recovery must void. One write to that page opens a gap, and
-/// another closes it.
+/// is a page of the secondary that states how many LSNs a recovery must void. A write that sets this number above 0
+/// *opens* a gap for local records, and a write that resets it to 0 *closes* the gap.
 ///
 /// Invariant I24: outside an open gap, the records that are issued depend only on the primary's log and on the volume's
-/// durable records. After a crash they are therefore identical to any that some nodes have already stored.
+/// durable records. A record that is issued again after a crash is therefore identical to the one that some nodes may
+/// already have stored under that LSN.
 struct LogMirror {
   /// The primary's mini-transactions that have been received completely.
   private struct Received {
@@ -22,12 +23,12 @@ struct LogMirror {
     var records: [MirroredTransaction.Record] = []
     var commits: [Commit] = []
   }
-  /// The limit, in local mini-transactions per gap, on allocating extents in advance for later received commits.
+  /// The number of mini-transactions that a gap may use when it also allocates the extents that later commits need.
   private static let mappingsAhead = 4
 
   private let limits: ReplicationLimits
   private var isInGap: Bool
-  /// Whether the `GlobalRecord` has changed since it was last written to the volume.
+  /// Whether the global database's configuration has changed since it was last written to the volume.
   var hasUnsavedRecord = false
 
   init(at mark: MirrorMark, _ limits: ReplicationLimits) { (self.limits, isInGap) = (limits, mark.ownRecords > 0) }
@@ -35,7 +36,7 @@ struct LogMirror {
   /// Starts mirroring at `position`, the commit of the primary that the volume's pages match.
   ///
   /// - Parameter timestamp: The commit time, or 0 if the primary sent none, in which case the backup omits the commit.
-  /// - Returns: Nil if the volume's own LSNs are already too high.
+  /// - Returns: Nil if the volume's own LSNs are already beyond `position` or too close to it.
   static func begin(
     at position: GlobalPosition, timestamp: UInt64, _ volume: some RegionVolume, _ limits: ReplicationLimits
   )
@@ -154,8 +155,8 @@ struct LogMirror {
       try volume.flush()
       isInGap = false
     }
-    // No record may be more than the LAL beyond a durable one, but each recovery of the primary skips that many LSNs,
-    // so `MirrorMark` records are written at intervals across the skipped range.
+    // No record may be more than the LAL beyond a durable one, but each recovery of the primary skips that many LSNs.
+    // The secondary therefore crosses such a range in shorter steps, each of which writes a `MirrorMark` record.
     while end > volume.lastRecord.advanced(by: volume.stride) {
       let mark = MirrorMark(ownRecords: 0, lsn: volume.lastRecord.advanced(by: volume.stride), commit: position)
       guard try volume.mirror(mark.transaction) else { return false }
@@ -193,7 +194,9 @@ struct LogMirror {
   private func hasFreeLSNs(before end: LSN, _ volume: some RegionVolume) -> Bool {
     volume.nextLSN.advanced(by: UInt64(limits.gapRecords)) < end
   }
-  /// The extents that one mini-transaction can allocate; the writer budgets two records for each, plus one.
+  /// The number of extents that one mini-transaction in a gap can allocate.
+  ///
+  /// The writer counts two records per extent, and one more per mini-transaction, against `limits.gapRecords`.
   private var extentsAtOnce: Int { (limits.gapRecords - 1) / 2 }
   /// Returns the first page of each unallocated extent to which `records` write, in the order of the records.
   private static func unmappedExtents(

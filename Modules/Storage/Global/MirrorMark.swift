@@ -8,8 +8,9 @@ import BorealisWire
 ///
 /// Recovery of an ordinary volume voids all LSNs that may have been issued. A mirroring volume must leave those LSNs
 /// usable, because the primary resends its records with the same LSNs. This is safe because the resent records are
-/// identical to those that were in flight. The volume writes records of its own only in an LSN gap, and so few at a
-/// time that voiding them does not reach the end of the gap. `Modules/Storage/Formats-Archive.md` specifies the format.
+/// identical to those that were in flight. The volume writes records of its own only in an LSN gap. It limits how many
+/// of those are in flight, so that the LSNs which a recovery voids for them all lie within the gap.
+/// `Modules/Storage/Formats-Archive.md` specifies the format.
 package struct MirrorMark: Hashable, Sendable {
   package static let page = PageID(object: ObjectID(.max - 3), index: 0)
   private static let magic: UInt64 = 0x524F_5252_494D_4252
@@ -43,7 +44,9 @@ package struct MirrorMark: Hashable, Sendable {
   }
   /// Returns the commit of the primary that the pages match; the mark must have been read at `vdl`.
   func position(at vdl: LSN) -> LSN { ownRecords > 0 || vdl == lsn ? commit : vdl }
-  /// Returns the number of LSNs that a recovery continuing at `next` must void, or nil for all up to the LAL.
+  /// Returns the number of LSNs that a recovery must void, or nil if it must void a whole LAL.
+  ///
+  /// `next` is the next LSN that the writer of the recovered volume would assign.
   package func lsnsToVoid(vdl: LSN, next: LSN, allocationLimit: UInt64) -> UInt64? {
     // If `next` is more than the LAL above the VDL, an earlier recovery has voided the full LAL. The writer that
     // followed that recovery may have stopped mirroring and issued records of its own, which this recovery must void as

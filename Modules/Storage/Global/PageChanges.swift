@@ -83,7 +83,7 @@ package enum PageChanges {
     }
   }
 
-  /// Returns an upper bound on the bytes of log that applying an entry produces.
+  /// Returns an upper bound on the bytes of log that applying a `change` produces, or `headBytes` for other entries.
   package static func weight(of entry: Entry, pageSize: Int) -> Int {
     guard case .change(_, let kind, let payload) = entry else { return headBytes }
     guard kind == .delta else { return recordBytes + (kind == .image ? pageSize : 0) }

@@ -5,7 +5,7 @@ import BorealisCore
 /// Invariant: all acknowledged commits that no secondary Region has were acknowledged within a period no longer than
 /// the RPO.
 package struct RecoveryGate: Sendable {
-  /// Entries of `marks` that are less than this many nanoseconds apart are merged.
+  /// A commit is merged into the last entry of `marks` if that entry is less than this many nanoseconds old.
   private static let mergeInterval: UInt64 = 1_000_000
 
   /// The RPO in nanoseconds, or nil to admit every commit.

@@ -150,7 +150,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     }
     return isBusy == true
   }
-  /// Makes a secondary's volume assign its own LSNs until the primary's LSNs exceed them.
+  /// Makes a secondary's volume assign its own LSNs; it can mirror again once the primary's LSNs are above its own.
   ///
   /// This reopens the volume. Its recovery may find further mirrored commits durable, which advances `state.position`.
   package mutating func stopMirroring() throws(VolumeError) {
@@ -248,10 +248,10 @@ package struct RegionMachine<Volume: RegionVolume> {
     try save(RegionState(name: name, record: record, position: GlobalPosition(term, lsn: volume.vdl, time: 0)))
   }
 
-  /// Adopts another Region's record if it is newer than the current one, or if there is none yet.
+  /// Adopts another Region's `GlobalRecord` if it is newer than the current one, or if there is none yet.
   ///
-  /// If this Region is the primary, adopting the record demotes it, so its engines must have stopped. A secondary that
-  /// is the target of a switchover becomes the primary.
+  /// A primary adopts only the record of another term. That demotes it, so its engines must have stopped. A secondary
+  /// that is the target of a switchover becomes the primary.
   package mutating func adopt(_ record: GlobalRecord, wallClock: UInt64) throws(VolumeError) {
     guard let known = state?.record else { return try save(RegionState(name: name, record: record)) }
     guard record.supersedes(known), !isPrimary || record.term != known.term else { return }
@@ -304,7 +304,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     record.fork = GlobalRecord.Fork(term: position.term, lsns: position.lsn...position.lsn, isOrderly: false)
     if limits.plantedBug != .promoteWithoutTerm { record.term = nextTerm(after: record.term) }
     record.primary = name
-    // Commits must not wait for Regions that may have failed with the primary; each counts again once it replicates.
+    // Commits wait for counted Regions in order to meet the RPO. Other Regions may have failed with the primary, so
+    // each is counted again only once it replicates from this Region.
     for i in record.members.indices { record.members[i].isCounted = false }
     try begin(record)
   }
@@ -315,8 +316,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     // An unfinished comparison may have left data in the replication spool.
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
     // When the other Regions stop mirroring, their recoveries void up to one LAL of LSNs. They can mirror only records
-    // above the void LSNs. These four commits each skip half of the LAL (`stride`), so the term starts high enough for
-    // the other Regions to mirror it from its beginning.
+    // above the void LSNs. These four commits each skip half of the LAL (`stride`), so the term starts two LALs higher,
+    // and the other Regions can mirror it from its beginning.
     for _ in 0..<4 {
       try volume.commit(MirrorMark.clearing(pageSize: volume.pageSize), afterGap: volume.stride, isWhole: true)
     }

@@ -21,18 +21,20 @@ package struct RegionMessage: Hashable, Sendable {
     /// start two sequences of batches, so each sequence has a random `source` number that keeps the secondary from
     /// mixing them.
     case batch(source: UInt64, number: UInt64, compared: UInt32?, changes: [UInt8])
-    /// The primary does not know the session or cannot continue it; pages must be compared if its log is insufficient.
+    /// The primary does not know the session or cannot continue it.
+    ///
+    /// `needsComparison` means that the secondary cannot catch up from the primary's log, so pages must be compared.
     case reset(needsComparison: Bool)
     /// The secondary asks the primary to skip LSNs.
     ///
     /// Nil requests an LSN gap for a secondary that mirrors the log. A secondary that does not mirror yet sends its own
-    /// next LSN. The primary then skips well beyond that LSN, because a volume's LSNs only increase, so the secondary
-    /// can mirror only records above it.
+    /// next LSN. A volume's LSNs only increase, so that secondary cannot mirror records with lower LSNs. The primary
+    /// therefore skips well beyond the LSN that it receives.
     case skipRequest(above: LSN?)
   }
   private static let version: UInt8 = 1
 
-  /// A random number that the secondary chooses, which is also the key of the page digests.
+  /// A random number that the secondary chooses, which identifies the session and keys the hash of the page digests.
   package var session: UInt64
   package var body: Body
 

@@ -4,7 +4,8 @@ import BorealisVolume
 
 /// A Region's membership and replication position in a global database, stored on its own volume.
 ///
-/// It changes in the same mini-transaction as the pages that it describes, so the two are consistent after a crash.
+/// It is consistent with the pages after a crash. A volume that assigns its own LSNs saves it in the same
+/// mini-transaction as the pages, and a mirroring volume derives `position` from its `MirrorMark` and its VDL.
 /// `Modules/Storage/Formats-Archive.md` specifies the format.
 package struct RegionState: Hashable, Sendable {
   /// The object that stores the state, and the one that buffers changes that are too large for one mini-transaction.

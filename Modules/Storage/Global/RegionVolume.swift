@@ -54,7 +54,7 @@ package protocol RegionVolume: AnyObject {
   func isMapped(_ page: PageID) -> Bool
   /// Issues records with their given LSNs, or returns false if it cannot.
   ///
-  /// Afterward, `commit` is refused.
+  /// Once the volume is mirroring, `commit` is refused until `reopenVolume` is called.
   func mirror(_ transaction: borrowing MirroredTransaction) throws(VolumeError) -> Bool
   /// Waits until all issued records are durable.
   func flush() throws(VolumeError)
@@ -136,7 +136,7 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case mixSources
   /// A comparison counts as done before the release of the extents that it skipped is durable.
   case commitBeforeReleaseIsDurable
-  /// `RecoveryGate` uses the age of the latest unreplicated commit instead of the earliest.
+  /// The primary enforces the RPO by the age of the latest unreplicated commit instead of the earliest.
   case gateForgetsEarliest
   /// A secondary writes the record that opens an LSN gap only if it has local records to write.
   ///
@@ -144,8 +144,8 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case openGapAtWill
   /// A recovery within an LSN gap voids nothing.
   case voidNothingInGap
-  /// Every recovery of a secondary voids all LSNs up to the allocation limit, although it still needs them for the
-  /// primary's records.
+  /// Every recovery of a secondary voids all LSNs up to the allocation limit, although the secondary still needs those
+  /// LSNs for the primary's records.
   case followerVoidsAboveVDL
   /// The recovery with which a secondary ends mirroring voids nothing.
   case promoteWithoutJump

@@ -67,7 +67,9 @@ struct ReplicationSource {
   }
   var isComparing: Bool { lastAnnounced == nil && comparison != nil }
   var isWindowFull: Bool { inFlight.reduce(0, +) >= limits.windowBytes }
-  /// Whether all pages have been compared, so that `endComparison` must supply an LSN after all page reads.
+  /// Whether all pages have been compared, but `endComparison` has not been called yet.
+  ///
+  /// The caller must then call it with an LSN at or above that of every page that was read.
   var awaitsEndOfComparison: Bool {
     consistentFrom == .max && comparison.map { $0.cursor >= DigestList.endOfPages } == true
   }

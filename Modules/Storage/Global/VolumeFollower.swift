@@ -12,9 +12,9 @@ import BorealisWire
 /// mini-transaction moves the volume from one state of the primary to a later one and stores the new position.
 ///
 /// Changes that are too large for one mini-transaction are collected in a staging object on the volume,
-/// `RegionState.spool`, which is unrelated to a backup's spool. They are applied once they are complete, and again
-/// after a crash. A Region that has finished its initial copy can therefore be promoted at any time. Only the initial
-/// copy is written directly to the pages.
+/// `RegionState.spool`, which is unrelated to a backup's spool. They are applied once they are complete, and again if a
+/// crash interrupts that. A Region that has finished its initial copy can therefore be promoted at any time. The
+/// initial copy bypasses the spool, because there is no earlier consistent state to preserve.
 struct VolumeFollower {
   /// A commit in `pending`, with its end offset and the estimated bytes of log (`weight`) up to that offset.
   private typealias Commit = (lsn: LSN, time: UInt64, end: Int, weight: Int)
@@ -27,7 +27,8 @@ struct VolumeFollower {
   private var lastReceivedAt: Instant
   /// The random number of the `ReplicationSource` that sent the first batch.
   ///
-  /// All later batches must have the same number, because a duplicated `hello` can start a second sender.
+  /// All later batches must have the same number, because a duplicate of `hello`, the message that opens the session,
+  /// can make the primary start a second `ReplicationSource`.
   private var source: UInt64?
   /// The numbers of batches that have been received and that have been acknowledged.
   private var (batches, ackedBatches): (UInt64, UInt64) = (0, 0)
@@ -48,7 +49,7 @@ struct VolumeFollower {
   private var hasCommit = false
   /// The total size of the changes that were received.
   private(set) var bytesReceived: UInt64 = 0
-  /// Nil while this session can continue, and after its end, whether the next session must compare pages.
+  /// Whether the next session must compare pages, or nil if this session has not ended.
   private(set) var end: Bool?
 
   init(session: UInt64, term: Term, wantsComparison: Bool, _ limits: ReplicationLimits, now: Instant) {
@@ -148,7 +149,7 @@ struct VolumeFollower {
       let count = pending.count / volume.pageSize * volume.pageSize
       if count > 0 { try spool(Array(pending[..<count]), with: nil, volume) }
       pending.removeFirst(count)
-      // The remainder is less than a page and may begin within an entry. It is spooled with the next commit.
+      // The remainder is less than a page and may begin within an entry. It is spooled with the next changes.
       spooled = (spooled ?? 0) + UInt64(count)
     }
     weight = 0

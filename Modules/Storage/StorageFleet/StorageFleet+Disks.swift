@@ -62,7 +62,7 @@ extension StorageFleet {
     disks.withLock { $0[i].isRestartScheduled = false }
     if hasFailed { diskHasFailed(i) }
   }
-  /// Returns whether a running node could be reopened.
+  /// Returns whether a node is already stopped, or could be opened again if it were stopped now.
   ///
   /// A node whose disk has become read-only could not be reopened, so it is left running to serve reads.
   private func canReopen(_ i: Int) -> Bool {

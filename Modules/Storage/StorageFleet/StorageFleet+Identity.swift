@@ -111,8 +111,9 @@ extension StorageFleet {
 
   /// Returns the indexes, in descending order, of the candidates for which other nodes have recorded a different disk.
   ///
-  /// A wrong disk may have recorded different identities for all the correct nodes. The candidates that the most nodes
-  /// contradict are therefore removed first, and the identities that they have recorded are ignored from then on.
+  /// The identities that are stored on a wrong disk may in turn contradict all the correct nodes. The candidates that
+  /// the most nodes contradict are therefore removed first, and the identities that they have recorded are ignored from
+  /// then on.
   private func mismatchedCandidates(_ candidates: [Candidate]) -> [Int] {
     let known = candidates.map { $0.host?.diskIdentities }
     var left = Array(candidates.indices.filter { known[$0] != nil })

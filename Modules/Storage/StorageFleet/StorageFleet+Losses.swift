@@ -51,8 +51,8 @@ extension StorageFleet {
   }
 
   private func stateAfterLoss(of i: Int) -> LostNodeState {
-    // If the volume has nodes in other processes, the node always stops. Their state is unknown here, and different
-    // machines are unlikely to lose their files at the same time.
+    // If the volume has nodes in other processes, this node always stops. The state of those nodes is unknown here, and
+    // they probably still have a quorum, because machines rarely lose their files at the same time.
     guard network == nil else { return .isDown }
     let (lost, own) = (placements[i].node, host(placements[i].node))
     let states = disks.withLock { $0 }

@@ -29,7 +29,7 @@ package struct StorageAlert: Hashable, Sendable, Codable {
 struct LostCommitsState: Sendable {
   var directory: String?
   var onAlert: @Sendable (StorageAlert) -> Void = { _ in }
-  /// An alert about a file lasts until the operator removes that file.
+  /// The alerts, each with the file of saved commits if there is one; an alert ends when the operator removes its file.
   var alerts: [(alert: StorageAlert, file: String?)] = []
 }
 
@@ -56,7 +56,8 @@ extension StorageFleet {
 
   /// Saves the lost commits of a node, and runs on that node's background thread.
   ///
-  /// The node is stopped if the commits cannot be saved, or if its stored pages already contain them.
+  /// The node is stopped if the commits cannot be saved, or if they have already been coalesced into its pages, from
+  /// which they cannot be removed.
   func keep(_ lost: LostCommits, of i: Int) {
     guard disks.withLock({ $0[i].isWanted }), let host = host(lost.node) else { return }
     let problem: String

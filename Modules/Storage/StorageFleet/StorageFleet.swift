@@ -64,9 +64,10 @@ public final class StorageFleet: Sendable {
 
   /// Starts every node of `topology`.
   ///
-  /// For an existing volume, nodes whose storage cannot be opened stay down.
+  /// For an existing volume, a node whose storage cannot be opened stays down without failing the start, unless the
+  /// cause is another process's lock or a problem with the encryption key.
   ///
-  /// - Throws: The first backend error, which names the file. Nodes that had started are stopped again.
+  /// - Throws: The backend error that has failed the start. Nodes that had started are stopped again.
   public convenience init(
     volume: VolumeID, topology: [NodePlacement], metadataStore: any MetadataStore,
     configuration: StorageNodeConfiguration = StorageNodeConfiguration(), openBackend: @escaping OpenBackend
@@ -146,7 +147,7 @@ public final class StorageFleet: Sendable {
     }
   }
 
-  /// Returns one node for each copy of `policy`, ordered by zone, and `spares` more that are distributed round-robin.
+  /// Returns one node for each copy of `policy` and `spares` more, all assigned to the zones round-robin.
   public static func topology(for policy: any ReplicationPolicy, spares: Int = 0) -> [NodePlacement] {
     (0..<(policy.copies + spares)).map { i in
       NodePlacement(node: NodeID(UInt32(i)), zone: ZoneID(UInt8(i % policy.zones)))
@@ -185,8 +186,8 @@ public final class StorageFleet: Sendable {
   func run(_ host: StorageNodeHost, _ i: Int) {
     setFailure(nil, of: i)
     disks.withLock { $0[i].loss = nil }
-    // Disk identities reveal a node that comes back with an empty or different disk. They are recorded before this node
-    // connects, so that it knows the disk of every member of any group configuration that it receives.
+    // Disk identities reveal a node that comes back with an empty or different disk. This node stores the known
+    // identities before it connects, so that it never learns of a group's members before it knows their disks.
     learnDisks([host])
     host.remember(knownDisks.withLock { $0 })
     host.keepLostCommits { [weak self] in self?.keep($0, of: i) }

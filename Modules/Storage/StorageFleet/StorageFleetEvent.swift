@@ -8,7 +8,7 @@ import BorealisSystem
 public enum StorageFleetEvent: Sendable, CustomStringConvertible {
   /// The files of a running node were deleted, moved, replaced or truncated.
   ///
-  /// The node is treated as a lost disk. The event is repeated when its state changes.
+  /// The node is treated as a lost disk. The event is repeated when the node's `LostNodeState` changes.
   case nodeLost(NodeID, StorageBackendError, LostNodeState)
   /// The files of a node that kept running after losing them are available again.
   case nodeFound(NodeID)

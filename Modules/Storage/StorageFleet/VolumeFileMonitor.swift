@@ -50,7 +50,7 @@ final class VolumeFileMonitor: Sendable {
 extension StorageFleet {
   /// Calls `check` about once a second while any node is running, on a thread that may block.
   ///
-  /// The function should recreate deleted files that the next start needs, and return events that describe them.
+  /// `check` should recreate any deleted files that the next start needs, and return events that describe those files.
   package func keepFiles(_ check: @escaping @Sendable () -> [StorageFleetEvent]) {
     if fileMonitor.add(check) { VolumeFileMonitor.run(for: self) }
   }

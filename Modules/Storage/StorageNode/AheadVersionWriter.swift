@@ -15,7 +15,10 @@ import BorealisWire
 /// counts are kept only in memory, so after a restart the log *recounts* the records in its chunks. A version includes
 /// only *settled* records, which are at or below the VDL and can no longer become void.
 struct AheadVersionWriter: Sendable {
-  /// Pages that may need a version ahead of read points, and wait for the next tick.
+  /// The pages to check again at the next tick.
+  ///
+  /// A page is added if its records are not settled yet, after an attempt to stage a version of it, or if an index
+  /// could not be read.
   private var unsettledPages: [PageStore.Key] = []
 
   /// Whether pages are waiting to be checked for new versions.
@@ -27,7 +30,7 @@ struct AheadVersionWriter: Sendable {
     hasBusyPages(store) || !unsettledPages.isEmpty || !store.log.recount.chunks.isEmpty
   }
 
-  /// Requeues the pages that had unsettled records, or more records than one version covers.
+  /// Queues `unsettledPages` as busy pages, so that they are checked again.
   mutating func requeueUnsettledPages(_ store: inout NodeStore) {
     guard !unsettledPages.isEmpty else { return }
     for key in unsettledPages { store.log.noteBusy(key) }

@@ -114,7 +114,7 @@ struct AppendQueue: Sendable {
     return true
   }
 
-  /// Returns whether a record must be written, because it is not void, stored or already staged.
+  /// Returns whether a record must be written, which is the case unless it is void, staged or already stored intact.
   private mutating func isWanted(
     _ record: RecordHeader, _ i: Int, allowingVoid: Bool, _ state: ProtocolState, _ store: inout NodeStore,
     _ reader: inout PageReader
@@ -157,8 +157,8 @@ struct AppendQueue: Sendable {
           if at >= 0, !touched.contains(at) { touched.append(at) }
         }
         guard at >= 0 else { continue }  // The segment was removed during the flush.
-        // `oldestEpoch` is the lowest volume epoch of any record in the log. It also covers the records that are
-        // rejected below, because they are already on disk, where a restart finds them.
+        // `oldestEpoch` is the lowest volume epoch of the segment's records in the log. It also covers the records that
+        // are rejected below, because they are already on disk, where a restart finds them.
         state.segments[at].oldestEpoch = min(state.segments[at].oldestEpoch, found.header.epoch)
         if next < staged.count, let epoch = staged[next].epoch, epoch < state.volumeEpoch,
           state.configuration.plantedBug != .acceptStaleEpoch

@@ -11,18 +11,21 @@ private struct Cleaning: Sendable {
   var position = 0
 }
 
-/// Reclaims slots of the log file that hold mostly superseded (dead) page versions.
+/// Reclaims slots of the log file that hold many superseded (dead) page versions.
 ///
 /// It copies the live versions of a kept chunk (`LogStore+Loads`) or a pack (`NodeStore+Packs`) to the pack that is
 /// currently being filled. The old slot is then free.
 ///
-/// While the node is busy, chunks are cleaned only to keep the dead bytes below the live bytes. While the node is idle,
-/// every chunk of which a third is dead is cleaned. On a nearly full disk the copies go to the page file, which stores
-/// them uncompressed, so each live version then counts as a whole page.
+/// Only a chunk of which more than a third is dead is cleaned. Cleaning normally waits until no coalescing is due and
+/// the node is idle or short of disk space. It does not wait if the disk has enough space and the dead bytes of all
+/// kept chunks exceed both their live bytes and half of the log's size limit.
+///
+/// If the disk is nearly full, a read point is pinned or packs are disabled, the copies go to the page file instead,
+/// which stores them uncompressed, so each live version then counts as a whole page.
 struct ChunkCleaner: Sendable {
   private var cleaning: Cleaning?
-  /// Whether a kept chunk may be worth cleaning; after a search finds none, it is false until the node next checks its
-  /// free disk space and calls `resume`.
+  /// Whether a kept chunk may be worth cleaning; after an unsuccessful search or cleaning, it is false until the node
+  /// next checks its free disk space and calls `resume`.
   private var mayClean: Bool = true
 
   var isCleaning: Bool { cleaning != nil }
@@ -67,7 +70,8 @@ struct ChunkCleaner: Sendable {
     guard let current = cleaning, store.pages.flight == nil else { return }
     guard current.position < current.candidates.count else {
       guard !store.pages.hasStaged else { return }
-      // Corrupt versions stay in the chunk until they are repaired, so cleaning is retried later.
+      // Corrupt versions stay in the chunk until they are repaired. If any version remains, cleaning therefore pauses,
+      // so that the same chunk is not selected again immediately.
       if store.pages.kept.bytes(in: current.slot) > 0 { mayClean = false }
       return cleaning = nil
     }
@@ -90,7 +94,8 @@ struct ChunkCleaner: Sendable {
     }
     if !reader.isLacking { cleaning?.position = position }
   }
-  /// Stages a copy of a version, unless it is unreadable or has yet to be fetched; returns false if the job is full.
+  /// Stages a copy of a version, unless it is unreadable or still has to be read from the disk; returns false if the
+  /// job is full.
   private func copyOut(
     _ version: InstalledPage, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
   ) -> Bool {

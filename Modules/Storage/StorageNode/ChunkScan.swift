@@ -4,10 +4,10 @@ import BorealisWire
 
 /// Scans the flush blocks of one log chunk, at node startup or when the index of a sealed chunk is corrupt.
 ///
-/// A block is written only after the previous block is durable. The first invalid block is therefore a torn write if no
-/// valid block of this chunk follows it, and corruption otherwise. Stale data cannot be mistaken for a block: a header
-/// from an earlier use of the slot has a different sequence number, and a copy of a block inside a page image has a
-/// different offset.
+/// A block is written only after the previous block is durable. An invalid block is therefore corrupt if a valid header
+/// of this chunk follows it, and otherwise counts as a torn write. Other data cannot be mistaken for a block, because
+/// each header contains the chunk's sequence number and its own offset. A header from an earlier use of the slot has
+/// the wrong sequence number, and a copy of a block inside a page image has the wrong offset.
 struct ChunkScan {
   struct Result {
     /// The offset in the chunk at which the last valid block ends.

@@ -17,16 +17,16 @@ struct CoalescingPass: Sendable {
   /// `through` becomes the group's GC point, and all records of the chunk are at or below it. Newer chunks can also
   /// have records at or below it that arrived out of order, called *strays*, which must be coalesced too.
   ///
-  /// `reach` is the group's highest LSN in this chunk and in as many following ones as have indexes that fit in memory
-  /// together. A page that has to be written anyway is advanced as far as `reach` if possible, which saves work for
-  /// later chunks.
+  /// `reach` is the group's highest LSN in the longest series of chunks that begins with this one and whose indexes fit
+  /// in memory together. A page that has to be written anyway is advanced as far as `reach` if possible, so that the
+  /// passes over those chunks need not write it again.
   var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)]
   /// The progress of the search for strays: an index into `points`, and the last record processed.
   var stray = (point: 0, after: LSN.zero)
   /// Whether the chunk is retired when its pages are installed.
   ///
-  /// It stays if a local tail segment still needs its records. The pass then only raises the GC points of the full
-  /// segments. Tail segments on other nodes may be waiting for those GC points to rise before they discard their
+  /// The chunk stays if a local tail segment still needs its records. The pass then only raises the GC points of the
+  /// full segments. Tail segments on other nodes may be waiting for those GC points to rise before they discard their
   /// records.
   var retires = true
   /// Whether all pages are staged or installed, and the next job retires the chunk.
@@ -48,7 +48,7 @@ struct Coalescer: Sendable {
   private var pass: CoalescingPass?
   /// Whether a pass could begin when that was last checked.
   private var canCoalesce: Bool = false
-  /// The buffer for the records that the pass iterates over, while `PageReader.entries` has those of one page.
+  /// A reusable buffer for the records that the pass iterates over.
   private var passEntries: [RecordEntry] = []
   private(set) var chunksRetired: UInt64 = 0
 
@@ -115,8 +115,9 @@ struct Coalescer: Sendable {
     for span in chunk.groups {
       guard let i = state.index(of: span.group) else { continue }
       if state.segments[i].isHydrating || state.segments[i].needsRebuild { return false }
-      // Only records up to PGMRPL are coalesced, and no recovery after the epoch of that PGMRPL can void them. The
-      // truncation list of that epoch therefore suffices, even if the node has promised a later one.
+      // `isCurrent` checks that the node knows which records are void as of the epoch in which PGMRPL was set. That
+      // suffices even if the node has promised a later epoch, because only records up to PGMRPL are coalesced, and no
+      // later recovery can void them.
       guard state.isCurrent(state.segments[i].readPointEpoch, state.segments[i]) else { return false }
       if keepsLogForBackup(i, state, store) { return false }
       guard state.segments[i].kind == .full else { continue }
@@ -306,7 +307,8 @@ struct Coalescer: Sendable {
       current.isStaged = true
       return pass = current
     }
-    // A peer may have begun a page copy meanwhile. The coalesced pages then remain valid, but the chunk must stay.
+    // A peer may have begun a page copy meanwhile, and will need the records above the copy's baseline. The coalesced
+    // pages then remain valid, but the chunk must stay.
     let next = chunkToCoalesce(now: now, state, &store, &reader)
     guard !reader.isLacking else { return pass = current }
     guard let (chunk, retires) = next, chunk.sequence == current.sequence else {

@@ -18,7 +18,8 @@ struct CoalescingPace: Sendable {
   /// The number of records that may be coalesced under load; each incoming record adds `logExcess`.
   ///
   /// Each coalesced record subtracts one, which spreads the work over time. Coalescing a whole chunk at once would
-  /// occupy the disk for seconds, and the resulting drop in commits could be mistaken for an idle node.
+  /// occupy the disk for seconds, and slow down commits. The node could then mistake the drop in appends for the end of
+  /// the load, and stop deferring coalescing.
   private var credit: Int = 0
 
   /// Whether coalescing is currently deferred in favor of commits.
@@ -26,6 +27,9 @@ struct CoalescingPace: Sendable {
   /// Under load, coalescing is deferred while the log is shorter than its target length, and after that runs only as
   /// far as `credit` allows. Load does not defer coalescing on a node that has only tail segments, because such a node
   /// writes no pages and merely retires chunks.
+  ///
+  /// Coalescing is also deferred until `openingPauseEnd`. It is never deferred while the log or the disk is short of
+  /// space, or while page versions are being collected for a write to a pack.
   func defersCoalescing(_ store: borrowing NodeStore) -> Bool {
     guard store.mayDeferCoalescing, !store.pack.isCollecting else { return false }
     if wasOpened || openingPauseEnd != nil { return true }

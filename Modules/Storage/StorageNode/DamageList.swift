@@ -144,7 +144,7 @@ struct DamageList: Sendable {
       switch all[k].kind {
       case .record:
         let lsn = all[k].lsn
-        // The record has been coalesced meanwhile and is no longer needed, so the next request asks for its page.
+        // If the record has been coalesced meanwhile, it is no longer needed, so the next request asks for its page.
         if lsn <= state.segments[i].gcPoint { all[k].kind = .page }
         state.send(
           .pull(after: LSN(lsn.value - 1), through: lsn, limit: UInt32(StorageNodeLimits.pullBytes)), to: .node(peer),
@@ -183,8 +183,9 @@ struct DamageList: Sendable {
 
   /// Returns the read point at which to request a corrupt version, or nil while a chunk's index is being read.
   ///
-  /// For the newest version, this is the highest LSN to which this segment may coalesce, because the peer may already
-  /// have coalesced that far. For an older version, it is the pinned read point that needs it.
+  /// For the newest version, this is the highest LSN to which this segment may coalesce, because the peer may have
+  /// coalesced that far and could then serve no lower read point. For an older version, the result is the pinned read
+  /// point that needs that version.
   private func pointToFetch(
     _ k: Int, _ i: Int, _ state: ProtocolState, _ store: inout NodeStore, _ reads: inout ReadQueue
   ) -> LSN? {

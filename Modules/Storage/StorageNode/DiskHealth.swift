@@ -6,7 +6,7 @@ struct DiskFailure: Sendable, Equatable {
 
   /// The artificial failure with which `refuseRecords` makes a node reject new records.
   ///
-  /// It never expires. A real failure must not replace it, because the refusal would end when that failure expires.
+  /// It never expires. A real failure must not replace it, because the refusal would end when the real failure expires.
   static let refusal = DiskFailure(isFull: false, retryAt: Instant(nanoseconds: .max))
 }
 

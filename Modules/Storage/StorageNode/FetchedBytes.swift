@@ -15,7 +15,7 @@ package struct FetchedBytes: Sendable {
     case failure(StorageBackendError)
     /// The range has not been fetched.
     ///
-    /// The next job reads it, and the operation is run again.
+    /// The next job reads it if the memory budget allows, and the operation is run again.
     case lacking
     /// The range has not been fetched and the memory budget is exhausted, so the store must read it synchronously.
     case overBudget
@@ -47,7 +47,7 @@ package struct FetchedBytes: Sendable {
   /// Whether the memory budget is exhausted.
   var isFull: Bool { budget <= 0 }
 
-  /// Looks up a disk range, and adds it to the next job if it has not been fetched.
+  /// Looks up a disk range, and adds it to the next job if it has not been fetched and the budget allows.
   mutating func find(_ place: DiskRange) -> Found {
     var (low, high) = (0, pieces.count)
     while low < high {

@@ -16,14 +16,17 @@ struct FlushBlock: Hashable, Sendable {
   var number: UInt32
   /// The offset of the block in its chunk.
   ///
-  /// A page image may contain bytes that look like a block. They are rejected unless they lie at this offset.
+  /// A page image may contain bytes that look like a block. To reject such bytes, a header is accepted only if this
+  /// field equals the offset at which the header was found.
   var offset: UInt32
   /// The total size of the records that follow the header.
   var recordBytes: UInt32
   var recordCount: UInt32
   /// The highest VDL that the node knew when it wrote the block.
   var knownVDL: LSN
-  /// The number of blocks in the previous chunk, which reveals corruption at the end of that chunk.
+  /// The number of blocks in the previous chunk.
+  ///
+  /// Without it, corrupt blocks at the end of that chunk could not be distinguished from space that was never written.
   var previousFlushes: UInt32
 
   /// Returns the size of a block with `recordBytes` bytes of records, rounded up to whole sectors.

@@ -4,9 +4,10 @@ import BorealisWire
 
 /// Sends the status of each segment to its peers (protocol §9).
 ///
-/// After each change, a segment sends its status to every peer once. It then polls the peers that are not known to have
-/// the same state, at growing intervals, and stops when all of them agree. In addition, the node sends the status of
-/// one segment at a time at a slow, fixed rate, in case a peer that once agreed has since changed unnoticed.
+/// After each change, a segment sends its status to every peer once. It then *polls* the peers that are not known to
+/// have the same state, which means that it asks for their status. It polls at growing intervals until all of them
+/// agree. In addition, the node sends the status of one segment at a time at a slow, fixed rate, in case a peer that
+/// once agreed has since changed unnoticed.
 struct Gossiper: Sendable {
   private(set) var nextGossip: Instant
   private var nextIdleGossip: Instant = .zero
@@ -21,7 +22,7 @@ struct Gossiper: Sendable {
 
   /// Sends the gossip messages that are due for all segments.
   ///
-  /// - Returns: The time of the next message, or nil if a segment needs the next round.
+  /// - Returns: The time of the next message, or nil if a segment must send again in the next round, at `nextGossip`.
   mutating func gossipRound(
     now: Instant, _ state: inout ProtocolState, _ store: borrowing NodeStore, _ damages: DamageList,
     into out: inout [Outgoing]
@@ -61,8 +62,8 @@ struct Gossiper: Sendable {
     if !state.segments[i].hasAnnounced || state.segments[i].hasPendingWork || holdsLog && !store.mayDeferCoalescing
       || state.segments[i].isBehind(truncationEpoch: state.truncation.epoch)
     {
-      // Once the change is announced, the segment polls, because a peer with the same SCL does not answer plain gossip.
-      // A tail segment needs to learn its peers' SCLs before it can discard records.
+      // Once the change is announced, the segment polls, because a peer with the same SCL answers only a poll. A tail
+      // segment needs those answers, because it cannot discard records until it knows its peers' SCLs.
       gossip(i, isPoll: state.segments[i].hasAnnounced, &state, store, damages, into: &out)
       state.segments[i].schedule.announcements += 1
       return nil
@@ -87,7 +88,7 @@ struct Gossiper: Sendable {
   private func summary(of i: Int, _ state: ProtocolState) -> GossipSchedule.Summary {
     var summary = GossipSchedule.Summary()
     (summary.scl, summary.gcPoint) = (state.segments[i].scl, state.segments[i].gcPoint)
-    // Above the SCL, the VDL and PGMRPL change with the commits of other groups, and do not matter to this one.
+    // Above the SCL, the VDL and PGMRPL change with the commits of other groups, and do not matter to this group.
     (summary.durablePoint, summary.readPoint) = (
       min(state.knownVDL, summary.scl), min(state.segments[i].minReadPoint, summary.scl)
     )

@@ -22,7 +22,7 @@ struct IncomingBaseline: Sendable {
   var hasStaged = false
   /// Whether the reply needs no more work, because its contents are durable or it is outdated.
   var isDone = false
-  /// Whether this node lacks the listed version of a page in `unchanged`, so that the range must be requested again.
+  /// Whether this node's version of a page in `unchanged` is missing or too old, so the range must be requested again.
   var isOutdated = false
 
   /// Stages as many pages and removals as fit in the next job.

@@ -41,7 +41,7 @@ struct IndexRead: Sendable {
   private let position: UInt64
 
   private(set) var filter: PageFilter?
-  /// The index, or nil if the chunk's Bloom filter has excluded all requested pages or `dropIndex` was called.
+  /// The index, from the time that `perform` has read it successfully until `dropIndex` releases it.
   private(set) var index: SealedIndex?
   /// Whether the index entries were read, and not only the Bloom filter.
   private(set) var hasReadIndex = false

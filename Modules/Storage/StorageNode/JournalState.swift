@@ -27,7 +27,10 @@ package struct SegmentFacts: Hashable, Sendable {
   package var minReadPoint: LSN
   /// A combination of the bits `SegmentFacts.hydrating` and `SegmentFacts.tail`.
   package var flags: UInt32
-  /// Two volume epochs: that of `minReadPoint` in the high half, and the lowest of any record in the low half.
+  /// Two volume epochs that are packed into 64 bits; despite its type, the value is not an LSN.
+  ///
+  /// The high half is the epoch in which `minReadPoint` was set. The low half is the lowest epoch of the segment's
+  /// records.
   package var mark: LSN
   /// The end of the log when this state was recorded; `scl` depends on the blocks up to there.
   package var logEnd: LogEnd
@@ -132,9 +135,9 @@ package struct JournalState: Hashable, Sendable {
     case .truncation(let list): truncation = list
     case .retention(let new): retention = new
     case .segment(var facts):
-      // The GC point must never decrease. The entry that retires a chunk raises it, but the node keeps the old value in
-      // memory until that entry is durable. A state that is recorded meanwhile comes later in the journal, and still
-      // has the old GC point.
+      // The GC point must never decrease. The journal frame that retires a chunk raises the GC point, but the node
+      // keeps the old value in memory until that frame is durable. A segment's state that is recorded meanwhile comes
+      // later in the journal, and still has the old GC point.
       if let before = segments.first(where: { $0.group == facts.group }) {
         facts.gcPoint = max(facts.gcPoint, before.gcPoint)
       }

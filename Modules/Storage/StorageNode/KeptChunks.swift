@@ -24,9 +24,9 @@ struct RecordPlace: Hashable, Sendable {
 
 /// Counts the live page versions, and their bytes, in each slot of the log file.
 ///
-/// A chunk that holds live versions is *kept* when it is retired from the log, and its slot is freed with its last
-/// version. The counts are not stored on disk; they are computed at startup from the *page table*, which has one
-/// numbered entry (a *page table slot*) for each page version of the node.
+/// A chunk that holds live versions is *kept* when it is retired from the log, and its slot is freed when its last
+/// version is removed. The counts are not stored on disk; they are computed at startup from the *page table*, which has
+/// one numbered entry (a *page table slot*) for each page version of the node.
 struct KeptChunks: Sendable {
   private struct Chunk: Sendable {
     var (bytes, pages) = (0, 0)

@@ -34,7 +34,7 @@ package struct FlushedBlock: Sendable {
   var end: Int
   /// Offset of the block in the log file.
   var base: UInt64
-  /// Full chunks whose index the flush's sync makes durable.
+  /// The sequence numbers of the full chunks whose indexes are written, and become durable with this flush's sync.
   var sealing: [UInt64] = []
   /// Whether the block is durable; if it is not, `next` returns no records.
   package internal(set) var succeeded = false
@@ -74,7 +74,7 @@ extension LogStore {
     return (max(configuration.chunkSize, least) + 4095) & ~4095
   }
 
-  /// Returns the bytes available for records and their index entries, without subtracting the staged ones.
+  /// Returns the bytes available for records and their index entries, before the staged records are subtracted.
   private func availableBytes(_ purpose: StagePurpose) -> Int {
     let limit = purpose == .append ? slotsForAppendsNow : slotsMax
     let used = chunks.count + (active == nil ? 0 : 1)
@@ -87,7 +87,10 @@ extension LogStore {
   /// The bytes that are staged and not yet part of a flush.
   package var stagedBytes: Int { staging.count - FlushBlock.headerSize }
 
-  /// See `NodeStore.stage`.
+  /// Copies `count` verified records into the next flush, and returns their ticket.
+  ///
+  /// The result is nil if the log is full, or if `range` is empty or does not consist of `count` records of valid
+  /// length.
   mutating func stage(_ bytes: [UInt8], range: Range<Int>, count: Int, purpose: StagePurpose) -> UInt64? {
     precondition(range.lowerBound >= 0 && range.upperBound <= bytes.count)
     guard count > 0, isWhole(bytes, range, count) else { return nil }
@@ -114,11 +117,11 @@ extension LogStore {
     }
   }
 
-  /// Whether `beginFlush` would return a job.
+  /// Whether `beginFlush` has work to do, although it may then find that the log has no free slot.
   var hasFlush: Bool { flight == nil && (hasBlock || hasWrittenChunks) }
   private var hasBlock: Bool { !isBlocked && staging.count > FlushBlock.headerSize }
 
-  /// See `NodeStore.nextFlush`.
+  /// Returns the operations of the next flush, or nil if a flush is in progress or nothing can be written or synced.
   mutating func beginFlush(knownVDL: LSN) -> [StorageOperation]? {
     guard flight == nil else { return nil }
     let sealing = writtenChunks
@@ -233,7 +236,7 @@ extension LogStore {
     active = nil
   }
 
-  /// See `NodeStore.endFlush`.
+  /// Ends the flush in progress and returns its block; if the flush has failed, the block's records are dropped.
   mutating func endFlush(succeeded: Bool) -> FlushedBlock {
     guard var block = flight else { preconditionFailure("no flush is in progress") }
     flight = nil

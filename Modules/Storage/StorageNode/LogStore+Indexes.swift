@@ -93,7 +93,7 @@ extension LogStore {
     while let sequence = losses.popLast() {
       guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { continue }
       chunks[i].isLossHandled = true
-      // Another job may have cached the index while it was intact, and that copy still lists the lost records.
+      // A read job may have cached the index before it became corrupt, and that copy still lists the lost records.
       chunks[i].loaded = nil
       return chunks[i].groups.map(\.group)
     }

@@ -55,7 +55,8 @@ extension LogStore {
     }
     loads.idleChecks = loads.recent.bytes < chunkSize / 64 ? loads.idleChecks + 1 : 0
     loads.recent = (0, 0)
-    // An idle log keeps one free slot, so that the next commits do not wait for preallocation.
+    // An idle log releases the disk space of its free slots. It keeps one, so that the next commits do not wait for
+    // preallocation.
     while isQuiet, freeSpace == .enough, freeSlots.count > 1 {
       let slot = freeSlots.removeFirst()
       emptied.removeAll { $0 == slot }
@@ -75,7 +76,7 @@ extension LogStore {
     guard loads.isLoading, chunks.count < slotsMax else { return nil }
     return loads.vacated.popLast() ?? takeHollowSlot()
   }
-  /// Returns a slot without disk space, or nil while preallocation at the end of the file is outstanding.
+  /// Returns a hollow slot or adds a slot to the file, or returns nil if a pending preallocation prevents adding one.
   mutating func takeHollowSlot() -> UInt32? {
     if let slot = loads.hollow.popLast() { return slot }
     // Preallocation starts at the end of the file, so it would skip a slot that still awaits preallocation if a write

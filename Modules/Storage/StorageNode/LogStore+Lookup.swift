@@ -194,7 +194,7 @@ extension LogStore {
     }
   }
 
-  /// Appends at least one record, and more in order until `limit` bytes are reached; returns their number.
+  /// Appends the records of `entries` in order until `limit` bytes are reached or exceeded, and returns their number.
   ///
   /// Records that are less than `gap` bytes apart in the file are read with one call. Reading stops before a corrupt
   /// record, and throws only if that record is the first of `entries`.

@@ -58,8 +58,8 @@ extension LogStore {
         sequence: candidate.sequence, slot: candidate.slot, used: scanned.used, flushes: scanned.flushes,
         written: max(scanned.written, index.count), previousFlushes: scanned.previousFlushes)
       report.scannedRecords += index.count
-      // A chunk that has lost blocks at its end is closed. A new block would otherwise take the position of a lost one,
-      // and the next startup would not detect the loss.
+      // A chunk that has lost blocks at its end accepts no further blocks. A new block would otherwise take the
+      // position of a lost one, and the next startup would not detect the loss.
       let isWhole = isLast && !isCut && candidate.sequence >= stated.chunk
       if !isWhole || scanned.used + IndexBlock.size(max(scanned.written, index.count)) > chunkSize { closeActive() }
     }
@@ -76,7 +76,8 @@ extension LogStore {
     loads.hollow = blank.reversed().filter { slotSequence[Int($0)] == 0 && Int($0) < slotCount - 1 }
     let hollow = Set(loads.hollow)
     let unused = (0..<UInt32(slotCount)).filter { slotSequence[Int($0)] == 0 && !hollow.contains($0) }
-    // Slots beyond the log's limit held page versions, and their disk space has yet to be released.
+    // The file can have more slots than the log's limit, because kept chunks and packs also occupy slots. The unused
+    // slots that the log does not need go to `vacated`, so that their disk space is released.
     let needed = max(0, slotsMax - chunks.count - (active == nil ? 0 : 1))
     (freeSlots, loads.vacated) = (unused.prefix(needed).reversed(), Array(unused.dropFirst(needed)))
   }

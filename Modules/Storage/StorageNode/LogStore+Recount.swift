@@ -5,9 +5,9 @@ import BorealisStorageBackend
 //
 // The log counts a page's changes as they arrive, so that a frequently changed page gets versions ahead of read points
 // (`AheadVersionWriter`). The counts and the list of such *busy* pages exist only in memory, and are discarded for a
-// group that has no full segment here. After a restart, and when a segment becomes full or is created again, the
-// records that are already in the log must therefore be counted again. Otherwise a page that stops changing would never
-// get a version.
+// group that has no full segment here. After a restart, and when a tail segment becomes a full segment or a segment is
+// created again, the records that are already in the log must therefore be counted again. Otherwise a busy page that
+// has stopped changing would never get such a version.
 
 /// The progress of counting changes in sealed chunks.
 struct Recount: Sendable {
@@ -19,13 +19,14 @@ struct Recount: Sendable {
   var cursor = 0
   /// Whether counting is in progress.
   ///
-  /// Counting starts only when coalescing cannot retire the chunks. The records of a retired chunk have been applied to
-  /// their pages, so they need not be counted. Counting stops at an error.
+  /// Counting does not start while coalescing is working on the log or is only deferred, because coalescing may retire
+  /// the chunks. The records of a retired chunk have been applied to their pages, so they need not be counted. Counting
+  /// stops at an error.
   var isRunning = false
 }
 
 extension LogStore {
-  /// Whether the log has enough records for any page to need a version.
+  /// Whether the log has enough records for any page to be busy.
   private var mayHaveBusyPages: Bool {
     chunks.reduce(index.count) { $0 + $1.recordCount } >= configuration.changesPerVersion
   }

@@ -3,7 +3,7 @@ import BorealisStorageBackend
 import BorealisWire
 
 extension LogStore {
-  /// The next chunk to seal, which means writing its index and then recording it in the journal.
+  /// The next chunk to seal; sealing writes the chunk's index, syncs it, and then records the chunk in the journal.
   ///
   /// Chunks are sealed in order, so that no unsealed chunk is below the highest sealed sequence number.
   private var firstUnsealed: Int? { chunks.firstIndex { !$0.isSealed } }

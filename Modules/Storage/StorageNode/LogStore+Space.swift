@@ -14,8 +14,8 @@ enum FreeSpaceLevel: Sendable {
 extension LogStore {
   /// Closes the active chunk early if coalescing its discard records would free at least one chunk's worth of pages.
   ///
-  /// The chunk stays open if the log is half full, because such a log is coalesced soon anyway. It also stays open if
-  /// there is no free slot for the next chunk.
+  /// The chunk stays open if the log is at least half full, because such a log is coalesced soon anyway. It also stays
+  /// open if there is no free slot for the next chunk.
   mutating func endChunkForDiscards() {
     guard flight == nil, let active, active.flushes > 0, !freeSlots.isEmpty,
       fullness < StorageNodeLimits.urgentLogFullness
@@ -35,7 +35,7 @@ extension LogStore {
   /// Whether free slots should release their disk space.
   var wantsEmptying: Bool { freeSpace != .enough && emptying.isEmpty && !slotsToEmpty.isEmpty }
   private var slotsToEmpty: [UInt32] {
-    // The lowest slots keep their space, because they are used first.
+    // `freeSlots` is in descending order, so the lowest slots keep their space; new chunks use those first.
     Array(freeSlots.filter { !emptied.contains($0) }.dropLast(slotsKept))
   }
   mutating func beginEmptying() -> [StorageOperation] {

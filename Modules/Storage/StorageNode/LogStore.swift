@@ -9,7 +9,8 @@ package struct ChunkSummary: Hashable, Sendable {
   package var recordCount: Int
   /// The LSN range of each group's records, ordered by group.
   ///
-  /// If a group's highest records are void, its `maxLSN` is lowered to the start of the truncation range.
+  /// If a group's highest records are void, its `maxLSN` is lowered to the start of the truncation range, but not below
+  /// its `minLSN`.
   package var groups: [ChunkGroup]
 }
 
@@ -23,8 +24,9 @@ package struct ChunkSummary: Hashable, Sendable {
 /// - *Retired*: its records have been coalesced or are no longer needed. Its slot is reused unless it still holds page
 ///   versions (see `LogStore+Loads`).
 ///
-/// Lookups return the records of all chunks that were passed to `insert` and are not void under `truncation`. If the
-/// index of a sealed chunk has to be read first, `fetched.isLacking` becomes true and the result is incomplete.
+/// Lookups search all chunks, and return the indexed records that are not void under `truncation`. If the index of a
+/// sealed chunk has to be read from the disk first, the result is incomplete. The lookup reports this through
+/// `isLacking` of the `FetchedBytes` that its caller passes.
 package struct LogStore: ~Copyable, Sendable {
   /// The progress of sealing a full chunk.
   ///
@@ -120,7 +122,7 @@ package struct LogStore: ~Copyable, Sendable {
   /// The free slots whose disk space has been released, and those whose space is being released.
   var (emptied, emptying): ([UInt32], [UInt32]) = ([], [])
   var loads = LoadSlots()
-  /// Whether a writer has sent a compressed image, which shows that the volume's format level allows them.
+  /// Whether `insert` has seen a compressed record, which shows that the volume's format level allows compression.
   var hasCompressedRecords = false
   /// The number of discard records among the first `scanned` records of the active chunk.
   var discards: (chunk: UInt64, scanned: Int, count: Int) = (0, 0, 0)
@@ -269,7 +271,7 @@ package struct LogStore: ~Copyable, Sendable {
   private var indexesTogether: Int { configuration.indexMemory / 4 * 3 }
   /// The length of the log as a multiple of the length that coalescing aims for, rounded down.
   ///
-  /// That length is an eighth of the limit, or less if the indexes would not fit into memory.
+  /// Coalescing aims for an eighth of `logLimit`, or less if the indexes of that much log exceed `indexesTogether`.
   var excess: Int {
     var bytes = 0
     for chunk in chunks { bytes += SealedIndex.memory(chunk.recordCount) }
@@ -303,7 +305,8 @@ package struct LogStore: ~Copyable, Sendable {
 
   /// The durable end of the log.
   ///
-  /// It is unknown while the log has no blocks, in which case no SCL depends on it.
+  /// While the log has no flush blocks, the value is `LogEnd()`, which stands for an unknown end. That is harmless,
+  /// because no SCL then depends on records in the log.
   package var end: LogEnd {
     if let active, active.flushes > 0 { return LogEnd(chunk: active.sequence, blocks: active.flushes) }
     return chunks.last.map { LogEnd(chunk: $0.sequence, blocks: $0.flushes) } ?? LogEnd()
@@ -313,7 +316,7 @@ package struct LogStore: ~Copyable, Sendable {
 
   func position(of slot: UInt32) -> UInt64 { UInt64(slot) * UInt64(chunkSize) }
 
-  /// Takes the lowest free slot, a slot without disk space, or a new one; returns nil if the log is at its limit.
+  /// Takes an unused slot, or else adds a slot to the file; returns nil if the log is at its limit.
   mutating func takeSlot() -> UInt32? {
     if emptied.isEmpty, let slot = freeSlots.popLast() { return slot }
     // Prefer slots that still have their disk space.
@@ -343,7 +346,7 @@ package struct LogStore: ~Copyable, Sendable {
     freeSlots.isEmpty && emptying.isEmpty && !loads.isLoading
       && ownSlots < (reservesSpace ? min(slotsMax, 5) : slotsMax)
   }
-  /// Returns the operations that preallocate all slots, and one more slot if none is free.
+  /// Returns the operations that preallocate all slots, including an additional one if `wantsSlot` is true.
   mutating func beginReserve() -> [StorageOperation] {
     var operations: [StorageOperation] = []
     if wantsSlot, let slot = loads.hollow.popLast() {

@@ -3,7 +3,7 @@ import BorealisWire
 
 /// The header of a file of acknowledged commits that a storage node has and that a recovery did not find.
 ///
-/// This happens only if a disk that the recovery relied on was rolled back to an older copy.
+/// A recovery misses such commits only if a disk that it relied on was rolled back to an older copy.
 ///
 /// Encoded log records follow the header. `Modules/Storage/Formats-Node.md` has the byte table.
 package struct LostCommits: Hashable, Sendable {

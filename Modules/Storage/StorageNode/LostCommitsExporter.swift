@@ -20,7 +20,7 @@ private struct LostCommitsExport: Sendable {
 /// writer. It then ignores all messages, and adopts the list only after its driver has saved those commits. The
 /// unacknowledged tail after a crash lies above every VDL, so it is discarded as usual.
 struct LostCommitsExporter: Sendable {
-  /// The shortest time between two journal writes that only record VDL.
+  /// The shortest time between two journal writes that only record the VDL, in nanoseconds.
   private static let vdlRecordInterval: UInt64 = 1_000_000_000
 
   /// Whether the driver saves acknowledged commits that a recovery has voided.
@@ -45,7 +45,8 @@ struct LostCommitsExporter: Sendable {
       state.configuration.plantedBug == .reportUnacknowledgedTail
       ? state.segments.map(\.scl).max() ?? .zero : state.knownVDL
     // A VDL that came from a recovery does not prove that commits were acknowledged, because a concurrent recovery may
-    // supersede it with a lower one. Only a VDL above the start of the last known truncation range therefore counts.
+    // choose a lower VDL. The last known truncation range starts right above the VDL of its recovery, so only a higher
+    // VDL counts, which has come from a writer.
     guard keepsLostCommits, durable > state.truncation.ranges.last?.after ?? .zero,
       let range = list.ranges.first(where: { $0.contains(durable) }),
       state.segments.contains(where: { $0.scl > range.after })
@@ -107,9 +108,9 @@ struct LostCommitsExporter: Sendable {
     image[..<size].withUnsafeBytes { header.encode(payload: $0, into: &bytes) }
   }
 
-  /// Lets the node continue, unless lost commits have been coalesced into its pages.
+  /// Lets the node continue, unless lost commits may have been coalesced into its pages.
   ///
-  /// A node with such pages must be stopped and replaced.
+  /// Coalescing cannot be undone, so a node with such pages must be stopped and replaced.
   ///
   /// - Returns: Whether the node continues.
   mutating func lostCommitsWereSaved(_ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
@@ -122,7 +123,7 @@ struct LostCommitsExporter: Sendable {
     return true
   }
 
-  /// Lowers the read points that were among the saved commits, when the list that voids them is adopted.
+  /// Lowers each PGMRPL and the recorded VDL to before the lost commits, when the list that voids them is adopted.
   mutating func forgetLostCommits(_ state: inout ProtocolState) {
     guard let after = lostCommits.take()?.header.after else { return }
     for i in state.segments.indices { state.segments[i].minReadPoint = min(state.segments[i].minReadPoint, after) }

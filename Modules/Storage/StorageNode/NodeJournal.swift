@@ -10,8 +10,9 @@ import BorealisWire
 /// always belongs to a complete file.
 ///
 /// After a failed write or sync, the data is *in doubt*: it may or may not be durable. A frame in doubt is overwritten,
-/// at the same offset and with the same number, before any other work. A header in doubt is destroyed before anything
-/// is appended to the live file.
+/// at the same offset and with the same number, before the journal does any other work. A header in doubt is destroyed
+/// before anything is appended to the live file, because a restart could otherwise choose the other file and miss the
+/// new frames.
 struct NodeJournal: Sendable {
   /// The state of a compaction in progress.
   struct Compaction: Sendable {

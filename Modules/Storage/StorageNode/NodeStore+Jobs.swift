@@ -98,8 +98,8 @@ extension NodeStore {
       journal.endAppend(succeeded: succeeded)
       if succeeded {
         applyDurableFacts(done.facts)
-        // The journal is writable again. Queued facts no longer wait after their earlier failure, so that they are
-        // written before any job that depends on them.
+        // The journal is writable, so jobs that write facts are resumed if a failure has suspended them. The queued
+        // facts are then written before any job that depends on them.
         waiting &= ~(1 << UInt16(BackgroundOutcome.Kind.facts.rawValue))
       }
     case .reserve: log.endReserve()
@@ -132,7 +132,8 @@ extension NodeStore {
         for fact in done.factsWithPages { journal.state.apply(fact) }
         outcome.retired = done.retired
       } else {
-        // The retirements staged meanwhile may depend on pages of the failed job.
+        // Chunks that were staged for retirement meanwhile must stay, because their records may be needed for the page
+        // versions that the failed job did not install.
         retires.removeAll()
       }
     case .compaction: journal.endCompactionStep(succeeded: succeeded)

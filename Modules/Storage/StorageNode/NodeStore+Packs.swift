@@ -11,9 +11,10 @@ import BorealisWire
 //
 // Only the log lane may sync the log file, because a write error is reported to only one sync. If another lane received
 // the error, a concurrent flush of the log could appear to succeed although its data was lost. The log lane therefore
-// writes the pack, and the background lane installs the versions afterward. The page file still takes tombstones,
-// versions ahead of read points, and all versions while the disk is nearly full, because the page file can reuse each
-// freed slot at once.
+// writes the pack, and the background lane installs the versions afterward.
+//
+// Tombstones and versions ahead of read points go to the page file instead. So do all versions while the disk is nearly
+// full, because the page file can reuse the space of each freed version at once.
 
 /// The pack that is being filled.
 struct PagePack: Sendable {
@@ -99,7 +100,9 @@ extension NodeStore {
     return record
   }
 
-  /// Closes the open pack if a third of it holds superseded versions, so that cleaning can return its space.
+  /// Closes the open pack if the disk is nearly full or the pack is sparse, so that cleaning can return its space.
+  ///
+  /// A pack is sparse if superseded versions take at least a third of its written bytes and a sixteenth of its slot.
   mutating func closeSparsePack() {
     guard let slot = pack.slot, pack.bytes.isEmpty else { return }
     pack.bytes = []
@@ -132,7 +135,7 @@ extension NodeStore {
     _ = log.endFlush(succeeded: succeeded)
     pack.phase = .written
     guard !succeeded else { return nil }
-    // Beginning a page job and failing it at once returns the slots of the staged versions.
+    // Beginning a page job and failing it at once frees the page file's slots that the staged versions had taken.
     _ = pages.beginJob()
     _ = pages.endJob(succeeded: false)
     retires.removeAll()

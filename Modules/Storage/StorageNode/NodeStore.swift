@@ -202,7 +202,7 @@ package struct NodeStore: ~Copyable, Sendable {
 
   // MARK: Log lane
 
-  /// Copies `count` encoded records of one group into the next flush, and returns a ticket.
+  /// Copies `count` encoded records of one group into the next flush, and returns the batch's sequence number (ticket).
   ///
   /// The caller must have verified the records. The result is nil if the log is full or a record is longer than
   /// `log.recordLengthMax`. A batch may be split across blocks, and is complete when the `completedTicket` of a
@@ -236,7 +236,8 @@ package struct NodeStore: ~Copyable, Sendable {
   /// same job frees the versions that are neither the newest nor visible at one of the pinned read points in `pins`. A
   /// version with the same LSN is replaced, which is how corruption is repaired.
   ///
-  /// Returns false if the job is full or a page job is in progress; the caller must retry after that job.
+  /// Returns false if the next job is full, if it already has a version of the page that cannot be replaced, or if a
+  /// page job is in progress. The caller must then retry after the job has ended.
   package mutating func stagePage(
     _ group: ProtectionGroupID, _ page: PageID, lsn: LSN, image: UnsafeRawBufferPointer?, pins: [LSN]
   ) -> Bool {
@@ -262,8 +263,9 @@ package struct NodeStore: ~Copyable, Sendable {
   }
   /// Whether a full chunk is waiting to be sealed.
   ///
-  /// The caller should first record each segment's SCL in a `.segment` fact. At startup, the node recomputes an SCL
-  /// from the records above the recorded value, so it then need not examine the records of this chunk.
+  /// Before the chunk is sealed, the caller should record each segment's SCL in a `.segment` fact. At startup, the node
+  /// recomputes an SCL from the records above the recorded value, so it then need not examine the records of this
+  /// chunk.
   package var wantsSealing: Bool { log.chunkToSeal != nil }
   /// Whether the log and the disk have enough free space for coalescing to be deferred.
   var mayDeferCoalescing: Bool { log.fullness < StorageNodeLimits.urgentLogFullness && log.freeSpace == .enough }

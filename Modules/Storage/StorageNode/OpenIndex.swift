@@ -32,9 +32,9 @@ struct OpenIndex: Sendable {
   /// The hash table of each page's newest entry; its size is a power of two, and empty buckets hold `none`.
   private var table: [UInt32]
   private var pageCount = 0
-  /// A bitmap over page hashes that excludes pages without probing the table.
+  /// A bitmap over page hashes, in which a clear bit proves that a page has no entry.
   ///
-  /// Most pages that a scan reads have no records in the chunk.
+  /// It saves most probes of the table during a scan, because most scanned pages have no records in the chunk.
   private var marks = [UInt64](repeating: 0, count: 1024)
   private var lastRun = 0
 

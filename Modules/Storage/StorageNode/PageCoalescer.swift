@@ -13,7 +13,7 @@ struct PageCoalescer: Sendable {
     case jobFull, failed
   }
 
-  /// The groups for which coalescing has staged the removal of pages, until that job has ended.
+  /// The groups with staged removals of pages; the list is cleared when the job that performs the removals has ended.
   private(set) var discarding: [ProtectionGroupID] = []
   // Counters for `StorageNodeStatistics`.
   private(set) var pagesCoalesced: UInt64 = 0
@@ -24,7 +24,10 @@ struct PageCoalescer: Sendable {
   /// Stages the version of a page as of `through`, and the earlier versions that pinned read points need.
   ///
   /// If the method needs data that has not been read from the disk yet, it notes the reads for a read job, stages
-  /// nothing, and reports success. The caller detects this by `reader.isLacking`, and calls it again after the job.
+  /// nothing, and reports success. The caller detects this by `reader.isLacking`, and calls the method again after the
+  /// job.
+  ///
+  /// `i` is the index of the segment, and `chunk` is the sequence number of the chunk that is being coalesced, if any.
   /// `mayBeWhole` indicates that a record may replace the whole page, in which case the stored version need not be
   /// read.
   mutating func coalescePage(
@@ -79,7 +82,9 @@ struct PageCoalescer: Sendable {
     return .done
   }
 
-  /// Coalesces a page without reading its stored version, or returns nil unless a record replaces the whole page.
+  /// Coalesces a page without reading its stored version, or returns nil if this shortcut does not apply.
+  ///
+  /// Among other conditions, a record must replace the whole page, and no read point may be pinned.
   private mutating func coalesceReplacedPage(
     _ i: Int, _ id: PageID, through: LSN, chunk: UInt64, _ state: ProtocolState, _ store: inout NodeStore,
     _ reader: inout PageReader
@@ -129,7 +134,8 @@ struct PageCoalescer: Sendable {
 
   /// Stages the removal of a discarded page, or returns nil if the page needs a tombstone instead.
   ///
-  /// A tombstone is needed while other chunks have earlier records of the page, which would otherwise make it reappear.
+  /// A tombstone is needed while chunks other than `chunk` have records of the page up to `through`. Without the
+  /// tombstone, applying those records would make the page reappear.
   private mutating func drop(
     _ key: PageStore.Key, through: LSN, chunk: UInt64, _ store: inout NodeStore, _ reader: inout PageReader
   ) -> CoalescingOutcome? {
@@ -151,8 +157,8 @@ struct PageCoalescer: Sendable {
 
   /// Reads the version from which coalescing starts into `reader.page`, or returns nil if it cannot be read.
   ///
-  /// It prefers a version ahead of read points (`AheadVersionWriter`) at or below `through`, unless there are pinned
-  /// read points, which may need the versions in between.
+  /// It prefers a version ahead of read points (`AheadVersionWriter`) at or below `through`. If read points are pinned,
+  /// it starts from the ordinary version instead, because a pin may need the page at an LSN between the two versions.
   private func readBaseVersion(
     _ i: Int, _ id: PageID, through: LSN, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
   ) -> (page: StoredPage, isAhead: Bool)? {

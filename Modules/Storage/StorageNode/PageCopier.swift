@@ -11,9 +11,9 @@ import BorealisWire
 /// Some pages may already have been coalesced beyond the baseline; the receiver later skips each record whose LSN is
 /// not above that of its page.
 ///
-/// Each request lists the pages that the segment already has, and the source omits a listed page unless it has a
-/// version with a higher LSN. A copy that starts again, after a restart or with another source, therefore transfers no
-/// page twice.
+/// A request normally lists the pages that the segment already has, and the source omits a listed page unless it has a
+/// version with a higher LSN. A copy that starts again, after a restart or with another source, therefore does not
+/// transfer unchanged pages again.
 struct PageCopier: Sendable {
   /// Pages from peers that are not durable yet, at most one reply for each group; the first is being staged.
   private var incoming: [IncomingBaseline] = []
@@ -29,7 +29,10 @@ struct PageCopier: Sendable {
   /// The group whose received pages are being installed.
   var installingGroup: ProtectionGroupID? { incoming.first?.group }
 
-  /// Begins a copy, unless one is in progress or the node has reached its limit of concurrent copies.
+  /// Begins a copy for the segment at index `i` if possible.
+  ///
+  /// No copy begins if the segment already has one in progress, the node's log has failed, or no member can be the
+  /// source. A full segment is also subject to the node's limit of concurrent copies.
   mutating func hydrate(
     _ i: Int, from source: NodeID, now: Instant, _ state: inout ProtocolState, _ store: borrowing NodeStore,
     into out: inout [Outgoing]
@@ -142,8 +145,9 @@ struct PageCopier: Sendable {
 
   /// Lists the next pages that the segment has; nil if it has none, or if pages cannot be compared.
   ///
-  /// The list has twice as many pages as the last reply covered. It grows while pages are unchanged, and it stays short
-  /// while most pages differ.
+  /// Within fixed bounds, the list has twice as many pages as the last reply covered. A reply has a limited size, and
+  /// covers more pages if it can omit their images. The list therefore grows while pages are unchanged, and it stays
+  /// short while most pages differ.
   private func heldPages(
     _ i: Int, _ copy: Segment.Hydration, _ state: ProtocolState, _ store: borrowing NodeStore
   ) -> PageList? {
@@ -171,9 +175,9 @@ struct PageCopier: Sendable {
     guard let i = state.index(of: header.group), var copy = state.segments[i].hydration,
       header.sender == .node(copy.source), copy.deadline != nil
     else { return nil }
-    // Only the next part of this copy, or the first part of a copy with another baseline, is accepted. A page that a
-    // reply should cover but omits counts as discarded, so accepting a reply for another position could delete valid
-    // pages.
+    // Only the next part of this copy, or the first part of a copy with another baseline, is accepted. A page in the
+    // reply's range that the reply neither contains nor lists as unchanged counts as discarded, so accepting a reply
+    // for another position could delete valid pages.
     guard batch.cursor == (baseline == copy.baseline ? copy.cursor : nil) else { return nil }
     state.segments[i].pace.received(bytes: bytes, now: now)
     if !state.segments[i].isHydrating, baseline <= state.segments[i].scl {

@@ -9,7 +9,7 @@ import BorealisWire
 struct PageCopySource: Sendable {
   private(set) var baselinePagesSent: UInt64 = 0
 
-  /// Sends the next pages after `cursor`, without the images of those that `held` shows the peer to have.
+  /// Sends the next pages after `cursor`, omitting the images that the peer already has according to its list `held`.
   ///
   /// - Returns: The reason for rejecting the request, if any.
   mutating func sendPages(

@@ -1,10 +1,10 @@
 /// The slots of the newest versions of one object's pages in one group, ordered by page index.
 ///
-/// Consecutive pages share a block, which takes about five bytes for each page when it is full. The slowest operation
-/// inserts or removes one element of the array of blocks. The length of that array is limited by the size of a
-/// protection group.
+/// Each range of 64 pages shares a block, and a full block takes about five bytes per page. An update at worst inserts
+/// or removes one block, which shifts the following blocks. That cost is bounded, because a protection group has a
+/// limited number of pages.
 struct PageHeads: Sendable {
-  /// The pages from `64 * number` on.
+  /// The 64 pages from index `64 * number` on, where `number` is the block's entry in `numbers`.
   private struct Block: Sendable {
     /// One bit for each page that has a slot.
     var present: UInt64 = 0

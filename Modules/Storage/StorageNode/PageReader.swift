@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// The state of a page at a read point; its contents are in `PageReader.page`.
+/// The state of a page at a read point; the page's contents are in `PageReader.page`.
 enum PageState: Sendable, Equatable {
   /// All visible changes up to `lsn` are in `PageReader.page`.
   case present(lsn: LSN)
@@ -18,6 +18,9 @@ enum PageState: Sendable, Equatable {
 ///
 /// Results are left in buffers that are reused, so they are valid only until the next call. Corrupt data is added to
 /// `damages`. If a read job has yet to fetch some data, `isLacking` becomes true and the results must not be used.
+///
+/// A record is *visible* if it is neither void nor outside `Retention.visible`. The parameter `i` is the index of a
+/// segment in `ProtocolState.segments`.
 struct PageReader: Sendable {
   var reads: ReadQueue = ReadQueue()
   var damages: DamageList

@@ -1,8 +1,8 @@
 import BorealisCore
 import BorealisStorageBackend
 
-// The storage of versions ahead of read points, which are cached page images as of an LSN that may be above PGMRPL and
-// therefore cannot be coalesced yet (see `AheadVersionWriter`).
+// The storage of versions ahead of read points, which are additional page images as of an LSN that may be above PGMRPL
+// (see `AheadVersionWriter`). Unlike coalesced versions, they do not replace any log records.
 //
 // They are stored beside the coalesced versions, under the group's ID with the highest bit set. Code that handles
 // coalesced versions can therefore ignore them, and a release that does not know them drops them as pages of an unknown

@@ -106,7 +106,7 @@ extension PageStore {
         if !isNeeded, freeing.insert(slot).inserted { stagedFrees.append(slot) }
         continue
       }
-      // Start only at a page's newest version, so that each list is walked once.
+      // A page's versions are linked from newest to oldest. Start only at the newest, so that each is visited once.
       guard let page = table.contents(slot), table.head(page.group, page.page) == slot,
         stagedPlaces[Key(group: page.group, page: page.page)] == nil
       else { continue }
@@ -192,7 +192,7 @@ extension PageStore {
 
   // MARK: Releasing disk space
 
-  /// Whether enough slots have been freed to search for disk space to release.
+  /// Whether a search for disk space to release is in progress, or enough slots have been freed to start one.
   var wantsRelease: Bool {
     if table.isReleasing { return true }
     let bytes = table.freedSlots * slotSize

@@ -52,7 +52,7 @@ package struct PageStore: ~Copyable, Sendable {
   ///
   /// The dictionary is never iterated, because its order is not deterministic.
   var stagedPlaces: [Key: Int] = [:]
-  /// Slots to free besides those that staged versions supersede.
+  /// The slots to free in addition to the slots in each staged version's `freed`.
   var stagedFrees: [UInt32] = []
   /// All slots that the next job frees; this set is never iterated either.
   var freeing: Set<UInt32> = []
@@ -117,7 +117,9 @@ package struct PageStore: ~Copyable, Sendable {
     return try read(slot, wanted, into: buffer, from: &fetched).get()
   }
 
-  /// Replaces `bytes` with the verified record of a version in the log file, unless it has yet to be fetched.
+  /// Replaces `bytes` with the verified record of a version in the log file.
+  ///
+  /// If a read job has yet to fetch the record, `bytes` is left empty.
   func readRecord(of version: InstalledPage, into bytes: inout [UInt8], from fetched: inout FetchedBytes)
     throws(StoreReadError)
   {

@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// The in-memory index from page versions to slots, which takes 32 bytes per slot and about 5 bytes per page.
+/// The in-memory index from page versions to slots, which takes 32 bytes per slot and 5 to 6 bytes per page.
 ///
 /// A *space* holds the pages of one object in one group. The versions of a page form a list from the newest to the
 /// oldest, which nearly always has one element. Except for the replay of the journal at startup and `checkInvariants`,
@@ -84,7 +84,9 @@ struct PageTable: Sendable {
   static let slotsPerStep = 1 << 18
 
   private var slots = SlotList()
-  /// The spaces by number; empty ones are reused, because objects are created and deleted with database files.
+  /// The spaces by number.
+  ///
+  /// The entries of empty spaces are reused, or the array would grow with every database file that is ever created.
   private var spaces: [Space] = []
   private var freeSpaces: [UInt32] = []
   /// The number of each space.
@@ -92,7 +94,7 @@ struct PageTable: Sendable {
   /// The dictionary is never iterated, because its order is not deterministic.
   private var spaceNumbers: [SpaceKey: UInt32] = [:]
   private var totals: [GroupTotal] = []
-  /// The position of each group in `totals`; this dictionary is never iterated either.
+  /// The position of each group in `totals`; like `spaceNumbers`, it is never iterated.
   private var totalPlaces: [ProtectionGroupID: Int] = [:]
   /// Free slots that may take space in the page file.
   private var freeSlots = SlotSet()
@@ -103,13 +105,13 @@ struct PageTable: Sendable {
   private(set) var pageCount = 0
   /// The number of slots that hold versions ahead of read points (see `PageStore+Ahead`), over all groups.
   private(set) var aheadSlots = 0
-  /// The number of slots freed since disk space was last released.
+  /// The number of slots that were added to `freeSlots` since the last search for disk space to release began.
   private(set) var freedSlots = 0
-  /// The slot at which the search for space to release continues, or 0 if no search is in progress.
+  /// The slot at which the search for disk space to release continues, or 0 if no search is in progress.
   private var releaseCursor = 0
   /// Whether the last `trim` has stopped after `slotsPerStep` slots, so that more free slots may remain at the end.
   private var isTrimming = false
-  /// Whether a search for space to release is in progress.
+  /// Whether a search for disk space to release is in progress.
   var isReleasing: Bool { releaseCursor > 0 || isTrimming }
 
   var slotCount: Int { slots.count }
@@ -281,7 +283,7 @@ struct PageTable: Sendable {
     freedSlots = freeSlots.count
   }
 
-  /// Removes the trailing free slots if there are at least `least`, and returns whether it did.
+  /// Removes up to `slotsPerStep` trailing free slots if there are at least `least`, and returns whether it did.
   mutating func trim(least: Int) -> Bool {
     var end = slots.count
     while end > max(0, slots.count - Self.slotsPerStep), slots[end - 1].space == Self.free { end -= 1 }

@@ -31,7 +31,8 @@ struct ProtocolState: Sendable {
   /// The sequence number (see `NodeStore.record`) of the last fact on which acknowledgements and replies depend.
   private(set) var barrier: UInt64 = 0
 
-  /// Restores the state from the journal; the SCLs do not yet include the records that were flushed after it.
+  /// Restores the state from the journal; the SCLs do not yet include the records that were flushed after its last
+  /// entry.
   init(
     id: NodeID, volume: VolumeID, configuration: StorageNodeConfiguration, durable: JournalState, report: OpeningReport
   ) {
@@ -84,12 +85,13 @@ struct ProtocolState: Sendable {
   ///
   /// The promise takes effect in memory immediately, and replies wait until it is durable (`barrier`).
   ///
-  /// A new epoch does not reset PGMRPL, but raises it to the VDL known here. This is safe because the records up to a
-  /// VDL are on write quorums, so any later recovery finds at least that VDL, and the next writer and its readers start
-  /// there. Instances with lower read points belong to an older epoch and are now rejected. It also prevents a
-  /// deadlock. An old reader's low read point may have kept the log from being coalesced until it is full. The recovery
-  /// needs space in the log for the records that this node lacks, but the next writer could raise PGMRPL only after
-  /// that recovery.
+  /// A new epoch raises PGMRPL to `settledVDL`. This is safe because the records up to a VDL are on write quorums, so
+  /// any later recovery finds at least that VDL, and the next writer and its readers start there. Instances with lower
+  /// read points belong to an older epoch and are now rejected.
+  ///
+  /// Raising PGMRPL prevents a deadlock. An old reader's low read point may have kept the log from being coalesced
+  /// until it is full. The recovery needs space in the log for the records that this node lacks, but the next writer
+  /// could raise PGMRPL only after that recovery.
   ///
   /// PGMRPL is not raised for a segment that lacks the truncation list of the previous epoch, because it may have void
   /// records below the VDL.
@@ -123,6 +125,8 @@ struct ProtocolState: Sendable {
   }
 
   /// Records the sender of a writer's message as the recipient of acknowledgements, and adopts its VDL and PGMRPL.
+  ///
+  /// The VDL and PGMRPL are ignored unless `isCurrent` is true for that writer's epoch.
   mutating func recordWriter(_ i: Int, _ header: MessageHeader, vdl: LSN, minReadPoint: LSN) {
     if header.volumeEpoch >= segments[i].writerEpoch {
       segments[i].writer = header.sender
@@ -150,7 +154,7 @@ struct ProtocolState: Sendable {
     settledVDL = max(settledVDL, vdl)
   }
 
-  /// Lowers a VDL that lies in a truncation range to the start of that range.
+  /// Lowers a VDL that lies in a truncation range to the LSN just before that range.
   ///
   /// The node may have learned such a VDL from a recovery attempt that was later superseded.
   mutating func lowerVoidVDL() {

@@ -76,7 +76,9 @@ package struct ReadJob: Sendable {
   package var isDone: Bool { next == places.count + indexes.count }
   /// Whether the job and the node's next step are cheap enough to run on a thread that has other work.
   ///
-  /// If such a job is the first one for a request, the node never reads the disk synchronously in the step after it.
+  /// The node reads the disk synchronously once the jobs of a request have used up their memory budget
+  /// (`StorageNodeLimits.fetchedBytes`). One small job is far below that budget, so if it is the request's first job,
+  /// the step after it does not block on the disk.
   package var isSmall: Bool {
     indexes.isEmpty && places.reduce(0) { $0 + $1.length } <= StorageNodeLimits.smallJobBytes
   }
@@ -142,7 +144,8 @@ package struct ReadJob: Sendable {
   private func endOfNeighbours() -> Int {
     let first = places[next]
     var end = next + 1
-    // A few ranges are read individually, because they are usually the records of one page, which lie far apart.
+    // If only a few ranges remain in the same storage file, they are read individually, because they are usually the
+    // records of one page, which lie far apart.
     let few = next + StorageNodeLimits.recordsTogether
     guard few < places.count, places[few].file == first.file else { return end }
     while end < places.count, places[end].file == first.file, places[end].offset >= places[end - 1].end,

@@ -5,7 +5,7 @@ import BorealisWire
 /// An operation that is waiting for disk reads, with the data fetched for it so far.
 struct WaitingRead: Sendable {
   var purpose: ReadJob.Purpose
-  /// The value of `ReadQueue.horizon` each time that the operation runs.
+  /// The highest LSN that the operation considers, which is the same in all of its runs.
   var horizon: LSN
   var fetched = FetchedBytes(budget: StorageNodeLimits.fetchedBytes)
   /// The job that it waits for, which may be `ReadQueue.indexJob`, or nil once that job has completed.
@@ -24,7 +24,8 @@ struct WaitingRead: Sendable {
 /// their copy of that range (`forgetFreedRanges`).
 ///
 /// Uncached indexes of sealed chunks are read in the same way, before any range: the operation collects its queries,
-/// and a job evaluates them. Outside an operation, a lookup that needs such an index fails.
+/// and a job evaluates them. After `handOut`, a lookup that needs such an index fails unless it is part of an
+/// operation.
 struct ReadQueue: Sendable {
   /// The data fetched for the operation that is currently running.
   var fetched: FetchedBytes = FetchedBytes(budget: 0)
@@ -135,8 +136,8 @@ struct ReadQueue: Sendable {
 
   /// Removes the page slots and chunks that a background job has just freed from the data of all waiting operations.
   ///
-  /// These ranges can be reused. The stale data would then fail verification, and intact data would be reported as
-  /// corrupt.
+  /// These ranges can now be reused for other records or pages. An operation that looked for the new contents in its
+  /// old copy of a range would fail to verify them, and would report an intact disk as corrupt.
   mutating func forgetFreedRanges(_ store: borrowing NodeStore) {
     guard store.configuration.plantedBug != .useStaleBytes else { return }
     for k in waiting.indices {

@@ -54,7 +54,9 @@ struct ReadServer: Sendable {
     out.append(Outgoing(to: header.sender, bytes: bytes))
   }
 
-  /// Sends the pages up to the first one that cannot be built, or rejects the request if that is the first page.
+  /// Sends up to `count` consecutive pages, and stops before a page that cannot be reconstructed at the read point.
+  ///
+  /// It rejects the request only if not even the page `first` can be sent.
   mutating func sendRun(
     _ header: MessageHeader, request: UInt64, _ i: Int, _ first: PageID, _ count: Int, at readPoint: LSN,
     _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader, into out: inout [Outgoing]

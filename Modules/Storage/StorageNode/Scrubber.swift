@@ -50,7 +50,10 @@ struct Scrubber: Sendable {
       limit: max(StorageNodeLimits.prunesPerTick, pace.slots))
   }
 
-  /// Verifies the next slots and records, and advances the cursors once their bytes have been read.
+  /// Verifies the next slots and records, and advances the progress in `scrubState` past them.
+  ///
+  /// If some of their bytes have not been read from the disk yet, a read job is queued and the progress stays
+  /// unchanged. The verification runs again when that job has completed.
   mutating func verifyNext(_ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
     reader.attempt(.scrub, &store) { store, reader in
       var progress = scrubState
@@ -117,7 +120,8 @@ struct Scrubber: Sendable {
     for k in reader.entries.indices {
       let entry = reader.entries[k]
       if reader.readRecord(entry, &store) { continue }
-      // A record that is listed for repair has been checked. After any other failure, its state is unknown.
+      // The read has failed. A record that is listed as damaged still counts as checked. Otherwise it is unknown
+      // whether the record is intact, so this pass does not count as complete.
       if !reader.damages.contains(record: entry.lsn, group: entry.group) { progress.hasSkippedRecords = true }
     }
     return reader.entries.count

@@ -74,7 +74,8 @@ struct SealedIndex: Sendable {
   }
 
   private func bucket(_ group: ProtectionGroupID, _ page: PageID) -> Int {
-    // Runs of 32 adjacent pages share a bucket, so that coalescing visits them in order and writes them together.
+    // Runs of 32 adjacent pages share a bucket, which keeps them together in `order`. Coalescing follows that order
+    // (`nextPage`), and so writes them together.
     Int(truncatingIfNeeded: pageHash(group, PageID(object: page.object, index: page.index >> 5)) >> shift)
   }
   private func isOrdered(_ a: UInt32, _ b: UInt32) -> Bool {
@@ -146,7 +147,9 @@ struct SealedIndex: Sendable {
       low += 1
     }
   }
-  /// Appends the records of the page at position `cursor` of `order` and advances past them; returns false at the end.
+  /// Appends the records of the next page in `order` from `cursor` on, and advances `cursor`; returns false at the end.
+  ///
+  /// Void records are skipped, and so are pages that have only void records.
   func nextPage(_ cursor: inout Int, void: TruncationList, into result: inout [RecordEntry]) -> Bool {
     while cursor >= 0, cursor < order.count {
       let first = entries[Int(order[cursor])]

@@ -94,12 +94,13 @@ struct Segment: Sendable {
   var pace: TransferPace
   /// The SCL at which the segment began to catch up through the log, and the bytes that it has received since.
   var pulled: (from: LSN, bytes: UInt64)?
-  /// When the node first ignored a configuration that removes all members of its zone.
+  /// When the node first received a configuration that removes all members of its zone.
   ///
-  /// The segment is kept for a while, because its data saves a full copy if the zone is added again.
+  /// The node ignores that configuration and keeps the segment for up to `lostZoneRetention`. If the zone is added
+  /// again in that time, the segment need not copy all of the group's data.
   var leftOutAt: Instant?
   var holds: [Hold] = []
-  /// The GC point of a peer that has requested a page copy.
+  /// The highest GC point of any peer that has requested a page copy.
   ///
   /// This segment must coalesce that far, because the peer cannot use a lower baseline.
   var wantedGCPoint = LSN.zero
@@ -181,9 +182,10 @@ struct Segment: Sendable {
 
   /// Returns the LSN up to which enough full members have every record, so that a tail segment may discard its copies.
   ///
-  /// While the log has free space, all full members are required, because an AZ+1 failure can destroy two of them.
-  /// Otherwise two suffice (or all, if there are fewer), so that one absent member does not stop commits. It does not
-  /// matter whether they have coalesced the records, which a node with few appends may not do for a long time.
+  /// While the log has free space, all full members must have the records, because an AZ+1 failure can destroy two of
+  /// those members. When space is low, two suffice (or all, if there are fewer), so that one absent member cannot cause
+  /// the log to fill and stop commits. The members need not have coalesced the records, because a node with few appends
+  /// may not coalesce for a long time.
   func tailDropPoint(node: NodeID, truncationEpoch: VolumeEpoch, hasLogSpace: Bool) -> LSN {
     var points: [LSN] = []
     for i in peers.indices where configuration.members[i].kind == .full && peers[i].node != node {

@@ -37,8 +37,8 @@ struct SegmentChain: Sendable, Equatable {
     let at = firstIsland(above: lsn)  // islands[at - 1].first <= lsn < islands[at].first
     if at > 0 {
       // A record between the ends of an island is ignored. Either it is already part of the island, or the island's
-      // back-links skip it, which means that a truncation has voided it. Adding it as a nested island would break the
-      // outer island when the gap below is filled.
+      // back-links skip it, which means that a truncation has voided it. If it became an island of its own, the search
+      // above would find it instead of the enclosing island, which later records could then no longer extend.
       if lsn <= islands[at - 1].last { return }
       if islands[at - 1].last == previous {
         islands[at - 1].last = lsn

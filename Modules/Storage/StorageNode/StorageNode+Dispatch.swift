@@ -118,9 +118,9 @@ extension StorageNode {
     return i
   }
 
-  /// Rejects a request, unless the node still has to read data from disk to handle it.
+  /// Rejects a request, unless the current attempt to handle it lacked data that must first be read from disk.
   ///
-  /// Such a request is handled again when the read job is complete.
+  /// The result of such an attempt is not final, because the request is handled again once the data has been read.
   mutating func reject(
     _ header: MessageHeader, request: UInt64 = 0, _ reason: RejectReason,
     configuration: GroupConfiguration? = nil, into out: inout [Outgoing]
@@ -132,7 +132,7 @@ extension StorageNode {
       into: &out)
   }
 
-  /// Replies as soon as all state that the reply may report is durable.
+  /// Replies as soon as all state that the reply may report is durable, or drops the request if the queue is full.
   mutating func answer(_ header: MessageHeader, _ kind: Reply.Kind, into out: inout [Outgoing]) {
     if replies.isEmpty && isJournalDurable {
       sendReply(Reply(kind: kind, request: header), into: &out)

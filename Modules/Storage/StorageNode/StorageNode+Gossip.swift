@@ -78,8 +78,8 @@ extension StorageNode {
     guard let pull = state.segments[i].pull, pull.deadline <= now else { return }
     state.segments[i].pull = nil
     if !pull.isAnswered { state.segments[i].pace.timedOut() }
-    // The catch-up requests that name this source are dropped, so that the segment can fetch records elsewhere. A
-    // recovery that is still waiting repeats its request with another source.
+    // The requests to catch up from this source (see `receiveCatchUp`) are dropped, so that the segment can fetch
+    // records elsewhere. A recovery that is still waiting repeats its request with another source.
     state.segments[i].catchUps.removeAll { $0.source == pull.source }
   }
 
@@ -154,7 +154,7 @@ extension StorageNode {
     state.segments[i].hydration = nil
     state.segments[i].isHydrating = false
     state.segments[i].gcPoint = copy.baseline
-    // The SCL can be above the baseline if a tail segment has become a full one, and its log remains valid.
+    // If a tail segment has become a full one, its log is still valid, so its SCL can already be above the baseline.
     state.segments[i].chain.reset(to: max(copy.baseline, state.segments[i].scl))
     state.segments[i].staged = state.segments[i].chain
     state.segments[i].needsRebuild = true

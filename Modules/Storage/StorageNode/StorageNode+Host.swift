@@ -18,7 +18,7 @@ extension StorageNode {
   /// A number that grows with each flush of the log, also across restarts; 0 while the log is empty.
   package var logPosition: UInt64 { store.log.end.chunk << 24 | UInt64(min(store.log.end.blocks, 0xFF_FFFF)) }
 
-  /// Whether every peer understands `PageList`, so that a page copy transfers only the pages that differ.
+  /// Whether a page copy transfers only the pages that differ, which requires that every peer supports it.
   package var comparesPages: Bool {
     get { copier.comparesPages }
     set { copier.comparesPages = newValue }
@@ -56,7 +56,8 @@ extension StorageNode {
 
   /// Reports a failed background write once to each sender whose reply is waiting for the journal.
   ///
-  /// The replies stay queued until the disk is writable again. Meanwhile, a recovery can report why it is delayed.
+  /// The replies stay queued until the disk is writable again. The report lets a sender, such as a recovery, tell the
+  /// operator why it is waiting.
   mutating func explainDelay(_ failure: DiskFailure, into out: inout [Outgoing]) {
     var notified: [PeerID] = []
     for reply in replies where !notified.contains(reply.request.sender) {

@@ -11,7 +11,7 @@ struct NodeActivity: Sendable {
   /// driver's background thread. The writer's next heartbeat, an `advance` message, wakes that thread instead.
   private static let appendsMax = 8
 
-  /// Whether something has happened since the last round of gossip that a tick must follow up.
+  /// Whether an event since the last round of gossip may have left work for a tick.
   var needsTick = true
   /// The appends since the last tick.
   var appends = 0

@@ -14,7 +14,8 @@ extension StorageNode {
   ///   order. The first record of each has a higher LSN than the record to which it links back.
   /// - N3: No acknowledgements go to a writer whose epoch is below the promised one.
   /// - N4: The count of staged bytes equals the size of the staged batches.
-  /// - N5: The segments are ordered by group, and the node is a member of each group that is not in a transition.
+  /// - N5: The segments are ordered by group, and the node is a member of each segment's group, unless that group is in
+  ///   a transition.
   /// - N6: The structures of the store are consistent.
   public func checkInvariants() -> [String] {
     var wrong = store.checkInvariants()
@@ -50,7 +51,10 @@ extension StorageNode {
     return wrong
   }
 
-  /// Verifies the back-links of each segment from its GC point to its SCL; the work is unbounded, so it is for tests.
+  /// Verifies that the back-links of each segment form a chain from its GC point to its SCL (N7).
+  ///
+  /// Segments that are hydrating are skipped. The index entries of the whole chain are read synchronously, so use this
+  /// only in tests.
   package mutating func checkChains() throws(StorageBackendError) -> [String] {
     var wrong: [String] = []
     var synchronous = FetchedBytes(budget: 0)

@@ -17,12 +17,13 @@ extension StorageNode {
         reject(header, .noSuchSegment, into: &out)
         return
       }
-      // This is a delayed message, and a later configuration has removed this node from the group.
+      // A delayed message must not create the segment again after a later configuration has removed this node.
       if let later = departures.first(where: { $0.group == new.group }), !new.supersedes(later) {
         reject(header, .staleMembershipEpoch, configuration: later, into: &out)
         return
       }
-      // The chunk that is being retired was coalesced without regard to this segment. The writer will retry.
+      // The coalescing pass in progress was planned without this segment, so `create` abandons it. That is no longer
+      // possible once the pass is retiring its chunk, in which case the writer has to retry.
       guard !coalescer.isRetiringChunk else {
         reject(header, .busy, into: &out)
         return
@@ -67,9 +68,9 @@ extension StorageNode {
   /// A configuration without this node removes the segment, unless it is a transition. Only after the transition does
   /// the replacement hold all of the segment's data (P18 §4.1).
   ///
-  /// A member that is joining the group ignores a removal that was proposed before the promised volume epoch, unless
-  /// the current writer sends it. An earlier writer's undecided proposal can arrive at any time, and the current writer
-  /// may rely on what this segment has reported.
+  /// A member that is joining the group ignores a removal whose ballot is below this node's promised volume epoch,
+  /// unless the current writer sends it. An earlier writer's undecided proposal can arrive at any time, and the current
+  /// writer may rely on what this segment has reported.
   mutating func adopt(_ new: GroupConfiguration, isFromWriter: Bool = false) {
     guard let i = state.index(of: new.group), new.supersedes(state.segments[i].configuration) else { return }
     if new.index(of: id) == nil, new.pending == nil {
@@ -105,7 +106,8 @@ extension StorageNode {
   /// again, so repair will add it back. If the segment still has its data then, the data need not be copied again.
   ///
   /// The segment keeps its data and its old configuration, and catches up through gossip in the meantime. This is as
-  /// safe as the loss of the message that carried the configuration.
+  /// safe as the loss of the message that carried the configuration. The segment stops ignoring the configuration after
+  /// `lostZoneRetention`, or when the node's log is nearly full.
   private mutating func waitsForItsZone(_ i: Int, leftOutBy new: GroupConfiguration) -> Bool {
     let old = state.segments[i].configuration
     guard let own = old.index(of: id), !new.members.contains(where: { $0.zone == old.members[own].zone }),

@@ -50,7 +50,8 @@ extension StorageNode {
     into out: inout [Outgoing]
   ) {
     if reader.reads.isReading(for: .answer(bytes)) {
-      // The same request is already in progress. The reader gets `busy`, so that it keeps waiting for a slow node.
+      // The same request is already in progress. The sender of a `readPage` gets `busy`, which shows that this node is
+      // slow but still working on the request.
       if case .readPage(let request, _, _, _) = message { reject(header, request: request, .busy, into: &out) }
     } else if !reader.reads.isFull {
       attempt(.answer(bytes), into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }

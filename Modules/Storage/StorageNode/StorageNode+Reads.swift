@@ -28,7 +28,7 @@ extension StorageNode {
     // read point need not be the LSN of a record, so the SCL may never reach it, and none is required.
     let required = state.retention.pins.contains(readPoint) ? LSN.zero : readPoint
     // The peer may need the page at an LSN below PGMRPL, which advances with the whole volume and can pass the group's
-    // last record. Only a read point below the GC point is therefore too old.
+    // last record. The request is therefore checked against the GC point instead of PGMRPL.
     let reason = server.serve(
       header, request: request, i, id, at: readPoint, requiredSCL: required, floor: state.segments[i].gcPoint, state,
       &store, &reader, into: &out)

@@ -55,7 +55,8 @@ extension StorageNode {
 
   /// Adopts a recovery's truncation list, lowers the SCLs accordingly, and replies when that is durable.
   ///
-  /// The message's `tail` is not needed, because the index yields each segment's last record at or below the VDL.
+  /// The `truncate` message also names the group's last record at or below the VDL. That field is ignored, because the
+  /// node finds each segment's last such record in the log's indexes.
   mutating func receiveTruncate(
     _ header: MessageHeader, _ list: TruncationList, vdl: LSN, into out: inout [Outgoing]
   ) {
@@ -166,7 +167,8 @@ extension StorageNode {
   /// Rebuilds the chain above the SCL from the stored records.
   ///
   /// Records are inserted in descending LSN order. If two link back to the same record, the lower one is void under a
-  /// list that this node does not know yet. The higher one is live, and may have been acknowledged before a restart.
+  /// list that this node does not know yet. The higher one is live, and may have been acknowledged before a restart, so
+  /// it is inserted first to take that place in the chain.
   mutating func rebuild(_ i: Int) {
     let base = state.segments[i].scl
     guard state.segments[i].isHydrating || findRecords(i, after: base) else { return }
@@ -176,8 +178,8 @@ extension StorageNode {
       return
     }
     state.segments[i].chain.reset(to: base)
-    // Only the records above the SCL can lower `oldestEpoch`, because the value for the other records was journaled
-    // together with the SCL.
+    // `oldestEpoch` is the lowest volume epoch among the segment's records. Only the records above the SCL need to be
+    // examined, because the minimum of the other records was journaled together with the SCL.
     for entry in reader.entries { state.segments[i].oldestEpoch = min(state.segments[i].oldestEpoch, entry.epoch) }
     for entry in reader.entries.reversed() where !state.truncation.isVoid(entry.lsn) {
       state.segments[i].chain.insert(entry.lsn, previous: entry.previousInGroup)

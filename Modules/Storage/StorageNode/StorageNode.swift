@@ -63,7 +63,7 @@ public struct StorageNode: ~Copyable, Sendable {
   private var logJob: UInt64?
   private var logJobStart: Instant = .zero
   private var backgroundJob: UInt64?
-  /// Whether the segments' facts were recorded for the chunk that waits to be sealed.
+  /// Whether the state of every segment has been queued for the journal, which is done once before a chunk is sealed.
   private var hasFactsForSealing: Bool = false
   /// Whether coalescing has priority over `reclaimer` in the next background job.
   private var coalescesFirst: Bool = false
@@ -141,9 +141,10 @@ public struct StorageNode: ~Copyable, Sendable {
     case .log:
       guard logJob == nil else { return nil }
       logJobStart = now
-      // A flush block records the known VDL only while the journal is durable. A VDL from a recovery could otherwise
-      // survive a crash without that recovery's truncation list. The node would then mistake it for a VDL from a
-      // writer, and wrongly conclude that the commits up to it were acknowledged.
+      // A flush block records the known VDL only if the journal, which holds the truncation list, is durable. Only that
+      // list shows whether a VDL came from a recovery or from a writer. If a recovery's VDL survived a crash without
+      // the list, the node would take that VDL for a writer's, and so as proof that the commits up to it were
+      // acknowledged.
       operations = store.beginPackWrite() ?? store.nextFlush(knownVDL: isJournalDurable ? state.knownVDL : .zero)
     case .background:
       guard backgroundJob == nil else { return nil }
@@ -165,7 +166,7 @@ public struct StorageNode: ~Copyable, Sendable {
 
   /// Stages the next pages, and runs further steps of coalescing until the pack has enough data for one write.
   ///
-  /// Each step is short, because appends wait for it.
+  /// The steps must be short, because the node cannot handle appends during a step.
   private mutating func stageBackgroundWork(now: Instant) {
     guard !lostCommitsExporter.hasLostCommits else { return store.pack.isCollecting = false }
     if store.pack.isCollecting {

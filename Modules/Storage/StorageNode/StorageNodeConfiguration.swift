@@ -21,9 +21,10 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var stagedLimit: Int
   /// Whether the node coalesces records into pages and frees their log space.
   public var isCoalescing: Bool
-  /// The bytes appended between two ticks above which the node counts as busy.
+  /// The bytes appended between two ticks above which the node counts as heavily loaded.
   ///
-  /// A node that is not busy closes a chunk with many discard records early, so that their pages are freed soon.
+  /// At a lower load, the node closes a chunk with many discard records before it is full, so that the discarded pages
+  /// are freed soon. This threshold is unrelated to the rejection of appends as `busy`.
   public var busyBytes: Int
   /// The time for which coalescing pauses after a writer opens the volume, provided that the log is under half full.
   ///

@@ -10,7 +10,7 @@ enum StorageNodeLimits {
   static let strayRecords = 4096
   /// The maximum bytes of pages in one reply of a page copy, chosen for the same reasons as `pullBytes`.
   static let baselineBytes = 1 << 20
-  /// The number of pages that one job coalesces.
+  /// The maximum number of pages that one job normally coalesces.
   ///
   /// It bounds how long preparing the job delays commits, and how long performing it delays journal writes.
   static let coalescePages = 48
@@ -68,9 +68,10 @@ enum StorageNodeLimits {
   ///
   /// The node reads the rest synchronously and in parts, because a page can have more records than fit in memory.
   static let fetchedBytes = 16 << 20
-  /// The size in bytes up to which the thread that delivers a request may perform its read job, instead of a pool.
+  /// The size in bytes up to which the thread that delivers a request may perform its read job itself.
   ///
-  /// It covers a multi-page read with its records, and is far below `fetchedBytes`.
+  /// Larger jobs go to a thread pool. The size covers a multi-page read with its records, and is far below
+  /// `fetchedBytes`.
   static let smallJobBytes = 2 << 20
   /// The maximum number of operations that wait for read jobs; further requests are dropped, and their senders retry.
   static let waitingReadsMax = 256
@@ -80,7 +81,9 @@ enum StorageNodeLimits {
   static let bytesTogether = 256 << 10
   /// The largest gap that a merged read includes, in bytes; reading it costs about as much as another system call.
   static let gapTogether: UInt64 = 8 << 10
-  /// How full the log may be, in percent, for a tail segment to keep records that only some full members lack.
+  /// The log usage, in percent, below which a tail segment keeps each record until all full segments have it.
+  ///
+  /// At a higher usage, it keeps a record only until two full segments have it.
   static let tailLogFullness = 50
   /// The number of retries to one source of pages before another source is tried.
   static let baselineAttempts = 2

@@ -73,7 +73,7 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   package var diskBytes: UInt64?
   /// The progress of the scrubber; nil if it is switched off.
   package var scrub: ScrubReport?
-  /// The progress of catching up with its peers; nil if the node is not far behind.
+  /// The node's progress in catching up with its peers; nil if the node is not far behind.
   package var copy: CopyProgress?
 
   /// Creates statistics in which all counters are zero.

@@ -3,9 +3,9 @@ import BorealisCore
 /// The size and the timeout of a segment's requests for records or pages, which follow the measured response time.
 ///
 /// If a request is repeated while its reply is still arriving, the duplicate reply delays the next one. With a fixed
-/// timeout, a copy over a slow link would therefore never finish. A transfer therefore starts with small replies and
-/// doubles them while they arrive quickly. As in TCP, the timeout doubles each time that it expires, and the reply to a
-/// repeated request is not measured.
+/// timeout, every request over a slow link could then time out, and the transfer would never finish. A transfer
+/// therefore starts with small replies, and doubles their size while they arrive quickly. As in TCP, the timeout
+/// doubles each time that it expires, and the reply to a repeated request is not measured.
 struct TransferPace: Sendable, Equatable {
   private static let (bytesMin, firstBytes) = (16 << 10, 64 << 10)
   /// The largest reply, in bytes, whose timeout is the node's `requestTimeout`; larger ones get proportionally more

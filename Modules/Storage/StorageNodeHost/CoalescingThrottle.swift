@@ -8,7 +8,7 @@ import BorealisCore
 package struct CoalescingThrottle: Sendable {
   /// The longest time for which page reads have priority.
   private static let yieldNanoseconds: UInt64 = 20_000_000_000
-  /// After this long without waiting reads, the next one starts a new period of priority.
+  /// After this long without waiting reads, the next read that waits starts a new period of priority.
   private static let pauseNanoseconds: UInt64 = 5_000_000_000
   private var began = Instant.zero
   private var last: Instant?

@@ -10,7 +10,7 @@ final class DiskReader: Sendable {
   ///
   /// A read from the kernel's page cache takes about 10 µs.
   private static let slowNanoseconds: UInt64 = 200_000
-  /// The time after a slow read during which further reads are assumed to be waiting.
+  /// The time for which `hasWaitingReads` stays true after a slow read.
   private static let waitNanoseconds: UInt64 = 50_000_000
   /// The time of the last slow page read on any node, because the nodes of one process usually share a disk.
   ///

@@ -21,9 +21,10 @@ final class FilterJobs: Sendable {
     let wanted: UInt64
     let filter: any PageFilter
   }
-  /// The maximum number of remembered filters, which is needed because a node may drop a request without replying.
+  /// The maximum number of remembered filters.
   ///
-  /// The oldest filter is forgotten first. If its request is still answered, the reply has unfiltered pages.
+  /// A node may drop a request without replying, and its filter would otherwise stay forever. The oldest filter is
+  /// forgotten first. If its request is still answered, the reply has unfiltered pages.
   private static let jobsMax = 256
 
   private let pageSize: Int

@@ -3,7 +3,8 @@ import BorealisSystem
 
 /// A thread pool for a node's blocking disk reads, so that the threads that deliver messages never wait for them.
 ///
-/// Threads are created on demand and exit when idle. The queue drops no jobs, because the node limits their number.
+/// Threads are created on demand and exit when idle. The queue needs no size limit, because the node limits the number
+/// of its read jobs.
 final class ReadThreads: Sendable {
   /// The maximum number of concurrent reads, and therefore of threads that a hanging disk can block.
   private static let threadsMax = 16

@@ -10,7 +10,7 @@ import Synchronization
 ///
 /// A lock protects the state machine. Messages are handled on the thread that delivers them, and the resulting messages
 /// and jobs are processed after the lock is released. The log thread writes and syncs the log, unless the backend does
-/// that asynchronously (`begin`). The background thread runs ticks, coalescing, gossip and scrubbing.
+/// that asynchronously (`StorageBackend.begin`). The background thread runs ticks, coalescing, gossip and scrubbing.
 ///
 /// Read jobs also run without the lock. The thread that delivers a request reads cached pages itself, which is faster
 /// than waking another thread. Only the node's own threads block on the disk: the background thread for coalescing and
@@ -44,7 +44,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let onFinding: @Sendable (DiskFinding) -> Void
   /// Called on the background thread when the node has found acknowledged commits that a recovery has voided.
   private let onLostCommits = Callback<@Sendable (LostCommits) -> Void>()
-  /// The node's `logPosition` when it was opened, and a random number that identifies this run.
+  /// The node's `logPosition` when it was opened, and a random number that distinguishes this start of the node from
+  /// its other starts.
   package let start: (run: UInt64, logPosition: UInt64)
   /// Lets a waiting client thread flush this node's log itself; nil if the backend does not support that.
   package var leadership: (any FlushLeadership)? { backend.leadership }
@@ -53,8 +54,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// The timeout for acquiring the node's lock, in milliseconds.
   ///
-  /// It exceeds the longest step even with a slow disk on a busy machine, because a spurious timeout drops a message
-  /// and delays commits until it is retransmitted.
+  /// It must exceed the longest step, even with a slow disk on a busy machine. A spurious timeout drops a message,
+  /// which can delay commits until the message is retransmitted.
   private static let lockTimeout = 2000
   /// The time for which `stop` waits for the node's last job, in milliseconds.
   private static let stopTimeout: UInt64 = 30_000
@@ -76,6 +77,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let filters: FilterJobs
   /// The identifier of the page read that the node is processing, or 0 if there is none.
   ///
+  /// `receive` uses it to answer a retransmission of that read with `busy`, without waiting for the node's lock.
   /// Relaxed ordering suffices, because a stale value only causes a harmless repetition of a request.
   private let answering = Atomic<UInt64>(0)
 
@@ -157,7 +159,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     send([Outgoing(to: header.sender, bytes: answer.encoded(reply))])
   }
 
-  /// Performs a small page read on the requesting thread if that does not block, and otherwise passes it to the pool.
+  /// Performs a small page read on the requesting thread if that does not block, and passes all other jobs to
+  /// `readThreads`.
   private func tryInline(_ begun: consuming ReadJob) {
     var job = begun
     guard case .answer(let message) = job.purpose, Message.asksForPages(message), job.isSmall else {
@@ -170,7 +173,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     if let following { handOver(following) }
   }
 
-  /// Passes a job to the thread pool, which may block on the disk and on the node's lock.
+  /// Passes a job to `readThreads`, the pool of threads that may block on the disk and on the node's lock.
   private func handOver(_ job: ReadJob) { readThreads.add(job) { [weak self] in self?.finish($0) } }
 
   /// Performs a read job and its follow-up jobs, and sends the resulting messages.
@@ -182,7 +185,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       var out: [Outgoing] = []
       node.withLock { node in
         next = complete(job, &node, into: &out)
-        // The requests that were waiting for the same chunk's index continue in parallel.
+        // If the job has loaded a chunk's index, the requests that were waiting for that index now have read jobs of
+        // their own, which run in parallel.
         while let other = node.nextRead() { handOver(other) }
       }
       send(out)
@@ -197,7 +201,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// Runs one step on the locked node, records which threads must be woken, and returns the first new read job.
   ///
-  /// The background thread takes any further read jobs.
+  /// Any further read jobs stay in the node until `finish` or the background thread takes them.
   private func work(
     on requestID: ReadRequestID?, _ node: inout StorageNode, _ step: (inout StorageNode) -> Void
   ) -> ReadJob? {
@@ -274,7 +278,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   package var configurations: [GroupConfiguration]? { withNode { $0.configurations } }
   /// The volume epoch that the node has promised, or nil if it does not respond.
   package var promisedEpoch: VolumeEpoch? { withNode { $0.volumeEpoch } }
-  /// Sets whether the node rejects new records; it still serves reads and its peers.
+  /// Sets whether the node rejects new records; a node that rejects them still serves page reads and other nodes.
   ///
   /// If the node's lock cannot be acquired within the timeout, the change takes effect at the node's next tick.
   package func refuseRecords(_ refuses: Bool) {
@@ -329,7 +333,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       backend.close()
       isClosed.raise()
     }
-    // If the disk or a single write or sync hangs, the threads exit and the backend closes when that call returns.
+    // If a disk operation hangs, this method returns before the backend is closed. The thread above closes the backend
+    // once the operation has returned and the node's threads have exited.
     if isResponsive { isClosed.wait(milliseconds: StorageNodeHost.stopTimeout) }
   }
 
@@ -442,7 +447,9 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
-  /// Whether all peers are known to understand `PageList`, which those of release 0.2.0 do not.
+  /// Whether all peers are known to understand `PageList`, with which a page copy skips unchanged pages.
+  ///
+  /// Peers that run release 0.2.0 do not understand it.
   private static func carriesPageLists(_ transport: any Transport) -> Bool {
     guard let source = transport as? any FormatLevelSource else { return transport is InProcessTransport }
     return Format.messageKind.allows(PageList.requestKind, at: source.formatLevel)
@@ -519,7 +526,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
     guard let work = mayWait ? node.withLock(report) : withNode(report) else { return false }
     if work.log {
-      // The callers still hold the buffers of a completed log job, so the next one starts later, in `goOn`.
+      // After a log job, the next log job does not start here, because it could not reuse the buffers that the callers
+      // still hold. It starts in `goOn`, or in `runLog` if the log thread performs all log jobs.
       if job.lane != .log { startLogJob() } else if queuesLogJobs { wantsLog.store(true, ordering: .relaxed) }
     }
     if work.background, job.lane != .background { backgroundSignal.raise() }

@@ -8,10 +8,10 @@ import BorealisCore
 /// 14,400-17,800 commits/s, compared with 31 per batch and 24,400-31,100 commits/s with the delay.
 ///
 /// Waking n clients therefore starts a *hold*, which is unrelated to the holds of a backup: batches that are not full
-/// stay unsent until n clients wait for a commit again or a deadline has passed. A hold lasts at most a fraction of the
-/// quorum latency, the time from sending a batch to its write quorum. That fraction shrinks whenever clients do not
-/// return, so that clients with think time do not delay the others. A single client is never delayed, because n is then
-/// 1, and the hold ends as soon as that client waits for its next commit.
+/// stay unsent until n clients wait for a commit again or a deadline has passed. The deadline allows at most the quorum
+/// latency, the time from sending a batch to its write quorum. The allowed time shrinks whenever most clients do not
+/// return in time, so that clients with think time do not delay the others. A single client is never delayed, because n
+/// is then 1, and the hold ends as soon as that client waits for its next commit.
 struct CommitHold: Sendable {
   /// The highest value of `parts`, at which a hold may last for the whole quorum latency.
   private static let partsMax = 8

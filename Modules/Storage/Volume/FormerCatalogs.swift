@@ -3,8 +3,8 @@ import BorealisCore
 /// The catalogs that a reader used before it lost its stream and attached again.
 ///
 /// After attaching, the reader loads the current catalog, which lacks the extents that the writer has freed in the
-/// meantime. Older read points can still be open, and storage still has their pages. Each read point therefore keeps
-/// using the catalog that was current when it was opened.
+/// meantime. Older read points can still be open, and storage still has the pages of those extents for them. Each read
+/// point therefore keeps using the catalog that was current when it was opened.
 struct FormerCatalogs: Sendable {
   private struct Former: Sendable {
     let catalog: VolumeCatalog

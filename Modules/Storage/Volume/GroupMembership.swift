@@ -16,8 +16,8 @@ public enum MembershipPhase: String, Sendable, Hashable {
 
 /// The state machine with which the writer changes the members of one protection group (protocol §8).
 ///
-/// In this diagram, r is the original quorum rule and p is the proposed one. Braces show a configuration, with the rule
-/// in force first:
+/// In this diagram, r is the original quorum rule and p is the proposed one. Braces show a configuration: first its
+/// rule in force (`rule`), and then its other rule (`pending`), if it has one:
 ///
 ///     stable       {r}            -- propose --> proposing
 ///     proposing                   -- decided --> what was proposed
@@ -49,7 +49,7 @@ public enum MembershipPhase: String, Sendable, Hashable {
 struct GroupMembership: Sendable {
   private struct Proposal: Sendable {
     var configuration: GroupConfiguration
-    /// Nodes that hold it durably.
+    /// The nodes that have stored `configuration` durably.
     var holders: [NodeID] = []
   }
   private struct MemberProgress: Sendable {
@@ -65,7 +65,7 @@ struct GroupMembership: Sendable {
 
   /// The last decided configuration.
   private(set) var decided: GroupConfiguration
-  /// The configuration by which acknowledgements are counted, and whose membership epoch requests carry.
+  /// The configuration by which acknowledgements are counted; the writer's requests carry its membership epoch.
   private(set) var counted: GroupConfiguration
   private var proposal: Proposal?
   /// Nodes known to hold `decided`.
@@ -278,8 +278,8 @@ struct GroupMembership: Sendable {
         jointUntil = now.advanced(byNanoseconds: GroupMembership.jointCountingMax)
       }
     case .handedOver:
-      // `reverting` keeps the rule in force, which is the new rule after the handover. It fails only if the membership
-      // epoch overflows, after 4 billion changes.
+      // Despite its name, `reverting` completes the change here: it drops `pending`, which is now the old rule. It
+      // fails only if the membership epoch overflows, after 4 billion changes.
       guard let next = try? decided.reverting(by: epoch) else { return }
       send(proposing: next, envelope: envelope, now: now, into: &out)
     }
@@ -296,7 +296,7 @@ struct GroupMembership: Sendable {
     nextResend = now.advanced(byNanoseconds: GroupMembership.resendInterval)
     sendProposal(envelope: envelope, into: &out)
   }
-  /// Sends the proposal to its members, and to those of the decided configuration, that do not hold it.
+  /// Sends the proposal to each member of the proposed or the decided configuration that has not confirmed it yet.
   private func sendProposal(envelope: MessageHeader, into out: inout [Outgoing]) {
     guard let proposal else { return }
     var header = envelope

@@ -3,9 +3,9 @@ import BorealisWire
 
 /// The protection groups of each storage node, so that periodic work depends on the number of nodes and not of groups.
 ///
-/// The writer sends each node one periodic heartbeat, which is addressed to each of the node's groups in turn. It
-/// otherwise stops contacting a group that has no work (an *idle* group), so it must remember the groups whose last
-/// messages an unreachable node has missed.
+/// In each period, the writer sends each node one heartbeat, addressed to the next of the node's groups in turn. It
+/// sends nothing else to a group that has no work (an *idle* group), so it must remember the groups whose last messages
+/// an unreachable node has missed.
 struct MemberNodes: Sendable {
   private struct Entry: Sendable {
     let node: NodeID

@@ -164,8 +164,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   }
   /// Frees a bounded number of the frames beyond the capacity, starting with the last.
   ///
-  /// A page above the VDL cannot be evicted (I11), so it is moved to a remaining frame. Waiting until the page is at or
-  /// below the VDL would not work, because a page that changes constantly might never be clean.
+  /// A dirty page cannot be evicted (I11), so it is moved to a frame within the capacity. Waiting for the VDL to reach
+  /// the page's LSN would not work, because a page that changes constantly might always be dirty.
   mutating func trim(vdl: LSN, plantedBug: PlantedBug?) -> CacheTrim {
     for _ in 0..<PageCache.scanMax {
       if let last = slabs.last, frames.count <= (slabs.count - 1) << slabShift {

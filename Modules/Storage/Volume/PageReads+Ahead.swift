@@ -70,7 +70,7 @@ extension PageReads {
       if pending.hasCallers(page), let group = storage.group(of: page) {
         askAgain(page, group: group, of: storage, now: now, into: &e)
       } else {
-        // A page whose extent was discarded meanwhile has no group, and reads as zeros.
+        // Either no read is waiting, or the page has no group because its extent was discarded, so it reads as zeros.
         for id in pending.take(page)?.ids ?? [] { e.finish(id, with: zeros) }
       }
     }
@@ -80,7 +80,8 @@ extension PageReads {
 extension VolumeCatalog {
   /// Whether a page is certainly all zero because it was never written, which only a writer's catalog can tell.
   ///
-  /// The writer tracks the highest written page of each extent that it has mapped, and readers do not.
+  /// The writer tracks the highest written page of each extent that it has assigned to a protection group. Readers do
+  /// not track this.
   func isKnownZero(_ page: PageID) -> Bool {
     guard page.object != .catalog else { return false }
     guard let entry = entry(of: page) else { return true }

@@ -14,7 +14,9 @@ struct PendingPages: Sendable {
   struct Page: Sendable {
     var page: PageID
     var group: ProtectionGroupID
-    /// The LSN of the last change made while the page was uncached; the request waits until the VDL reaches it.
+    /// The LSN of the last change before the page was registered, if storage may still lack that change.
+    ///
+    /// The request waits until the VDL reaches this LSN.
     var needed: LSN
     /// The read point of the request, or nil if none has been sent.
     ///

@@ -35,10 +35,10 @@ struct ReadAhead: Sendable {
   private static let streamsMax = 8
   /// The maximum number of pages in one request.
   static let runMax = 32
-  /// The prefetch distance grows by one `window` per `windowLatency` nanoseconds of read latency, up to `windowsMax`.
+  /// `windows` grows by one for every `windowLatency` nanoseconds of read latency, up to `windowsMax`.
   private static let (windowLatency, windowsMax): (UInt64, UInt64) = (500_000, 4)
 
-  /// The prefetch distance in pages; 0 disables read-ahead.
+  /// The prefetch distance in pages before it grows for a long scan; 0 disables read-ahead.
   private(set) var window = 0
   private let windowMax: Int
   /// The upper limit of the prefetch distance in pages, which is an eighth of the cache.
@@ -63,7 +63,10 @@ struct ReadAhead: Sendable {
   }
   /// Fits the window of long scans to the time that the read of one page takes, in nanoseconds.
   mutating func fit(latency: UInt64) { windows = Int(min(Self.windowsMax, latency / Self.windowLatency + 1)) }
-  /// Returns the prefetch distance of a stream, which exceeds `window` only up to the length of the scan so far.
+  /// Returns the prefetch distance of a stream.
+  ///
+  /// It starts at `window`. Once the scan has accessed more pages than that, it equals their number, up to the smaller
+  /// of `window * windows` and `share`.
   private func window(of stream: Stream) -> Int { min(share, window * windows, max(window, stream.inOrder)) }
 
   /// Records a read of a page.
@@ -140,7 +143,7 @@ struct ReadAhead: Sendable {
     for i in streams.indices where streams[i].object == page.object && streams[i].next == page.index &+ 1 {
       if streams[i].isWriting { continue }
       guard wants(i, half: false) else { return nil }
-      // `asked` does not move back, so pages that were prefetched and then evicted are not prefetched again.
+      // `asked` does not move back, so `next()` does not request pages again that were prefetched and then evicted.
       let end = page.index + UInt64(min(ReadAhead.runMax, window))
       streams[i].asked = max(streams[i].asked, end)
       return page..<PageID(object: page.object, index: end)

@@ -86,7 +86,8 @@ struct TailHistory: Sendable {
   mutating func advance(to lsn: LSN, points: borrowing ReadPoints) {
     if let highest = points.highest {
       if highest >= current { older.append(Former(tail: current, end: lsn)) }
-      // Read points close in any order, so unneeded tails are removed in bulk, once they outnumber the needed ones.
+      // Read points close in any order, so unneeded tails are removed in bulk, once they clearly outnumber the read
+      // points.
       if older.count > 2 * points.count + 8 { compact(points) }
     } else if !older.isEmpty {
       older.removeAll(keepingCapacity: true)

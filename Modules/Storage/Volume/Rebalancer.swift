@@ -20,8 +20,8 @@ package struct StorageMachine: Hashable, Sendable {
 
 /// Decides which segments move between the machines of a zone, to drain a machine or to fill the disks evenly.
 ///
-/// It is a pure function. A move is an ordinary membership change, so the old segment counts toward quorums until the
-/// new one is complete. A segment moves for balance only if the target machine will hold fewer segments per byte of
+/// `plan` is a pure function. A move is an ordinary membership change, so the old segment counts toward quorums until
+/// the new one is complete. A segment moves for balance only if the target machine will hold fewer segments per byte of
 /// disk after the move than the source machine held before it. Every such move lowers the sum of n(n + 1) / capacity
 /// over all machines, where n is a machine's number of segments, so the moves come to an end.
 struct Rebalancer {
@@ -31,7 +31,7 @@ struct Rebalancer {
     var to: SegmentMember
     var isDraining: Bool
   }
-  /// The number of groups that may be changing their members, for any reason, before no further move begins.
+  /// The number of concurrent membership changes, including repairs, at which no further move begins.
   static let changesMax = 4
 
   private let machines: [StorageMachine]

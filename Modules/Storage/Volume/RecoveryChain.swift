@@ -11,7 +11,7 @@ struct RecoveryAnswer: Sendable {
   var truncation: TruncationList
   var retention: Retention
   var configuration: GroupConfiguration
-  /// The links of the segment's records above `status.knownVDL`, in LSN order.
+  /// The links of the segment's records above both its known VDL and its GC point, in LSN order.
   ///
   /// Some of them may be void under a truncation list that the segment has not received.
   var links: [RecordLink]
@@ -93,8 +93,8 @@ struct RecoveredChain: Sendable, Equatable {
     }
 
     // The recovered PGCL is the highest completeness in the group. The segment with that completeness holds all records
-    // of the group up to the PGCL, so only that segment's links are needed. The links begin above the segment's known
-    // VDL, which is at or below `start`.
+    // of the group up to the PGCL, so only that segment's links are needed. If the PGCL is above `start`, those links
+    // must reach back to `start`, or the chain could appear to end too early.
     var merged: [RecordLink] = []
     for (group, sample) in samples.enumerated() {
       var best: Int?
@@ -180,9 +180,9 @@ extension TruncationList {
   /// Returns the list that a recovery at `epoch` writes, which also voids every LSN that may have been issued above
   /// `vdl`.
   ///
-  /// A writer's first LSN follows the last range, and it may issue LAL records from there while its VDL is still below
-  /// that range. The new range therefore ends LAL above the higher of `vdl` and the end of the last range. Otherwise
-  /// LSNs could be reused (I16).
+  /// A writer's first LSN follows the last range, and the writer may assign as many as LAL further LSNs while its VDL
+  /// is still below that range. The new range therefore ends LAL above the higher of `vdl` and the end of the last
+  /// range. Otherwise LSNs could be reused (I16).
   func extended(above vdl: LSN, allocationLimit: UInt64, epoch: VolumeEpoch) -> TruncationList {
     var result = TruncationList(epoch: epoch, ranges: ranges)
     guard allocationLimit > 0 else { return result }

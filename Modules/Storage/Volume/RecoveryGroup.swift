@@ -11,7 +11,7 @@ struct RecoveryGroup: Sendable {
   var configuration: GroupConfiguration?
   /// The configuration without the copies that an operator has declared permanently lost, or nil if none is needed.
   ///
-  /// It is not sent to any node until the recovered log is on one of its write quorums.
+  /// It is not sent to any node until the recovered log is on a write quorum of this configuration.
   var successor: GroupConfiguration?
   /// The configuration that was in force before `successor` was proposed.
   var predecessor: GroupConfiguration?
@@ -64,7 +64,7 @@ struct RecoveryGroup: Sendable {
   }
   /// The responses that recovery counts, which are those of `openingMembers`.
   ///
-  /// A new member of a transition is excluded because it may be only partly hydrated.
+  /// A new member of a transition is excluded until the handover, because it may be only partly hydrated.
   var sample: [RecoveryAnswer] {
     guard let configuration else { return [] }
     let voters = configuration.openingMembers
@@ -85,10 +85,11 @@ extension GroupConfiguration {
     for (i, member) in members.enumerated() where predicate(member.node) { set.insert(MemberSet(member: i)) }
     return set
   }
-  /// The `hydrationTarget` that marks a handover, in which the new rule is in force and `pending` is the old rule.
+  /// The value of `hydrationTarget` that marks a handover, in which the new rule is in force and `pending` is the old
+  /// rule.
   ///
-  /// Writes must also satisfy the old rule until the next epoch drops it, but it never comes back into force. See
-  /// `GroupMembership`.
+  /// Writes must also satisfy the old rule until the next membership epoch drops it. The group never returns to the old
+  /// rule alone. See `GroupMembership`.
   static var handedOver: LSN { .max }
   /// Whether this is a transition whose new rule is not in force yet.
   var isHydrating: Bool { pending != nil && hydrationTarget != GroupConfiguration.handedOver }

@@ -5,14 +5,16 @@ public import BorealisWire
 /// Plans the membership changes that replace failed members, remove a lost zone and restore a zone that has returned.
 ///
 /// The plan is a pure function of its inputs. The caller runs it about once per second and passes the actions to
-/// `VolumeWriter.change`. Safety does not depend on it: a wrong decision only causes needless copying and can be
-/// reverted.
+/// `VolumeWriter.change`. The safety of the data does not depend on the plan: a wrong decision only causes needless
+/// copying and can be reverted.
 ///
 /// - Groups with the fewest healthy copies come first, and among them those without a reachable write quorum.
 /// - I18: A member that is up is replaced only if all other members are healthy and the group has no change in
-///   progress. A member that is down is replaced as soon as a spare is available.
+///   progress. A member that is down is replaced as soon as its zone has a spare, provided that the group has a write
+///   quorum.
 /// - A node counts as down after `downAfter` without a response, and as recovered only after `backAfter` of uptime.
-/// - Each node receives at most `concurrentRepairsMax` new copies at a time, so more nodes repair faster.
+/// - Each node receives at most `concurrentRepairsMax` new copies at a time, so a volume with more nodes is repaired
+///   faster. Groups that are already in a transition are exempt from this limit.
 public struct RepairPlanner: Sendable {
   /// The thresholds and limits of repair, with times in nanoseconds.
   public struct Settings: Sendable, Hashable {
@@ -191,7 +193,7 @@ public struct RepairPlanner: Sendable {
       }
       return (.loseZone(lost), "zone \(lost) is unavailable")
     }
-    // Replace one member that is down per call, including a new member that failed during hydration.
+    // Each call replaces at most one member that is down, which may be a new member that failed during hydration.
     for (i, member) in configuration.members.enumerated()
     where target.contains(MemberSet(member: i)) && !up.contains(MemberSet(member: i)) {
       if let spare = view.spare(in: member.zone, for: configuration, load: load) {
@@ -218,7 +220,11 @@ public struct RepairPlanner: Sendable {
     )
   }
 
-  /// Returns a reason to revert a transition if its outgoing members have recovered or its new members are down.
+  /// Returns the reason to revert a transition, or nil if the transition should continue.
+  ///
+  /// An automatic repair is reverted if its outgoing members recover, unless it has new members that have all caught
+  /// up. Any transition is reverted if the members that are up form a write quorum of the old rule but not of the new
+  /// one.
   private func reasonToRevert(_ group: GroupHealth, _ pending: QuorumRule, up: MemberSet, _ view: View) -> String? {
     let configuration = group.configuration
     let leaving = configuration.rule.members.subtracting(pending.members)

@@ -18,7 +18,7 @@ protocol ReadableGroup {
 ///
 /// Responses can be lost, so requests to the same node are repeated with exponential backoff. A node that is still
 /// processing the request responds with `busy` and does not restart it. That response resets the timeout, so a read
-/// does not fail while a node is working on it.
+/// does not fail while a node is working on it. Reads of the catalog never time out.
 struct SegmentReads: Sendable {
   /// What a read is for.
   enum Purpose: Sendable, Equatable {
@@ -69,7 +69,7 @@ struct SegmentReads: Sendable {
   private var pending: [Pending] = []
   /// The requests for several consecutive pages (*runs*) that are in flight, sorted by request number.
   var runs: [Run] = []
-  /// The number of times that the timeout of runs has been doubled because responses arrived too late.
+  /// The exponent in the timeout of runs, `hedgeAfter << runBackoff`; late responses raise it, and fast ones lower it.
   var runBackoff: UInt64 = 0
   private var latencies: [Latency] = []
   var nextRequest: UInt64
@@ -125,7 +125,7 @@ struct SegmentReads: Sendable {
     for entry in latencies where entry.node == node { return entry.smoothed }
     return SegmentReads.latencyUnknown
   }
-  /// The smoothed latency of the fastest node that has been asked, or 0 if none has.
+  /// The smoothed latency of the fastest node that has been measured, or 0 if none has.
   var shortestLatency: UInt64 { latencies.lazy.map(\.smoothed).min() ?? 0 }
   private mutating func measure(_ node: NodeID, _ nanoseconds: UInt64) {
     for i in latencies.indices where latencies[i].node == node {
@@ -246,7 +246,8 @@ struct SegmentReads: Sendable {
 
   /// Returns the delay before the next round.
   ///
-  /// The backoff stops at an eighth of the timeout, so that several retries remain for lost messages.
+  /// The delay starts at `hedgeAfter` and doubles up to an eighth of the timeout, so that a lost message can be sent
+  /// again several times before the read fails.
   private func pause(after rounds: UInt64) -> UInt64 {
     max(hedgeAfter, min(hedgeAfter << min(rounds, 16), timeout / 8))
   }

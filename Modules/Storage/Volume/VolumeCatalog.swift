@@ -34,7 +34,7 @@ struct VolumeCatalog: Sendable {
     /// The number of the object's next entry plus 1, or 0 at the end of the list.
     var nextOfObject: UInt32 = 0
     var state = State.free
-    /// Whether this writer has written to the extent since `forgetRecords` last cleared this flag.
+    /// Whether this writer has written to the extent since `markDying` or `forgetRecords` last cleared this flag.
     ///
     /// If it has not, a secondary Region may lack the extent in its own catalog. The next write must then follow an LSN
     /// gap, in which the secondary can log the entry.
@@ -136,7 +136,7 @@ struct VolumeCatalog: Sendable {
 
   // MARK: Allocation
 
-  /// Returns the number of pages available for extents, which is lower in group 0 because it also holds the catalog.
+  /// Returns the number of pages available for extents, which excludes a reserve for the catalog in group 0.
   func capacity(of group: Int) -> Int {
     let extents = max(1, Int(groupPages / layout.pages))
     return (group == 0 ? max(1, extents - max(1, extents / 20)) : extents) * Int(layout.pages)
@@ -321,7 +321,7 @@ struct VolumeCatalog: Sendable {
       if old.state == .live { markDying(number, at: lsn) }
       return
     }
-    // If the same extent is written again before its entry is freed, the entry only becomes live again. If any field
+    // If a discarded extent is written again before its entry is freed, the entry only becomes live again. If any field
     // differs, the writer has freed and reused the entry, so the old mapping is replaced below.
     if old.state != .free, old.object == object, old.extent == extent, old.group == group {
       entries[number].state = .live

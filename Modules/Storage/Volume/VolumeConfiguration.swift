@@ -37,17 +37,17 @@ public struct VolumeWriterConfiguration: Sendable {
   /// The maximum size of the records of one mini-transaction, beyond which a commit fails with `.tooLarge`.
   ///
   /// No part of a mini-transaction can be coalesced until all of it is durable, so it must fit in each node's log
-  /// together with the other uncoalesced records. Use half of a node's `logLimit`, which is 1 GiB by default.
+  /// together with the other uncoalesced records. Use half of a node's `logLimit`; the default `logLimit` is 1 GiB.
   public var transactionBytesMax = 512 << 20
   /// The amount of log, in bytes, after which an open read point of the writer or of a reader expires.
   ///
   /// Nodes cannot coalesce records above the lowest read point, so an abandoned transaction would otherwise fill their
-  /// logs and block all commits. Use half of a node's `logLimit`, which is 1 GiB by default.
+  /// logs and block all commits. Use half of a node's `logLimit`; the default `logLimit` is 1 GiB.
   public var readPointBytesMax: UInt64 = 512 << 20
   /// The maximum size of a group's sent batches that have no write quorum yet; further batches queue in the writer.
   ///
-  /// A node rejects batches above its `stagedLimit`, which is 4 MiB by default. Half of that leaves a margin for a node
-  /// that lags.
+  /// A node rejects a batch if its staged records would then exceed its `stagedLimit`, which is 4 MiB by default. Half
+  /// of that leaves a margin for a node that lags.
   public var sendWindowBytes = 2 << 20
   /// The time without an acknowledgement after which a member's missing batches are resent.
   public var resendAfter: UInt64 = 100_000_000
@@ -110,8 +110,10 @@ public struct VolumeReaderConfiguration: Sendable {
   public var reportInterval: UInt64 = 100_000_000
   /// How often an unchanged read point is reported once the reader is idle; 0 means at every `reportInterval`.
   package var idleReportInterval: UInt64 = 0
-  /// Whether the reader also reports expired read points that are still open, so that the writer can delay freeing
-  /// pages.
+  /// Whether the reader also reports expired read points that are still open.
+  ///
+  /// Such a read point can still read the pages that have not changed since, so the report lets the writer delay
+  /// freeing them.
   package var reportsExpiredReadPoints = false
   /// The time after which an unanswered `attach` request is resent.
   public var attachRetryAfter: UInt64 = 200_000_000

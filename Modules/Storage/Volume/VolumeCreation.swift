@@ -19,7 +19,7 @@ public struct VolumeCreation: ~Copyable, Sendable {
     case configuringFirst
     /// The volume may be written to: `outcome` is set.
     case opened
-    /// A newer epoch exists, or the nodes hold another configuration: `failure` is set.
+    /// Another attempt or writer has fenced this attempt, or the nodes hold another configuration: `failure` is set.
     case failed
   }
 

@@ -46,7 +46,7 @@ public enum VolumeEvent: Sendable, Hashable {
   case readerAttached(PeerID)
   /// A reader has not reported in time or has fallen too far behind, so storage no longer keeps page versions for it.
   case readerExpired(PeerID)
-  /// The read points below this LSN expired because more than `readPointBytesMax` was written after them.
+  /// The read points below this LSN expired because the log written after them exceeds the limit `readPointBytesMax`.
   case readPointsExpired(below: LSN)
   /// This reader (re)attached to its writer at a VDL, with an empty cache.
   case attached(vdl: LSN)
@@ -78,7 +78,7 @@ public struct VolumeEffects: Sendable {
   public var vdl: LSN?
   /// Whether a commit that was refused with `.wouldBlock` may be tried again.
   public var hasRoom = false
-  /// Whether the instance is fenced.
+  /// Whether the instance has learned in this step that it is fenced.
   public var isFenced = false
   /// The time at which the state machine needs a `tick`, if the next regular one would be too late.
   public var timer: Instant?

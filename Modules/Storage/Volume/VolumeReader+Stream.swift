@@ -3,7 +3,8 @@ package import BorealisWire
 
 // How a reader follows the writer. It attaches, loads the catalog, and then applies the stream up to the *known VDL*,
 // which is the latest that the writer has sent. It regularly reports its lowest read point. The writer keeps that in a
-// *registration*, which holds back garbage collection and expires if the reports stop.
+// *registration*, which holds back garbage collection. The registration expires if the reports stop, or if too much log
+// has been written since the reported read point.
 extension VolumeReader {
   /// Handles a message from the writer or a node, and drops it if it is malformed or belongs to another volume.
   public mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
@@ -59,9 +60,9 @@ extension VolumeReader {
     case .attached(let vdl, let lowest, let tails, let configurations):
       guard phase == .attaching else { return }
       attached(at: vdl, tails: tails, configurations: configurations, header, now: now, into: &e)
-      // Read points below `lowest` have expired, and storage rejects reads at them. If the reader still reported one as
-      // its lowest, the registration would stay there and expire again, and the newer read points would lose their
-      // protection too.
+      // Read points below `lowest` have expired, and storage rejects reads at them. If the reader kept reporting such
+      // an old read point, its new registration would expire too, and would no longer hold back garbage collection for
+      // the reader's newer read points.
       if phase == .loading { _ = pages.readPoints.removeAll(below: lowest) }
     case .stream(let vdl, let batch):
       guard phase == .attaching || header.volumeEpoch == epoch else { return }

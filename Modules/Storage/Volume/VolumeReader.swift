@@ -16,8 +16,9 @@ struct ReaderGroup: ReadableGroup, Sendable {
 /// - I8: Reads see the volume at the *applied VDL*, a consistency point at or below the writer's VDL. Each
 ///   mini-transaction becomes visible atomically.
 /// - A record is applied if its page is cached, queued if its page is being fetched, and dropped otherwise.
-/// - The lowest open read point is reported to the writer. If no report arrives within the writer's deadline, reads at
-///   old read points are rejected and the reader attaches again.
+/// - The lowest open read point is reported to the writer, which holds back garbage collection for it. That protection
+///   ends if the reports stop, or if too much log has been written since the read point. Afterwards, storage may reject
+///   reads at old read points, and the reader attaches again.
 ///
 /// Source: P17 §4.2.4, P18 §3.3 and §3.4.
 public struct VolumeReader: ~Copyable, Sendable {

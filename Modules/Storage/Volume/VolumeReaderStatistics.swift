@@ -29,7 +29,7 @@ public struct VolumeReaderStatistics: Sendable, Hashable {
   public var bufferedBytes = 0
   /// The number of LSNs between the applied VDL and the latest VDL received from the writer.
   public var lagRecords: UInt64 = 0
-  /// The commit time of the last mini-transaction applied, in nanoseconds since 1970; its age is the replica lag.
+  /// The commit time of the last mini-transaction applied, in nanoseconds since 1970.
   public var lastTimestamp: UInt64 = 0
 
   /// Creates statistics in which all values are zero.
@@ -54,7 +54,8 @@ extension VolumeReader {
     if appliedVDL > knownVDL { problems.append("I8: applied \(appliedVDL) above the known VDL \(knownVDL)") }
     if !lastAppliedIsConsistencyPoint { problems.append("I8: applied \(appliedVDL) is inside a mini-transaction") }
     problems += pages.cache.checkInvariants(lastIssued: appliedVDL)
-    // After a partly applied mini-transaction, the tails can exceed the applied VDL until the reader attaches again.
+    // Only an attached reader's tails are checked. If the reader lost the stream while it was applying a
+    // mini-transaction, they can exceed the applied VDL until it attaches again.
     for group in groups where phase == .attached && group.tail.current > appliedVDL {
       problems.append("I8: the tail of \(group.configuration.group) is above the applied VDL")
     }

@@ -75,11 +75,12 @@ extension VolumeRecovery {
 
   /// Sends the newest truncation list found to the members that have an older one.
   ///
-  /// A member that missed an earlier recovery may have an SCL inside a truncation range, and the records from its peers
-  /// would never link to that SCL. After responding to `prepare`, the member accepts no list of an earlier epoch
-  /// through gossip, because such a list could void records that it has just reported. Recovery can safely send the
-  /// list that it found, because it has computed the end of the log under that list. The message repeats the VDL that
-  /// the member reported, lowered to the start of any range that contains that VDL.
+  /// A member that missed an earlier recovery may have an SCL inside a truncation range. It cannot catch up without the
+  /// list, because no record from its peers links back to that SCL. After responding to `prepare`, the member accepts
+  /// no list of an earlier epoch through gossip, because such a list could void records that it has just reported.
+  /// Recovery can safely send the list that it found, because it has computed the end of the log under that list. The
+  /// message repeats the VDL that the member reported, but a VDL inside a truncation range is lowered to the LSN just
+  /// before that range.
   private func sendFoundList(_ id: Int, into out: inout [Outgoing]) {
     guard id < geometry, let chain else { return }
     for answer in groups[id].answers where answer.truncation.epoch < found.epoch {
@@ -115,8 +116,9 @@ extension VolumeRecovery {
     }
   }
 
-  /// Asks the members that are behind the tail to fetch records from a complete member, rotating the source on each
-  /// call.
+  /// Asks the members that lack some of the group's recovered records to fetch them from a member that has them all.
+  ///
+  /// The choice of that source rotates on each call.
   private mutating func askToCatchUp(_ id: Int, _ configuration: GroupConfiguration, into out: inout [Outgoing]) {
     guard let chain, id < geometry, plantedBug != .skipRepairBeforeOpening else { return }
     let tail = chain.tails[id]

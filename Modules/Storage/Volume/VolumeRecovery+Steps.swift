@@ -70,8 +70,8 @@ extension VolumeRecovery {
       let known = groups[id].answers.firstIndex(where: { $0.node == node })
     else { return }
     if status.truncationEpoch == epoch {
-      // The segment holds this recovery's list, so its SCL is exact. Its first `truncated` response resets the
-      // completeness, and later messages can only raise it.
+      // The segment holds this recovery's list, so its SCL is exact. The status counts only after the segment's first
+      // `truncated` response has reset the completeness.
       guard groups[id].truncated.contains(node) else { return }
       groups[id].completeness[known] = max(groups[id].completeness[known], status.scl)
     } else if status.truncationEpoch > groups[id].answers[known].truncation.epoch {
@@ -172,7 +172,8 @@ extension VolumeRecovery {
   }
   /// Whether a configuration of the group has been found whose ballot is at least that of group 0.
   ///
-  /// Group 0 is always decided last, so a configuration with a lower ballot is outdated or was never decided (R8).
+  /// Under each ballot, group 0 is proposed only after all other groups are decided. A configuration with a lower
+  /// ballot than that of group 0 is therefore outdated or was never decided (R8).
   func isKnown(_ id: Int) -> Bool {
     guard let first = groups[0].configuration, let configuration = groups[id].configuration else { return false }
     return configuration.proposedBy >= first.proposedBy
@@ -280,7 +281,7 @@ extension VolumeRecovery {
     // Every recovery that opens the volume stores a truncation list. An epoch between that of the newest list found and
     // this one therefore normally belongs to a failed recovery, which issued no LSNs. If a node's disk was restored
     // from an old copy, however, the epoch may have had a writer whose records are on an unreachable node. To avoid
-    // reusing its LSNs, void another LAL for each such epoch, up to three.
+    // reusing that writer's LSNs, `voidsUnknownWriters` voids another LAL for each such epoch, up to three.
     let lastKnown = max(1, found.epoch.value)
     let unknown = voidsUnknownWriters && epoch.value > lastKnown ? min(3, epoch.value - lastKnown - 1) : 0
     list = found.extended(above: chain.vdl, allocationLimit: allocationLimit * UInt64(1 + unknown), epoch: epoch)

@@ -21,8 +21,9 @@ public import BorealisWire
 /// - R3: The new list is not sent until step 6 is complete for every group. The log up to the lower end of any
 ///   truncation range is therefore on write quorums.
 /// - R4: Recovery decides each configuration again, by storing it on a write quorum with this epoch as its ballot
-///   (`proposedBy`). Finding a configuration on a write quorum does not prove that it was decided, because a later
-///   recovery may have missed it and continued without it, and gossip may have spread it only afterwards.
+///   (`proposedBy`). Finding a configuration on a write quorum does not prove that it was decided. A previous recovery
+///   may have missed it while few members had it, and continued without it. Gossip may have spread it to a write quorum
+///   only afterwards.
 /// - R5: Nothing is inferred from a missing response. Without a read quorum, recovery waits and reports the missing
 ///   nodes.
 /// - R6: If the phase `repairing` makes no progress, recovery restarts at step 2, because a node that has become
@@ -103,8 +104,9 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   /// Whether to void another LAL of LSNs for each epoch, up to three, between the newest truncation list and this
   /// epoch.
   ///
-  /// Such an epoch is normally a failed recovery. If a node's disk was restored from an old copy, however, the epoch
-  /// may have had a writer, whose LSNs must not be reused.
+  /// Every successful recovery stores a truncation list, so such an epoch normally belongs to a failed recovery, which
+  /// issued no LSNs. If a node's disk was restored from an old copy, however, the epoch may have had a writer whose
+  /// truncation list this recovery has not found. That writer's LSNs must not be reused.
   package var voidsUnknownWriters = false
 
   /// The current phase.
@@ -121,7 +123,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   /// - Parameters:
   ///   - epoch: The volume epoch that the metadata store issued for this attempt.
   ///   - opening: A random ID that no other attempt uses, including a restart of this one. If the metadata store issues
-  ///     an epoch twice, it ensures that only one of the attempts can succeed.
+  ///     an epoch twice, this ID ensures that only one of the attempts can succeed.
   ///   - instance: The peer to which nodes send their responses.
   ///   - nodes: All storage nodes that may hold segments.
   ///   - allocationLimit: The number of LSNs to void, which must be at least the LAL of every earlier writer. Only a

@@ -49,7 +49,10 @@ struct VolumeRepair: Sendable {
     return true
   }
 
-  /// The time of the next required tick; `NodeHealthTracker` would interpret a long gap as a pause of this process.
+  /// The time of the next required tick.
+  ///
+  /// It can precede the next check, because `NodeHealthTracker` takes a long gap between ticks to mean that this
+  /// process was suspended.
   var nextTick: Instant { min(nextCheck, nodes.lastTick.advanced(byNanoseconds: planner.settings.downAfter / 8)) }
 
   /// Makes the next check review all groups.
@@ -118,7 +121,8 @@ struct VolumeRepair: Sendable {
 extension WriterGroup {
   /// Records since when each member has been damaged or lagging.
   ///
-  /// The time is reset while a member is down, so that it gets the full period to repair itself after it returns.
+  /// The time is reset while a member is down, so that after its return it has all of
+  /// `RepairPlanner.Settings.ailingAfter` to recover before the planner replaces it.
   mutating func noteUnhealthyMembers(lagMax: UInt64, now: Instant, isUp: (NodeID) -> Bool) {
     if membership.phase == .stable { isRepair = false }
     for i in members.indices {

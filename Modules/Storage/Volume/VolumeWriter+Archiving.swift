@@ -1,14 +1,14 @@
 import BorealisCore
 import BorealisWire
 
-/// Retains the durable batches that the writer no longer needs, for the archiver or for other Regions.
+/// A buffer that keeps durable batches for the archiver or for other Regions after the writer has finished with them.
 ///
 /// The buffer shares the batches' memory instead of copying it. Its consumer can also place a *log hold*, which keeps
 /// the storage nodes from discarding records that it has not processed yet.
 struct ArchiveTap: Sendable {
   /// The limit on the memory of the retained batches.
   ///
-  /// The consumer fetches batches that did not fit from the storage nodes.
+  /// If a batch does not fit, the consumer fetches its records from the storage nodes.
   private static let bytesMax = 64 << 20
   var isOpen = false
   /// The LSN above which the nodes must retain records, as they do for a read point, or nil if there is none.
@@ -48,10 +48,12 @@ extension VolumeWriter {
   /// Makes the nodes retain the unarchived records above `lsn`, or releases them if `lsn` is nil.
   ///
   /// Commits take priority over the backup (I22), so the hold expires after `readPointBytesMax` of further log, and
-  /// also ends when a node reports a full or failed disk. After a recovery, `lsn` may lie below the PGMRPL, which
-  /// cannot decrease. The hold then keeps the PGMRPL at the recovered VDL, which still protects the records: while a
-  /// node has free space, it postpones coalescing the earlier writers' records until the PGMRPL advances beyond that
-  /// VDL (see `Coalescer`).
+  /// also ends when a node reports a full or failed disk.
+  ///
+  /// The hold works by keeping the PGMRPL from advancing beyond `lsn`, so an `lsn` below the PGMRPL normally sets no
+  /// hold. However, if the PGMRPL is still at the VDL of this writer's recovery, the hold keeps the PGMRPL there.
+  /// That protects the older records too, because a node with free space postpones coalescing them until the PGMRPL
+  /// advances beyond that VDL (see `Coalescer`).
   package mutating func holdLog(after lsn: LSN?) {
     tap.archive.hold = lsn.flatMap { $0 >= minReadPoint || minReadPoint < firstLSN ? max($0, minReadPoint) : nil }
     updateMinReadPoint()

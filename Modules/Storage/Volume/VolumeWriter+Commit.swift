@@ -14,11 +14,11 @@ extension VolumeWriter {
   ///   - timestamp: The wall-clock time in nanoseconds since 1970, which is stored in the consistency point.
   ///   - isAwaited: If false, sending is deferred until a caller waits for this LSN or a later one, or for about 25 ms
   ///     at most.
-  /// - Returns: The LSN of the consistency point. If the mini-transaction only discards pages that were never written,
-  ///   it needs no record, and the result is the last LSN issued.
+  /// - Returns: The LSN of the consistency point. If the mini-transaction only discards pages of unmapped extents, it
+  ///   needs no record, and the result is the last LSN issued.
   /// - Throws: `.wouldBlock`, in which case nothing was applied and the caller can retry after `hasRoom`; `.tooLarge`;
-  ///   `.fenced`; `.closed`; or `.invalidArgument` for an empty mini-transaction, a different page size or a page of
-  ///   object 0.
+  ///   `.unavailable` if the volume is full; `.fenced`; `.closed`; or `.invalidArgument` for an empty mini-transaction,
+  ///   a different page size, a page index that is too high, or a page of the catalog (object 0).
   public mutating func commit(
     _ mtr: borrowing MiniTransaction, isAwaited: Bool = true, timestamp: UInt64, now: Instant,
     into e: inout VolumeEffects
@@ -161,7 +161,8 @@ extension VolumeWriter {
       detail: "\(most) records in one protection group exceed the limit of \(VolumeWriter.recordsMax) per "
         + "mini-transaction")
   }
-  /// Throws if the records would exceed the LAL (I5), the size of a mini-transaction or the limit on bytes in flight.
+  /// Throws if the records would exceed the LAL (I5), the maximum size of a mini-transaction or the limit on bytes in
+  /// flight.
   mutating func checkLimits(records: Int, bytes: Int) throws(VolumeError) {
     guard UInt64(records) <= configuration.allocationLimit else {
       throw VolumeError(
@@ -346,7 +347,7 @@ extension VolumeWriter {
     }
   }
 
-  /// Logs a full-page image, and caches the page if the cache has a buffer (frame) for it.
+  /// Logs a full-page image, and caches the page unless the cache cannot provide a buffer (frame) for it.
   private mutating func emitImage(
     _ page: PageID, _ bytes: UnsafeRawBufferPointer, entry: Int, frame: Int?, now: Instant, into e: inout VolumeEffects
   ) {

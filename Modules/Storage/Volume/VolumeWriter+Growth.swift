@@ -66,9 +66,10 @@ extension VolumeWriter {
   /// Places a new group, preferably on nodes that are up, because a write quorum of its members must respond.
   ///
   /// If too few are up, the candidates also include the nodes that are down but still members of some group, and as a
-  /// last resort all nodes. A node that is in no group may have failed and been replaced long ago. Such a node counts
-  /// as up only once it has responded to this writer, because a new writer assumes that every node is up until a
-  /// timeout has passed.
+  /// last resort all nodes.
+  ///
+  /// On a new writer, `isUp` is true for every node until a timeout has passed. A node that is in no group may have
+  /// failed and been replaced long ago, so it counts as up here only if it has also responded to this writer.
   private func firstConfiguration(
     of group: ProtectionGroupID, now: Instant
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -77,7 +78,7 @@ extension VolumeWriter {
       func isMember(_ node: NodeID) -> Bool { memberNodes.group(of: node, from: 0) != nil }
       let known = topology.filter { isMember($0.node) || nodes.hasResponded($0.node) && nodes.isUp($0.node, now: now) }
       let up = known.filter { nodes.isUp($0.node, now: now) }
-      // Machines that are full or being drained are the last choice.
+      // The first attempt also leaves out the nodes of machines that are full or being drained.
       let avoided = machines.filter { !$0.acceptsSegments }.flatMap(\.nodes)
       for some in [up.filter { !avoided.contains($0) }, up, known] {
         // A failure leads to the next larger set of nodes, and the last attempt below reports its error.
@@ -156,7 +157,7 @@ extension VolumeWriter {
   }
   private mutating func finishGrowth(_ proposal: GroupConfiguration, now: Instant, into e: inout VolumeEffects) {
     growth = Growth()
-    // Nothing in a new group is void, so its members need not hold the truncation list to count as hydrated.
+    // A new group has no void records, so its members do not need the truncation list, and `truncationEpoch` is zero.
     groups.append(
       WriterGroup(
         OpenedGroup(configuration: proposal, tail: .zero, scls: []), epoch: epoch, truncationEpoch: .zero,

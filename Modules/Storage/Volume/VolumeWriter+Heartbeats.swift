@@ -4,8 +4,8 @@ import BorealisWire
 // Heartbeats and the tracking of idle protection groups (protocol §3).
 //
 // A group becomes active with a new record or a membership change. It becomes idle when every member has acknowledged
-// its last record and has been sent a VDL and a PGMRPL that cover that record. Ticks visit only active groups, and only
-// those get heartbeats.
+// its last record and has been sent a VDL and a PGMRPL that cover that record. A member that has stopped answering does
+// not keep the group active. Ticks visit only active groups, and only those get heartbeats of their own.
 //
 // Each node also gets one heartbeat per *round*, a period of `roundIntervals` heartbeat intervals, regardless of its
 // number of groups. That heartbeat carries the VDL and the PGMRPL for all of the node's segments. Its acknowledgement

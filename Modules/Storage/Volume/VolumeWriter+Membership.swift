@@ -25,7 +25,8 @@ extension VolumeWriter {
     try checkUsable("change")
     let number = Int(group.value)
     guard number < groups.count else { throw VolumeError(.notFound, operation: "change", group: group) }
-    // Recovery put all records up to the tail on a write quorum, even if this writer has not seen the acknowledgements.
+    // After a recovery, the PGCL that this writer has computed from acknowledgements can be too low. The group's tail
+    // is its last record at or below the VDL, so a write quorum has all records up to the tail.
     let pgcl = max(groups[number].pgcl, groups[number].tail.current)
     try groups[number].membership.propose(
       plan, policy: configuration.policy, pgcl: pgcl, envelope: envelope(number), now: now, into: &e.sends)

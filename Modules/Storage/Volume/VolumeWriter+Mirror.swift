@@ -77,8 +77,8 @@ extension VolumeWriter {
   /// All earlier records must be durable. The commit has no timestamp, so it is not a restore point.
   ///
   /// - Parameters:
-  ///   - recordsMax: The record limit. Local records cannot be reissued identically, so it must not exceed the number
-  ///     of LSNs that a recovery within this gap would void.
+  ///   - recordsMax: The maximum number of records, which must not exceed the number of LSNs that a recovery within
+  ///     this gap would void. Otherwise, a crash could lead to different local records with the same LSN.
   ///   - mapsOnly: Whether to map the extents of the pages without changing the pages.
   /// - Throws: The same errors as `commit`.
   package mutating func commitInGap(

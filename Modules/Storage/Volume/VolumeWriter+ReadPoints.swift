@@ -49,8 +49,9 @@ extension VolumeWriter {
   /// Expires the read points that are more than `readPointBytesMax` of log behind.
   ///
   /// Nodes cannot coalesce records above the lowest read point, and they reject writes when their logs are full. Every
-  /// commit would then wait for the holder of that read point, which may itself be waiting for a commit. The LSNs from
-  /// which the archiver and other Regions retain the log (`hold`) expire for the same reason.
+  /// commit would then wait for the holder of that read point, which may itself be waiting for a commit. The archiver
+  /// and replication to other Regions each retain the log above an LSN (`hold`). These LSNs expire for the same reason,
+  /// and also as soon as a node reports a full or failed disk.
   mutating func expireReadPoints(into e: inout VolumeEffects) {
     let most = configuration.readPointBytesMax
     if marks.last.map({ logBytes - $0.bytes >= most / 16 }) ?? true {

@@ -2,8 +2,9 @@ public import BorealisCore
 import BorealisWire
 
 // The writer keeps a *registration* for each attached reader, with the reader's lowest read point, which holds back the
-// PGMRPL. The reader renews it with periodic reports. A report whose applied VDL is zero names an expired read point
-// that is still in use; `expiredReaders` tracks those only so that freeing pages can be postponed.
+// PGMRPL. The reader renews the registration with periodic reports. A report whose applied VDL is zero names an expired
+// read point that is still in use. Such read points are kept in `expiredReaders`. They no longer hold back the PGMRPL,
+// but they count in `oldestReadPoint`, so that the file system postpones freeing pages that those reads may need.
 extension VolumeWriter {
   /// The maximum number of attached readers, each of which is sent the whole stream.
   static var readersMax: Int { 64 }
@@ -18,7 +19,7 @@ extension VolumeWriter {
       expiredReaders.append(ReaderRegistration(peer: peer, lowest: expired, applied: .zero, deadline: deadline))
     case .readPoint(let lowest, let applied):
       for i in readers.indices where readers[i].peer == peer {
-        // Reports can arrive out of order.
+        // Reports can arrive out of order, so neither value is ever lowered.
         readers[i].lowest = max(readers[i].lowest, min(lowest, vdl))
         readers[i].applied = max(readers[i].applied, min(applied, vdl))
         readers[i].deadline = now.advanced(byNanoseconds: configuration.readerDeadline)

@@ -148,12 +148,13 @@ extension VolumeWriter {
     _ completion: SegmentReads.Completion, now: Instant, into e: inout VolumeEffects
   ) {
     guard case .success(let (lsn, image)) = completion.result else {
-      // Retrying indefinitely is safe, because the PGMRPL stays at the recovered VDL until the volume is open.
+      // The read can be retried indefinitely at the same read point, the recovered VDL. That read point cannot become
+      // too old, because the PGMRPL stays there until the volume is open.
       if !fenced { pages.askCatalog(completion.page, at: completion.readPoint, groups: groups, now: now, into: &e) }
       return
     }
     loader.receive(completion.page, lsn: lsn, image: image, into: &catalog)
-    // The first writer stopped before its catalog was durable.
+    // The catalog is absent if the volume's first writer stopped before the catalog was durable.
     if loader.phase == .absent { createCatalog(now: now, into: &e) }
     while let page = loader.next() {
       pages.askCatalog(page, at: loader.readPoint, groups: groups, now: now, into: &e)

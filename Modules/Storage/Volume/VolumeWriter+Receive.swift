@@ -119,7 +119,7 @@ extension VolumeWriter {
       e.durable.append(id)
     }
   }
-  /// The end of the mini-transaction that contains the VCL; used only by the test defect `wakeOnVCLNotVDL`.
+  /// The end of the mini-transaction that contains the VCL; used only by the planted bug `wakeOnVCLNotVDL`.
   private var consistencyPointAfterVCL: LSN {
     guard coveredCount > 0 else { return vdl }
     for i in (coveredCount - 1)..<outstanding.count where outstanding[i].isConsistencyPoint {

@@ -24,8 +24,8 @@ extension VolumeWriter {
   }
   /// Sends the queued batches that fit in the send window, and the open batch if it is due.
   ///
-  /// A full batch is always due. A batch that is not full waits while a batch of the group is in flight, while
-  /// `isDeferred` is true, and while `CommitHold` expects more commits to join it.
+  /// A full batch is always due. Any other batch waits if a batch of the group is in flight and not yet overdue, if
+  /// `isDeferred` is true, or if `isHolding` is true because more commits are expected to join the batch.
   mutating func sendIfDue(_ group: Int, now: Instant, into e: inout VolumeEffects) {
     if groups[group].queued > 0 { sendQueued(group, now: now, into: &e) }
     guard !groups[group].open.isEmpty else { return }

@@ -104,7 +104,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var waiters = WaiterQueue()
   var wakeCount: UInt64 = 0
   var hold = CommitHold()
-  /// Whether a commit with `isAwaited: false` may still be unsent, in which case the next call of `wait` sends it.
+  /// Whether a commit with `isAwaited: false` may still be unsent, so that `wait` must check for batches to send.
   var hasUnsent = false
   /// The highest LSN that was passed to `wait` or committed with `isAwaited: true`.
   var awaited = LSN.zero

@@ -21,11 +21,11 @@ struct WriterMember: Sendable {
   var lastResent = Instant.zero
   /// Doublings of the resend interval, for a member that does not answer.
   var backoff = 0
-  /// The number of heartbeats since the member's last acknowledgement.
+  /// The number of heartbeats that the member has not answered; an acknowledgement resets it to 0.
   ///
   /// The count starts at 1, because 0 would claim that a new member has already responded.
   var unanswered = 1
-  /// The time at which the SCL last advanced.
+  /// The time at which the member's SCL last advanced.
   ///
   /// `latency` is a decaying maximum of the time that the writer has waited for such an advance, in nanoseconds.
   var lastProgress = Instant.zero
@@ -40,7 +40,7 @@ struct WriterMember: Sendable {
   var unhealthySince: Instant?
 }
 
-/// The writer's state for one protection group: its members, their progress, and the batches that are not yet durable.
+/// The writer's state for one protection group: its members, their progress, and the batches above the VDL.
 struct WriterGroup: ReadableGroup, Sendable {
   /// The configuration for requests and for evaluating quorums, copied from `membership.counted` by `adopt`.
   private(set) var configuration: GroupConfiguration

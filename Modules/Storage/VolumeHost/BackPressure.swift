@@ -5,8 +5,9 @@ import Synchronization
 
 /// Holds the callers whose commits the writer has rejected with `.wouldBlock`, until it is worth trying again.
 ///
-/// `WriterDriver` calls `wakeAll` when the writer can accept more. A caller may be queued just after that call, so the
-/// driver also calls it on every timer tick. A wake-up therefore does not promise that the next attempt succeeds.
+/// `WriterDriver` calls `wakeAll` when the writer can accept more. A caller that is queued just afterwards misses that
+/// wake-up, so the driver also calls `wakeAll` on every tick. A wake-up therefore does not promise that the next
+/// attempt succeeds.
 final class BackPressure: Sendable {
   private let waiters: CommitWaiters = CommitWaiters()
   private let queue: Mutex<[WaiterID]> = Mutex([])

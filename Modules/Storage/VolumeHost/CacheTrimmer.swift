@@ -4,10 +4,12 @@ import Synchronization
 
 /// Shrinks a page cache on a background thread, in short steps so that other threads can take the cache's lock.
 final class CacheTrimmer: Sendable {
-  /// The number of `run` calls since the thread started, or 0 if no thread is running.
+  /// The number of `run` calls that the current thread serves, or 0 if no thread is running.
   private let requests = Mutex(0)
 
   /// Calls `step` in the background until it returns `.done`.
+  ///
+  /// If a thread is already running, it continues with the closure of the earlier call, and `step` is not used.
   func run(_ step: @escaping @Sendable () -> CacheTrim) {
     let isFirst = requests.withLock { requests in
       requests += 1

@@ -42,7 +42,7 @@ final class CommitWaiters: Sendable {
     if let closed { throw closed }
     do throws(VolumeError) {
       if try begin(id) {
-        // The commit was already durable, so the state machine has not kept the ID.
+        // There is no need to wait, so `begin` has not kept the ID, and the waiter has to be removed here.
         state.withLock { state in
           state.callers[id] = nil
           state.idle.append(blocked)

@@ -29,7 +29,8 @@ package final class FilteredReads {
     struct State: Sendable {
       /// The node to which each unanswered request was sent, by request number.
       ///
-      /// A reply removes the entry, and is stored in `runs`. A rejection is stored there as an empty run.
+      /// When a reply arrives, its entry is removed and its pages are stored in `runs`. A rejection is stored there as
+      /// an empty run.
       var awaited: [UInt64: NodeID] = [:]
       var runs: [UInt64: PageRun] = [:]
       var respondedAt: [NodeID: Instant] = [:]

@@ -8,7 +8,8 @@ import Synchronization
 /// `Inheritance`).
 ///
 /// A page of the volume, the *inheritance header*, names the backup. The volume *owns* each page that it has changed
-/// since, and records that with an ownership bit. The inheritance ends when all other pages have been copied.
+/// since that header was written, and records that with an ownership bit. The inheritance ends when all other pages
+/// have been copied.
 package final class InheritedPageReader: Sendable {
   package let inheritance: Inheritance
   package let pages: any InheritedPages
@@ -18,7 +19,8 @@ package final class InheritedPageReader: Sendable {
   ///
   /// It is signed because `Atomic.min` of Swift 6.3 compares unsigned numbers as signed ones.
   private let endedAt = Atomic<Int64>(.max)
-  /// The lock that serializes commits, so that no ownership bit changes between its check and the commit.
+  /// The lock that serializes commits, so that the ownership bits that a commit has read cannot change before that
+  /// commit is issued.
   let commitLock = Guarded(())
 
   init(_ inheritance: Inheritance, pages: any InheritedPages, since: LSN) {

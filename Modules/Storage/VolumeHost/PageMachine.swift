@@ -18,7 +18,7 @@ extension PageMachine where Self: ~Copyable {
   /// Delivers a message, which is decoded before the lock is taken because verifying its checksum takes time.
   static func deliver(_ bytes: [UInt8], by step: ((inout Self, inout VolumeEffects) -> Void) -> Void) {
     guard let (header, message) = try? Message.decode(bytes) else {
-      // The state machine decodes the message again, and counts it as dropped.
+      // The invalid bytes are passed on, so that the state machine also fails to decode them and counts the drop.
       return step { machine, effects in machine.receive(bytes, now: SystemClock.now, into: &effects) }
     }
     step { machine, effects in machine.receive(header, message, now: SystemClock.now, into: &effects) }

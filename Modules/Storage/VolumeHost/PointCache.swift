@@ -12,7 +12,7 @@ struct PointCache: Sendable {
   }
   private var images: ClockCache<Key, PageImage>
 
-  /// The number of pages that are fetched together for a sequential reader.
+  /// The number of pages that are fetched together when pages are read sequentially.
   let runLength: Int
 
   init(capacity: Int) { (images, runLength) = (ClockCache(capacity: max(8, capacity)), min(32, capacity / 4)) }

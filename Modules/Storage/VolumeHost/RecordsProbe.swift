@@ -24,7 +24,7 @@ final class RecordsProbe: MessageReceiver {
     answered.raise()
   }
 
-  /// Returns a running node that holds records of the volume, or nil if none does.
+  /// Returns a running node that holds records of the volume, or nil if none of the nodes that respond does.
   ///
   /// The call blocks.
   ///

@@ -18,7 +18,7 @@ package final class ReplicatedVolume: RegionVolume {
   private var volume: Volume
   /// Stops the readers of this process, and returns whether other processes may have readers at this epoch.
   private let onStopReaders: (VolumeEpoch) -> Bool
-  /// Whether the volume must be reopened before the next commit, which fences the readers in other processes.
+  /// Whether other processes may have readers, which must be fenced by reopening the volume before the next commit.
   ///
   /// Their caches may hold pages that do not match those that the primary is about to send.
   private var hasOtherReaders = false

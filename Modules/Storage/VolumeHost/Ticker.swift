@@ -31,8 +31,8 @@ final class Ticker: Sendable {
             _ = timer.compareExchange(expected: early, desired: .max, ordering: .acquiringAndReleasing)
             break
           }
-          // New work has just ended an idle period, and an immediate tick would only compete with that work for the
-          // state machine's lock.
+          // If a signal ends the long sleep of an idle period, the next regular tick is a full interval later. An
+          // immediate tick would only compete with the new work for the state machine's lock.
           if signal.wait(until: due), due > regular {
             regular = SystemClock.now.advanced(byMilliseconds: Self.intervalMilliseconds)
           }
@@ -53,7 +53,7 @@ final class Ticker: Sendable {
   func resume() {
     if resting.exchange(false, ordering: .relaxed) { signal.raise() }
   }
-  /// Requests a tick at `instant` at the latest.
+  /// Requests a tick at `instant` at the latest, replacing any previous request.
   func request(at instant: Instant) {
     timer.store(instant.nanoseconds, ordering: .releasing)
     signal.raise()

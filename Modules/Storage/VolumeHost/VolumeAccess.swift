@@ -93,8 +93,8 @@ final class PeerNumbers: Sendable {
 
   /// An epoch above every epoch at which this process has tried to open the volume.
   ///
-  /// A writer's peer ID is its epoch. Without this bound, metadata restored from an old copy could assign the ID of a
-  /// running writer to a new one.
+  /// A writer's peer ID is its epoch. A metadata store that was restored from an old copy can issue an epoch again, so
+  /// without this lower bound a new writer could get the peer ID of a running one.
   var unusedEpoch: VolumeEpoch { VolumeEpoch(usedEpoch.load(ordering: .relaxed)).next }
   func used(_ epoch: VolumeEpoch) { usedEpoch.max(epoch.value, ordering: .relaxed) }
   /// Returns a unique peer ID for a client other than the writer.

@@ -148,9 +148,9 @@ struct VolumeOpener: Sendable {
         detail: "\(node) was declared permanently lost but is still running; stop it first")
     }
     // A secondary Region stores the primary's records with their original LSNs, so its recovery must not void the LSNs
-    // that are still to come. Only the volume's pages say whether that applies, and reading them needs a recovery. In a
-    // global database, the first recovery therefore voids nothing, and is repeated if the pages then show that LSNs
-    // must be voided.
+    // that are still to come. Only the volume's pages say whether it is such a secondary, and reading them needs a
+    // recovery. In a global database, the first recovery therefore voids nothing, and is repeated if the pages then
+    // show that LSNs must be voided.
     var (voided, former): (UInt64?, Volume?) = (options.gate?.voidsAll == false ? 0 : nil, former)
     while true {
       guard let volume = try open(voiding: voided, succeeding: former, lost: lost) else {

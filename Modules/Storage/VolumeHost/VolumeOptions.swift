@@ -4,7 +4,7 @@ import BorealisVolume
 
 /// The options of a volume.
 ///
-/// All but the cache and repair options are fixed when the volume is created. The page size is set by
+/// All but the cache options, `repair` and `gate` are fixed when the volume is created. The page size is set by
 /// `StorageNodeConfiguration.pageSize`.
 public struct VolumeOptions: Sendable {
   /// The number of pages in an extent, which is the unit in which pages are assigned to protection groups.
@@ -26,9 +26,9 @@ public struct VolumeOptions: Sendable {
   public var allocationLimit: UInt64 = 10_000_000
   /// The size of the writer's page cache.
   public var cacheBytes = ByteCount.mebibytes(64)
-  /// Whether a closed volume keeps its page cache for a successor that passes it to `Volume.open` as `succeeding`.
+  /// Whether a closed volume keeps its page cache, so that the next writer can take the cache over.
   ///
-  /// The cache is kept until then, or until the closed volume is deallocated.
+  /// The cache is kept until the closed volume is passed to `Volume.open` as `succeeding`, or is deallocated.
   public var cacheSurvives = false
   /// The settings for automatically replacing members and for removing and restoring zones, or nil to disable this.
   ///

@@ -31,7 +31,7 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// The time that a call waits for the reader to attach again, which equals the default read timeout.
   private static let attachMilliseconds: UInt64 = 5000
-  /// The ratio of the main cache's size to that of the additional cache of old page versions.
+  /// The ratio of the main cache's size to the size of `points`.
   private static let pointShare = 8
 
   /// Attaches a new reader to the writer `volume`, and blocks until pages can be read.
@@ -122,7 +122,7 @@ public final class VolumeReaderHost: MessageReceiver {
   /// Whether `close` was called.
   package var hasEnded: Bool { isClosed.load(ordering: .acquiring) }
 
-  /// Sets a handler that is called before each read that fails because the reader is fenced or closed.
+  /// Sets a handler that is called before a blocking read throws an error, if the reader is fenced or closed.
   ///
   /// A file system can use it to stop its client processes before they see what looks like a disk failure.
   package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.current = body }
@@ -196,10 +196,11 @@ public final class VolumeReaderHost: MessageReceiver {
   ///
   /// LSN 0 marks an absent page, which may still have existed at the read point.
   private func isSame(_ lsn: LSN, at readPoint: LSN?) -> Bool { readPoint.map { lsn > .zero && lsn <= $0 } ?? true }
-  /// Reads a page at a read point when the main cache lacks it or, if `isNewer` is set, has a later version.
+  /// Reads a page at a read point, when neither cache could supply that version.
   ///
-  /// Most pages have not changed since the read point, so the latest version is tried first unless it is known to be
-  /// newer. That path benefits from the main cache and from read-ahead.
+  /// Most pages have not changed since the read point, so the latest version is tried first, because reading it fills
+  /// the main cache and triggers read-ahead. That attempt is skipped if `isNewer` is set, which means that the version
+  /// in the main cache is newer than the read point.
   private func read(_ page: PageID, at readPoint: LSN, isNewer: Bool) throws(VolumeError) -> PageImage {
     if let image = readRun(from: page, at: readPoint) { return image }
     if !isNewer, reader.withLock({ $0.isAttached && readPoint <= $0.appliedVDL }) {
@@ -211,8 +212,10 @@ public final class VolumeReaderHost: MessageReceiver {
     return image
   }
 
-  /// Fetches this page and the following ones at `readPoint`, if `points` holds the two before it, which indicates a
-  /// scan.
+  /// Fetches this page and the following ones at `readPoint`, if a scan is in progress.
+  ///
+  /// A scan is assumed if `points` holds the two preceding pages. The result is nil if there is no scan, or if the page
+  /// was not fetched.
   private func readRun(from page: PageID, at readPoint: LSN) -> PageImage? {
     guard (2..<UInt64.max / 2).contains(page.index) else { return nil }
     func neighbor(_ distance: Int) -> PageID { PageID(object: page.object, index: UInt64(Int(page.index) + distance)) }
@@ -282,7 +285,9 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// The amount of log, in bytes, after which the writer expires a read point.
   package var readPointBytes: UInt64 { access.limits.logBytes / 2 }
-  /// Records from now on which pages the stream changes; call it before you open the first read point.
+  /// Starts to record which pages the stream changes, for `pagesChanged(after:)`.
+  ///
+  /// Call it before you open the first read point, because earlier changes are not recorded.
   package func trackChanges() { reader.withLock { $0.trackChanges() } }
   /// Forgets the changes at or below the lowest open read point.
   package func forgetChanges() { reader.withLock { $0.forgetChanges() } }

@@ -5,13 +5,13 @@ import BorealisSystem
 import BorealisVolume
 
 // The write path of a cloned, restored or backtracked volume, which inherits pages from a backup. A page of the volume,
-// the *inheritance header*, names the backup. The volume *owns* each page that it has changed since, and sets an
-// ownership bit in the same mini-transaction. A background task may copy the other pages to the storage nodes, after
-// which the inheritance ends. All methods block.
+// the *inheritance header*, names the backup. The volume *owns* each page that it has changed since the inheritance
+// began, and sets the page's ownership bit in the same mini-transaction as the change. A background task may copy the
+// other pages to the storage nodes, after which the inheritance ends. All methods block.
 extension VolumeWriterHost {
   /// The reader of the inherited pages, or nil if the volume no longer depends on a backup.
   package var inheritedReader: InheritedPageReader? { inheritedSlot.active() }
-  /// The random ID of the latest inheritance, even if that has ended since the volume was opened.
+  /// The random ID of the latest inheritance, even if that inheritance has ended since the volume was opened.
   package var inheritanceGeneration: UInt64? { inheritedSlot.any?.inheritance.generation }
   private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     try driver.read(page, at: nil, into: buffer)
@@ -56,8 +56,9 @@ extension VolumeWriterHost {
   }
   /// Discards all pages of an object, including the inherited ones.
   func discard(_ object: ObjectID, as base: InheritedPageReader) throws(VolumeError) -> LSN? {
-    // Discard the stored pages before marking the object's pages as owned. After a backtrack, the nodes still hold
-    // outdated pages. In the opposite order, a crash between the two steps would make those pages visible.
+    // Discard the stored pages before marking the object's pages as owned. Owned pages are read from the nodes, which
+    // still hold outdated pages after a backtrack. In the opposite order, a crash between the two steps would make
+    // those outdated pages visible.
     _ = try discardRaw(object)
     let lsn = try commitLocked(of: base) { transaction throws(VolumeError) in
       try base.inheritance.ownAll(of: object, into: &transaction, readHead)

@@ -16,7 +16,7 @@ extension VolumeWriterHost {
     try VolumeOpener(access, options, timeoutMilliseconds: timeoutMilliseconds).create()
   }
 
-  /// Returns whether the volume was never created or its creation was interrupted; the call blocks.
+  /// Returns whether the volume was never created, or its creation is unfinished and no node reports records; blocks.
   package static func isMissing(on access: VolumeAccess) throws(MetadataStoreError) -> Bool {
     guard let found = try access.metadataStore.load() else { return true }
     guard found.isBeingCreated else { return false }
@@ -30,8 +30,8 @@ extension VolumeWriterHost {
   /// - Parameters:
   ///   - access: The storage nodes and the metadata store.
   ///   - options: Only `policy`, `repair` and the cache options apply; the others were fixed at creation.
-  ///   - former: This process's previous writer, open or closed, which is fenced. The valid part of its cache is reused
-  ///     (see `VolumeOptions.cacheSurvives`).
+  ///   - former: This process's previous writer, open or closed, which this call fences. The valid part of its cache is
+  ///     reused (see `VolumeOptions.cacheSurvives`).
   ///   - lost: Nodes whose disks are permanently lost. This is needed only when a zone and one more copy are lost, so
   ///     that no write quorum remains; the volume then continues with the remaining three copies. Listing a node that
   ///     is not lost can lose committed data.

@@ -113,7 +113,8 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Applies a mini-transaction without waiting under back-pressure.
   ///
   /// It behaves like `commit` if `isAwaited` is true, and like `commitLater` otherwise. On a clone or restored volume,
-  /// it waits to fetch a page from the backup if it changes only part of that page.
+  /// the call can still block: if the mini-transaction changes only part of an inherited page, that page is first
+  /// fetched from the backup.
   ///
   /// - Throws: The same errors as `commit`, or `.wouldBlock`, in which case nothing was applied and `waitForRoom` waits
   ///   until a retry can succeed.
@@ -152,6 +153,8 @@ public final class VolumeWriterHost: MessageReceiver {
   }
 
   /// Blocks until everything up to `lsn` is durable on a write quorum of every protection group.
+  ///
+  /// In a global database, the call also waits for replication to secondary Regions if the RPO requires that.
   ///
   /// - Throws: `.fenced` or `.closed` with the outcome `.unknown`. The next writer's recovery then determines whether
   ///   the commit is kept.
@@ -208,6 +211,9 @@ public final class VolumeWriterHost: MessageReceiver {
   }
 
   /// Reads the latest version of a page, or its version at the open `readPoint` if that avoids waiting for a commit.
+  ///
+  /// Reading the latest version would wait if the page is not cached and its last change is not yet durable, because
+  /// storage nodes serve pages only up to the VDL.
   ///
   /// - Returns: The page's LSN; a value above `readPoint` means that the latest version was read.
   package func read(
@@ -266,9 +272,11 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// The objects of which the nodes have pages, in ascending order.
   package var objects: [ObjectID] { driver.withWriter { $0.objects } }
-  /// Returns the batches that have become durable since the last call; the first call enables their retention.
+  /// Returns the batches that have become durable since the last call.
+  ///
+  /// The writer keeps batches for this method only after it has been called once.
   package func takeDurableBatches() -> [RecordBatch] { driver.withWriter { $0.takeDurableBatches() } }
-  /// Makes the nodes retain the records above `lsn` unless that would block commits, or releases them if it is nil.
+  /// Makes the nodes retain the records above `lsn` unless that would block commits, or releases them if `lsn` is nil.
   package func holdLog(after lsn: LSN?) { driver.withWriter { $0.holdLog(after: lsn) } }
 
   // MARK: Operating

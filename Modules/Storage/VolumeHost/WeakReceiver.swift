@@ -1,6 +1,9 @@
 import BorealisTransport
 
-/// Forwards messages to a receiver without retaining it, so that releasing the last reference to a volume closes it.
+/// Forwards messages to a receiver without retaining it.
+///
+/// A transport retains its receivers. Without this wrapper, it would keep a volume open after the caller has released
+/// its last reference to that volume.
 ///
 /// Only `receive` is forwarded, so the receiver must not rely on `MessageReceiver.endOfBurst`.
 final class WeakReceiver: MessageReceiver {

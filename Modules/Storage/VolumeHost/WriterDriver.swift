@@ -244,8 +244,8 @@ final class WriterDriver: MessageReceiver {
       writer.tick(now: SystemClock.now, into: &effects)
     }
     let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }
-    // A commit that backpressure has blocked misses its wake-up if it begins to wait just after that was sent. Every
-    // tick therefore lets all blocked commits retry.
+    // A commit that backpressure has blocked may begin to wait just after `wakeAll` was called, and so miss that call.
+    // Every tick therefore lets all blocked commits retry.
     backPressure.wakeAll()
     observers.notify(vdl: vdl)
     return rest

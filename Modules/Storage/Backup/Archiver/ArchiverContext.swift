@@ -82,7 +82,8 @@ struct ArchiverContext: Sendable {
   }
   /// Commits the volume's record of its backup history and archiver runs.
   ///
-  /// The current time is appended, so that the page always changes and the commit always produces a log record.
+  /// The current time is appended, so that the commit produces a log record even if `lineage` is unchanged.
+  /// `BaseBackupWriter` relies on that when it needs a new log file.
   func write(_ lineage: VolumeLineage) async throws(BackupError) {
     let bytes = lineage.encoded + withUnsafeBytes(of: SystemClock.wallClock.littleEndian) { Array($0) }
     try await onThread(throwing: { [volume] () throws(BackupError) in

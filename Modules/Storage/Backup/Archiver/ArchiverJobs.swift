@@ -14,7 +14,7 @@ final class ArchiverJobs {
 
   private let context: ArchiverContext
   private var problems: [Job: (text: String, since: Instant)] = [:]
-  /// The start of each job's current call to the destination.
+  /// The start of each job's current attempt, if `retrying` was called with `isWatched`.
   private var calls: [Job: Instant] = [:]
   private var timers: [Job: Task<Void, Never>] = [:]
   private var isProblemReported: Bool = false

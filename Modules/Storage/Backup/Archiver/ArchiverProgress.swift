@@ -14,9 +14,9 @@ struct ArchiverRun: Sendable {
   let former: ArchivePosition?
   /// Whether the run continues a history that had a base backup, so that a missing base backup means damage.
   let isResumed: Bool
-  /// The time up to which no commit after `archived` was acknowledged.
+  /// A time such that every commit acknowledged up to it is archived.
   var completeAt: UInt64 = 0
-  /// The end of the history; after a gap, this is the end of the earlier log until the run has stored a log file.
+  /// The end of the history; after a backup gap, it stays at `former` until this run has stored a log file.
   var head: ArchivePosition? { archived.run == 0 ? former : archived }
 }
 

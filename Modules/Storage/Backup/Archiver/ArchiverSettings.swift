@@ -15,7 +15,7 @@ package struct ArchiverSettings: Sendable {
   }
   private var initialWindow: Duration
   private let changedWindow = Guarded<Duration?>(nil)
-  /// A format level that the volume has reached since it was opened, which all copies of these settings share.
+  /// The format level to which the volume was raised after it was opened; all copies of these settings share the value.
   package let raisedFormatLevel = Guarded(FormatLevel.first)
   /// Whether log files and base backups are compressed if the format level allows it.
   package var compresses = true
@@ -33,7 +33,7 @@ package struct ArchiverSettings: Sendable {
   package var logBytesMin: UInt64 = 256 << 20
   /// The maximum size of the log from which a base backup is built without reading the volume.
   ///
-  /// The size is limited because the page indexes of its log files are held in memory.
+  /// The size is limited because the page indexes of all those log files are held in memory during the build.
   package var mergedLogBytesMax = SystemInfo.memoryBytes / 2
   /// Whether a clone's backup includes a copy of the cloned state, if that state is in another destination.
   package var copiesSource = false

@@ -7,8 +7,8 @@ import BorealisVolumeHost
 
 /// Deletes expired backup objects, joins small log files into larger ones, and frees space in a full destination.
 ///
-/// In a full destination, the restorable window shrinks first. If a new base backup still does not fit, the window is
-/// discarded and the backup starts over.
+/// In a full destination, the restorable window shrinks first. If the backup still cannot continue, `startOverIfStuck`
+/// deletes as much of the window as a new base backup requires.
 final class BackupMaintenance {
   private let context: ArchiverContext
   private let jobs: ArchiverJobs
@@ -167,8 +167,9 @@ final class BackupMaintenance {
     let choices: [ArchiveCollection.Kept] = [.window(since: 0, budget: 0), .newestBase, .nothing]
     for kept in choices.dropLast(space.usableBytes == nil ? 1 : 0) {
       guard free + Int64(try await collector.freedBytes(upTo: head, keeping: kept)) >= needed else { continue }
-      // `abandon` makes the archiver begin a new run. That must happen before the deletion, because a new run checks
-      // the end of the archived log to verify that the history belongs to this volume.
+      // The deletion can remove the end of the archived log, which the current run would continue, so `abandon` begins
+      // a new run. That call precedes the deletion, because a new run needs that end to verify that the history belongs
+      // to this volume.
       try await progress.abandon(stuck)
       ensure(progress.run?.number != stuck.number, "the log that the archiver continues would be deleted")
       context.status.withLock { ($0.earliest, $0.latest) = (nil, nil) }

@@ -21,10 +21,12 @@ final class BackupSpace {
   /// The part of a sink's capacity that backup data may use; the rest is reserved for holds and deletion announcements.
   var usableBytes: UInt64? { settings.place.sink.capacity.map { $0 - min($0 / 16, 1 << 20) } }
 
-  /// Whether space is so low that a new base backup is needed, because only then can older log files be deleted.
+  /// Whether space is so low that a new base backup is needed, after which the older log files can be deleted.
   var isLow: Bool {
     guard let capacity = settings.place.sink.capacity else {
-      // A new base backup is at most as large as the previous one and its log, and the log keeps growing meanwhile.
+      // A new base backup needs at most `baseBytes + logBytes`. It is due when less than three times that is free,
+      // which leaves a margin for the log that is archived meanwhile. It is not due if it is unlikely to fit, or if
+      // there is little log to delete.
       guard let freeBytes, freeBytes > baseBytes, logBytes > max(baseBytes / 2, 1 << 20) else { return false }
       return freeBytes < 3 * (baseBytes + logBytes)
     }

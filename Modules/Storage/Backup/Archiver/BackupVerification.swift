@@ -57,7 +57,7 @@ final class BackupVerification {
   private var settings: ArchiverSettings { context.settings }
 
   var isRestorable: Bool { restorableHead != nil }
-  /// The time between two periodic verifications, which grows beyond a minute for more than 20,000 objects.
+  /// The time between two periodic verifications, which is at least 3 ms for each object that has to be listed.
   private var verificationInterval: Duration { max(settings.collectionInterval, .milliseconds(3) * objectCount) }
   /// The time after which a call to the destination counts as hung.
   var callTimeout: Duration { settings.callTimeout + .milliseconds(1) * objectCount }
@@ -70,7 +70,7 @@ final class BackupVerification {
   func didWrite(_ name: String, size: Int) { verifier.wrote(name, size: size) }
   func willDelete(_ names: Set<String>) {
     verifier.willDelete(names)
-    // The window in the status shrinks with the next verification.
+    // A deletion can shrink the restorable window, so a verification is requested to update the status.
     if !names.isEmpty { request() }
   }
   /// Records that the contents of an object failed their checksums, which a listing cannot show.

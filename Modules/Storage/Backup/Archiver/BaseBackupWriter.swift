@@ -34,9 +34,13 @@ final class BaseBackupWriter {
 
   /// Writes a base backup whenever one is due.
   ///
-  /// A base backup is due if the head cannot be restored, if the destination is nearly full, if the newest base backup
-  /// is older than the retention period, or if the newest base backup is smaller than the log written since. The last
-  /// rule bounds both the space for base backups and the log that a restore reads.
+  /// A base backup is due if the head cannot be restored, and in three other cases. Two of them exist because log files
+  /// can be deleted only once a newer base backup replaces them: the destination is nearly full, or the newest base
+  /// backup is older than the retention period and has log after it.
+  ///
+  /// In the remaining case, `baseInterval` has passed, and the log since the newest base backup is larger than both
+  /// that base backup and `logBytesMin`. This limits the log that a restore reads, without writing a large base backup
+  /// for a small amount of log.
   func runJob() async throws(BackupError) {
     var last = SystemClock.now
     while !Task.isCancelled {
@@ -187,8 +191,8 @@ extension BackupHistory {
   )? {
     try await repeatingAfterJoins { () async throws(BackupError) in
       guard let (plan, list) = try await wholePlan(to: position), !list.parts.isEmpty else { return nil }
-      // The last part is always written, because `ArchiveCollection` may treat a base backup without a part of its own
-      // as incomplete.
+      // The last part is written again even if it is unchanged, because `ArchiveCollection` may treat a base backup
+      // without a part of its own as incomplete.
       var isChanged = list.parts.indices.map { $0 == list.parts.count - 1 }
       for layer in plan.steps.map(\.layer) where layer.through.lsn > plan.base.begin {
         guard !Task.isCancelled else { throw BackupError(.cluster, "the base backup was cancelled") }

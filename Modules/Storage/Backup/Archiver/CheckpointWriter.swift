@@ -25,19 +25,22 @@ final class CheckpointWriter {
     if progress.run?.archived.lsn == context.volume.vdl { progress.markComplete(upTo: time) }
     try await write(isForced: true)
   }
-  /// Writes a checkpoint if the last one is old, missing or of another run, and deletes those that it replaces.
+  /// Writes a checkpoint, and deletes those that it replaces.
+  ///
+  /// Unless `isForced` is set, it does nothing while the last checkpoint belongs to this archiver run and is less than
+  /// `checkpointInterval` old.
   func write(isForced: Bool) async throws(BackupError) {
     guard let run = progress.run, run.archived.run == run.number, run.completeAt > 0, !context.volume.isFenced else {
       return
     }
     let new = ArchiveCheckpoint(run.archived, time: run.completeAt, retention: context.settings.window.nanoseconds)
-    // Checkpoints beyond the end of this run's log belong to a later writer.
+    // Checkpoints beyond the end of this run's log belong to a later writer, so they are not deleted.
     let old = checkpoints.filter { $0.position.lsn <= new.position.lsn && $0 != new }
     if !isForced, let last = old.last, last.position.run == run.number {
       let age = max(new.time, last.time) - min(new.time, last.time)
       guard age >= context.settings.checkpointInterval.nanoseconds else { return }
-      // More than one old checkpoint means that an earlier deletion has failed. Deleting one first throws before the
-      // write if the destination still refuses deletions, so that checkpoints do not accumulate there.
+      // More than one old checkpoint means that an earlier deletion has failed. If the destination still refuses
+      // deletions, this one throws before a new checkpoint is written, so that checkpoints do not accumulate.
       if old.count > 1 { try await run.history.delete(old[0].name) }
     }
     try await run.history.write(new.name, ArchiveCheckpoint.contents)

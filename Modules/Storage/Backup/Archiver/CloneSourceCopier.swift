@@ -7,7 +7,9 @@ import BorealisVolumeHost
 /// Makes the backup of a clone self-contained, and reports which other backup it depends on until then.
 ///
 /// The clone's own backup has only the pages that the clone has changed. This job adds a copy of the source, which is
-/// the state that was cloned, and deletes that copy when no restorable commit inherits from the source any more.
+/// the state that was cloned, and deletes that copy when no restorable commit inherits from the source any more. The
+/// copy is made only if `settings.copiesSource` is set, the source is in another destination, and the volume is not
+/// going to copy the source's pages to its own storage nodes.
 final class CloneSourceCopier {
   private let context: ArchiverContext
   private let jobs: ArchiverJobs
@@ -18,7 +20,8 @@ final class CloneSourceCopier {
   }
   private var settings: ArchiverSettings { context.settings }
 
-  /// Reports the history's identifier once it is known, and then maintains the copy of the source while it is needed.
+  /// Passes the identifier of this volume's backup history to `settings.onPosition` once it is known, and then
+  /// maintains the copy of the source while it is needed.
   func runJob() async {
     guard settings.isOn else { return }
     if let (origin, source) = context.inherited, !origin.address.isEmpty {

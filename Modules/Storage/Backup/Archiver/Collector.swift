@@ -22,9 +22,9 @@ struct Collector {
     from recentListing: BackupVerification.Listing? = nil
   ) async throws(BackupError) -> ArchiveMap {
     var collection = try await plan(upTo: head, keeping: kept, from: recentListing)
-    // A collection reads the snapshots and holds twice, before and after its announcement. The first read may reuse
-    // those of the listing. The second read must be current, so that it finds every hold that was stored before the
-    // announcement.
+    // A collection reads the snapshots and holds twice, before and after its announcement. For the first read, the
+    // snapshots and holds in `recentListing` suffice. The second read must be current, so that it finds every hold that
+    // was stored before the announcement.
     var (knownPins, isDeleting) = (recentListing?.pins, false)
     // An object may be obsolete only because of a newer one that is still in the spool, so the spool is forwarded
     // first. The exception is a full destination, where the spooled objects need the space that the deletion frees.

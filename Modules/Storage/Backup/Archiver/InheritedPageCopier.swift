@@ -9,7 +9,7 @@ import BorealisVolumeHost
 /// A restored or backtracked volume starts the copy at once, and a clone only when a user detaches it. Each
 /// mini-transaction copies one portion of the pages and stores a cursor, from which a later writer resumes.
 final class InheritedPageCopier {
-  /// The number of portions, of about 4 MiB each, by which the copy may be ahead of the backup.
+  /// The number of portions, of about 4 MiB each, that may have been copied but not yet archived.
   private static let unarchivedPortionsMax = 8
 
   private let context: ArchiverContext
@@ -88,8 +88,8 @@ final class InheritedPageCopier {
       left -= min(left, UInt64(portion.pages.count))
       jobs.setProblem(nil, of: .copy)
       // The copied pages are logged, and the nodes retain only a limited amount of unarchived log. The copy therefore
-      // waits for the archiver, or it would cause a backup gap. It does not wait while archiving fails, because the
-      // source backup may expire meanwhile. The archiver's log job reports that failure.
+      // waits for the archiver, to avoid a backup gap. It does not wait while archiving fails, because the source
+      // backup may expire meanwhile. The error is ignored here, because the job that archives the log reports it.
       if settings.isOn, let committed { unarchived.append(committed) }
       if unarchived.count > Self.unarchivedPortionsMax {
         try? await progress.waitForLog(upTo: unarchived.removeFirst(), returnsOnProblem: true)
@@ -103,14 +103,17 @@ final class InheritedPageCopier {
   }
   /// Makes the hold on an origin that the volume no longer inherits expire after the retention period.
   ///
-  /// A failure is reported, and `runJob` retries a transient one. Until then, the hold does not expire.
+  /// The hold is needed for that long, because earlier commits in the volume's own backup still inherit from the
+  /// origin. A failure is reported, and `runJob` retries a transient one. The hold does not expire until an attempt
+  /// succeeds.
   func retire(_ origin: VolumeOrigin, isRetry: Bool = false) async {
     var history: BackupHistory?
     do throws(BackupError) {
       history = try await settings.places.history(of: origin, own: settings.place)
       try await history?.retire(origin, after: settings.window, for: settings.cluster, settings.places)
     } catch {
-      // A restore from a read-only destination has no hold. If this listing fails, the hold is assumed to exist.
+      // The failure is harmless if there is no hold, as after a restore from a read-only destination. If the holds
+      // cannot be listed, the hold is assumed to exist.
       let holds = try? await history?.sizes(ArchiveName.hold(origin.hold, at: origin.position))
       guard holds?.isEmpty != true else { return }
       if error.isRetryable { unretired.append(origin) }

@@ -92,7 +92,10 @@ package actor LogArchiverHost {
       Task { await jobs.watchCalls { verification.callTimeout } },
     ]
   }
-  /// Stores the buffered records and stops, because the nodes may coalesce them once this writer is fenced.
+  /// Tries for up to two seconds to store the buffered records, and then stops.
+  ///
+  /// The next writer's archiver may be unable to fetch those records, because the nodes may coalesce them once this
+  /// writer is fenced.
   private func handOver() async {
     isHandingOver = true
     jobs.wake(.log)
@@ -111,7 +114,7 @@ package actor LogArchiverHost {
   /// Passes the history's identifier to `settings.onPosition`, with the volume's last LSN if the writer has stopped.
   package func reportPosition(end: LSN?) async { await context.reportPosition(end: end) }
 
-  /// Waits a few seconds at most until the archiver run is recorded in the volume.
+  /// Waits, for a few seconds at most, until the current archiver run has been recorded in the volume.
   ///
   /// Call it before closing the volume, because the run cannot be recorded afterwards.
   package func prepareToStop() async {
@@ -148,7 +151,7 @@ package actor LogArchiverHost {
     // `holdLog` stays in effect, so that the nodes keep the records that the next writer has to archive.
     let ending = tasks
     tasks = []
-    // The jobs must have ended on return, because the caller may remove the cluster directory next.
+    // A graceful stop waits for the jobs to end, because the caller may remove the cluster directory next.
     if isOrderly { _ = await withTimeout(milliseconds: 5000) { for task in ending { await task.value } } }
   }
   private func waitForLastLog(upTo end: LSN) async throws(BackupError) {
@@ -275,7 +278,8 @@ package actor LogArchiverHost {
       envelope: MessageHeader(volume: volume.access.volume, sender: peer, volumeEpoch: volume.epoch))
   }
 
-  /// Archives until the task is cancelled, or records are lost.
+  /// Archives until the task is cancelled, the run is abandoned, the next writer's archiver takes over, or the storage
+  /// nodes no longer have the records that are needed.
   private func follow(_ machine: inout LogArchiver) async throws(BackupError) {
     var due = SystemClock.now
     while !Task.isCancelled, !machine.isLost, let current = progress.run, current.number != progress.abandonedRun {
