@@ -20,7 +20,7 @@ public enum BackupSinkConformance {
     public let name: String
     let body: @Sendable (SinkTrial) async throws -> Void
 
-    /// Runs the check on a store that is empty, and leaves objects in it.
+    /// Runs the check, which needs an empty store and may leave objects behind in that store.
     ///
     /// - Parameters:
     ///   - patience: how long cancelled calls may take to end.
@@ -70,7 +70,10 @@ struct SinkTrial: Sendable {
   /// Returns a copy of this value with a newly opened sink on the same store.
   func reopened() async throws -> SinkTrial { SinkTrial(sink: try await reopen(), reopen: reopen, timeout: timeout) }
 
-  /// Returns pseudorandom bytes for `name`, which repeat with a prime period so that a read at a wrong offset differs.
+  /// Returns pseudorandom bytes for `name`, which repeat every 4093 bytes.
+  ///
+  /// That period is prime, so a read whose offset is wrong by a power of two, such as a block size, returns other
+  /// bytes.
   func bytes(_ name: String, _ count: Int) -> [UInt8] {
     var state = name.utf8.reduce(UInt64(1)) { $0 &* 1_000_003 &+ UInt64($1) }
     var bytes = (0..<min(count, 4093)).map { _ in
@@ -94,7 +97,7 @@ struct SinkTrial: Sendable {
 
   func write(_ names: [String]) async throws { try await each(names) { try await sink.write($0, bytes($0, 3)) } }
 
-  /// All names, page by page.
+  /// Lists all names with a prefix, and checks the size and the order of each page of results.
   func names(_ prefix: String = "", page limit: Int = 1000) async throws -> [String] {
     var names: [String] = []
     while true {

@@ -4,7 +4,7 @@ public import BorealisEndpointResolver
 
 /// The checks that every `EndpointResolver` has to pass.
 ///
-/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
+/// The number in a check's name refers to a requirement of the contract in the documentation of `EndpointResolver`.
 ///
 ///     @Test(arguments: EndpointResolverConformance.checks)
 ///     func conforms(check: EndpointResolverConformance.Check) throws { try check.run(MyResolver()) }

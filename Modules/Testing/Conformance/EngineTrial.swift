@@ -7,7 +7,7 @@ import BorealisVolume
 import BorealisVolumeHost
 import Synchronization
 
-/// An engine and the storage nodes in memory that a check runs it on.
+/// An engine under test, and the in-memory storage nodes on which a conformance check runs it.
 final class EngineTrial: Sendable {
   let engine: any ComputeEngine
   /// The timeout of each operation, in milliseconds.

@@ -129,7 +129,7 @@ private func syncedSectorsStay(_ trial: StorageTrial) throws {
     let synced = generator.bytes(512 * 40)
     try backend.put(.log, at: 0, synced)
     try backend.sync(.log)
-    // Overwrite every other sector completely. The last write is beyond the end of the file.
+    // Overwrite every second sector completely. In the first round, the last write also extends the file.
     for sector in stride(from: UInt64(1), to: 42, by: 2) {
       try backend.put(.log, at: sector * 512, generator.bytes(512))
     }

@@ -67,7 +67,7 @@ private func queuedJobs(_ trial: StorageTrial) throws {
     let count = generator.chance(7, in: 8) ? (1 + generator.index(40)) * 512 : 1 + generator.index(9000)
     let offset = generator.index((model.count - count) / 512) * 512
     let bytes = generator.bytes(count)
-    // Unsynced writes that bypass the queue go to the same file.
+    // The queue must also work when the same file has unsynced writes that bypassed it, so add some.
     if generator.chance(1, in: 4) {
       try backend.put(.log, at: UInt64(model.count) + id * 512, [UInt8(truncatingIfNeeded: id)])
     }

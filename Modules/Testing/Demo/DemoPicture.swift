@@ -35,7 +35,8 @@ final class DemoPicture {
 
   /// Injects a fault, and shows the cluster until it has failed over and for some seconds after that.
   ///
-  /// A fixed duration would not do, because health checks wait longer after a recent failover or on a busy machine.
+  /// The time until the failover varies, because health checks wait longer after a recent failover or on a busy
+  /// machine.
   func playFailover(_ title: String, seconds: Double, fault: () async throws -> Void) async throws {
     let (earlier, deadline) = (await cluster.failoverReports.count, ContinuousClock.now + .seconds(120))
     try await fault()

@@ -4,7 +4,7 @@ import Foundation
 ///
 /// In `/tmp`, another user could create a directory with a predictable name first, and fill it with links to files that
 /// would then be overwritten.
-/// - Throws: `WorkDirectoryError`, with the parent path and the system error.
+/// - Throws: Foundation's error if `parent` cannot be created, and otherwise `WorkDirectoryError`.
 package func makeWorkDirectory(in parent: String, _ name: String) throws -> String {
   let path = URL(fileURLWithPath: parent).standardizedFileURL.path
   try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)

@@ -21,7 +21,8 @@ struct HungServer: Sendable {
     if await onThread({ Self.process(of: instance) }) == process { kill(process, SIGCONT) }
   }
 
-  /// Finds the postmaster among this process's descendants only, because other clusters may use the same name.
+  /// Finds the postmaster among this process's descendants only, because a cluster in another process may have an
+  /// instance of the same name.
   private static func process(of instance: InstanceIdentifier) -> pid_t? {
     ProcessTree.descendants(of: getpid()).first { process in
       guard let line = FileManager.default.contents(atPath: "/proc/\(process)/cmdline") else { return false }

@@ -2,8 +2,8 @@ import ArgumentParser
 
 /// The `borealis-lab` program: the demos, the simulator, the benchmarks, the crash harness and the soak test.
 ///
-/// These are kept out of the server's binary. `borealis` executes this program for the commands below, so the help
-/// text uses that name.
+/// These are kept out of the server's binary. `borealis` executes this program for the commands below, so the help text
+/// calls the program `borealis`.
 @main
 struct Laboratory: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

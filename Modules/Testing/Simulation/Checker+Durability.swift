@@ -6,7 +6,7 @@ import BorealisWire
 struct DurabilityChecker {
   /// The highest VDL that each writer has announced.
   private var durable: [(epoch: VolumeEpoch, vdl: LSN)] = []
-  /// The latest completed recovery.
+  /// The epoch and VDL of the completed recovery or volume creation with the highest epoch.
   private var opening: (epoch: VolumeEpoch, vdl: LSN) = (.zero, .zero)
 
   /// Returns the highest VDL observed for the writer of `epoch`.

@@ -3,8 +3,8 @@ import BorealisWire
 
 /// I5: no LSN above VDL + LAL is issued.
 ///
-/// The writer skips the truncation range of its recovery, so the limit starts at the end of that range until VDL has
-/// passed it.
+/// A writer's first LSN follows the truncation range of its recovery, and so is above the VDL. Until the VDL has
+/// passed that range, the limit is therefore the end of the range plus LAL.
 struct AllocationLimitChecker {
   let allocationLimit: UInt64
 
@@ -40,6 +40,8 @@ struct FreshLSNChecker {
 }
 
 /// I17: at most one writer gets acknowledgements at any volume epoch.
+///
+/// The check is stricter: it fails as soon as two writers send records with the same epoch.
 struct SingleWriterChecker {
   private var owners: [(epoch: VolumeEpoch, peer: PeerID)] = []
 

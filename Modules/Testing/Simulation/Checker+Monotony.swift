@@ -39,10 +39,11 @@ struct MonotonyChecker {
     let hasRot = fleet[node].hasRot
     fleet.update(node, group) { segment in
       let hasSameList = status.truncationEpoch == segment.truncationEpoch
-      // The node has created a new segment, so the history of any segment that it dropped no longer applies.
+      // A segment counts as new if the node had none, or if its SCL has fallen after the node was removed from the
+      // group. The history of the previous segment then no longer applies.
       if !segment.exists || (hasSameList && status.scl < segment.scl && wasReleased()) {
-        // The SCL may be lower because of bit rot, and not because the segment is new. The node's earlier
-        // acknowledgements then still count toward quorums.
+        // On a node with bit rot, the SCL may have fallen although the segment is still the same. Its earlier
+        // acknowledgements (`highest`) are therefore kept, and still count toward quorums.
         let (ever, acknowledged) = (segment.highestEver, segment.exists && hasRot ? segment.highest : .zero)
         segment = SegmentHistory()
         (segment.highestEver, segment.highest) = (ever, acknowledged)
@@ -67,7 +68,7 @@ struct MonotonyChecker {
 
   /// Checks a node that has no segment of the group.
   ///
-  /// A segment may disappear only if the node was removed from the group, or crashed before it reported any SCL.
+  /// A segment may disappear only if the node was removed from the group, or has not reported an SCL above zero.
   func absent(
     _ node: NodeID, _ group: ProtectionGroupID, wasReleased: () -> Bool, fleet: FleetHistory,
     _ verdicts: inout ViolationLog

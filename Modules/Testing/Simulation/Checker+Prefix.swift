@@ -9,7 +9,7 @@ struct PrefixChecker {
   /// Checks a snapshot, and returns its last transaction, or nil if it is inconsistent.
   ///
   /// The snapshot must contain the transaction `floor`, which was acknowledged or seen by the same reader before the
-  /// snapshot began. `shown` is the result of an earlier read of the same snapshot.
+  /// snapshot began. `shown` is the transaction that this method returned for an earlier read of the same snapshot.
   func completed(
     _ pages: [[UInt8]], at point: LSN, by instance: PeerID, floor: Int, shown: Int?, durable: LSN, model: DatabaseModel,
     oracle: Oracle, _ verdicts: inout ViolationLog
@@ -45,7 +45,8 @@ struct PrefixChecker {
 
   /// Checks that a recovery kept every transaction that was acknowledged or read.
   ///
-  /// Only transactions older than `epoch` count, because a writer can finish its recovery after a successor fenced it.
+  /// Only transactions of epochs below `epoch` count. A writer can finish its recovery after a successor has fenced it,
+  /// and need not see the successor's transactions.
   func opened(
     by instance: PeerID, epoch: VolumeEpoch, head: Int, model: DatabaseModel, oracle: Oracle,
     _ verdicts: inout ViolationLog

@@ -42,7 +42,8 @@ struct QuorumChecker {
 
   /// Returns whether a former member has been removed from a group.
   ///
-  /// Configurations from before the node joined do not list it either, but do not count as a removal.
+  /// A configuration without the node counts as a removal only if it supersedes one with the node. This excludes the
+  /// configurations from before the node joined.
   func hasReleased(_ node: NodeID, from group: ProtectionGroupID) -> Bool {
     known.contains { later in
       later.group == group && later.pending == nil && later.index(of: node) == nil
@@ -79,7 +80,8 @@ struct QuorumChecker {
 
   /// Checks that when the pending rule takes effect, a write quorum of it holds every record announced as durable.
   ///
-  /// This normally happens at a handover. Only the members' current segments count.
+  /// The pending rule normally takes effect at a handover. A member counts only for the records of its current segment,
+  /// and not for those of a segment of the same group that its node dropped earlier.
   private func checkHydration(
     from old: GroupConfiguration, to new: GroupConfiguration, tail: LSN, fleet: FleetHistory,
     _ verdicts: inout ViolationLog

@@ -27,7 +27,9 @@ struct DatabaseTask {
   var left: Int
   /// Whether a page read failed, so that the result cannot be checked.
   var isBroken = false
-  /// The last transaction that was visible in an earlier read of this snapshot, if any.
+  /// The last transaction that was visible when this snapshot was first read, or nil during that first read.
+  ///
+  /// Some snapshots are read a second time, to check that they have not changed.
   var shown: Int?
 
   init(id: Int, peer: PeerID, purpose: Purpose, point: LSN?, floor: Int, pages: [Int]) {

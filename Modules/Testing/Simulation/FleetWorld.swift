@@ -150,7 +150,7 @@ final class FleetWorld {
     counts.writerTicks += 1
     stepWriter { $0.tick(now: now, into: &$1) }
   }
-  /// Queues a message on the slow link if it carries fetched data to a slow node, and returns whether it does.
+  /// Queues a message on the slow link if it carries fetched data to a slow node, and returns whether it was queued.
   private func delay(_ message: Outgoing) -> Bool {
     guard message.bytes.count > 1024, let node = message.to.node, slowNodes.contains(node),
       (try? Message.decode(message.bytes))?.0.sender.node != nil

@@ -7,7 +7,8 @@ import Synchronization
 ///
 /// `Simulation` checks that readers and recoveries see a prefix of the mini-transactions. This type checks each prefix:
 /// - I30: the files match the last commit whose final mini-transaction is in the prefix.
-/// - I31: after a new writer has merged the shadow pages and reclaimed space, it has the same files and no other page.
+/// - I31: after a new writer has merged the shadow pages and reclaimed space, the files are unchanged, and no pages are
+///   left that belong to no file.
 /// - I32: an object that a commit has replaced is kept while a read point from before that commit is open.
 package struct LargeCommitSimulation {
   package struct Report: Sendable, Equatable {
@@ -32,7 +33,7 @@ package struct LargeCommitSimulation {
   private var judged = InMemoryPageSpace(pageSize: pageSize)
   /// What the files hold from each LSN on.
   private var history: [(from: LSN, oracle: FileOracle)] = [(.zero, FileOracle())]
-  /// Objects that an open read needs.
+  /// The objects that the open read point needs.
   private var needed: [ObjectID] = []
   private var nextNumber: UInt32 = 1
   private var report = Report()

@@ -5,7 +5,7 @@ import BorealisLeadership
 struct Episode {
   /// The scenarios.
   ///
-  /// `start` and `storm` must stay first, because the random choice among the others skips two cases.
+  /// `start` and `storm` must stay first, because `beginEpisode` drops the first two cases to choose among the others.
   enum Kind: String, CaseIterable, CustomStringConvertible {
     case start, storm
     case writerMachineLost, writerKilled, writerPaused, writerCutOff, writerWithoutNodes
@@ -99,15 +99,17 @@ extension MachineWorld {
     let short = expectNoMove()
     let time = chance.chance(1, in: 2) ? 33_000 : short
     let isFromAll = chance.chance(1, in: 2)
-    // A failover controller that still reaches the other hosts may replace the writer's host after it has been cut off
-    // from that host for 30 s. A controller that reaches no host must never do so.
+    // A failover controller that still reaches the other hosts may reassign the writer after 30 s without contact with
+    // the writer's host. A controller that reaches no host must never do so.
     if !isFromAll { episode.limit = (moves, now.advanced(byMilliseconds: 30_000)) }
     cut(
       [machine.controlPeer], from: isFromAll ? machines.map(\.hostPeer) : [writer.hostPeer],
       "the control of \(machine.name) is cut off from \(isFromAll ? "all hosts" : "the writer")", for: time)
   }
 
-  /// Injects a store fault, and checks that commits made during the fault are acknowledged before it ends.
+  /// Injects a store fault, and checks that commits are acknowledged while the fault lasts.
+  ///
+  /// The commits of the fault's last 1.5 s are not checked.
   private func injectOnlyStoreFault() {
     let time = expectNoMove() + 2000
     let first = simulation.oracle.transactions.count
@@ -184,9 +186,11 @@ extension MachineWorld {
     }
   }
 
-  /// When the first writer after this one opened the volume; nil if none has.
+  /// Returns the time at which the first successor of `writer` opened the volume, or nil if none has.
   func successor(of writer: SimulatedWriter) -> Instant? { openings.first { $0.epoch > writer.epoch }?.at }
   /// Checks that a host does not answer reads as the writer for longer than `milliseconds` after it was replaced.
+  ///
+  /// In a `writerCutOff` episode, that time counts from the beginning of the partition instead.
   func checkReads(on host: SimulatedHost, tolerating milliseconds: UInt64) {
     guard let writer = host.writer, host.hasOpened, !writer.isDead, now >= host.stoppedUntil,
       now < host.lease.servesUntil, let replacedAt = successor(of: writer)

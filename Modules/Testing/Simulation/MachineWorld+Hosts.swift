@@ -113,9 +113,9 @@ extension MachineWorld {
     }
     guard let writer = host.writer else { return }
     if writer.isOpen, !host.hasOpened {
-      // A host that has lost its assignment during recovery closes the volume without a commit. Reads from the previous
-      // writer then miss no commit, so this writer is left out of `openings`, from which `checkReads` learns when a
-      // writer was replaced.
+      // `checkReads` uses `openings` to detect stale reads from a writer that has been replaced. A host that has lost
+      // its assignment during recovery is left out, because it closes the volume without a commit, and so does not make
+      // the previous writer's reads stale.
       if stored?.host == host.state.name { openings.append((writer.epoch, now)) }
       host.hasOpened = true
       host.role.finish(now: now)

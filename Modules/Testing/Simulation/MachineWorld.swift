@@ -3,7 +3,8 @@ import BorealisLeadership
 
 /// Simulates the machines of a cluster, with their hosts, their failover controllers and the shared cluster store.
 ///
-/// `Simulation` provides the nodes, writers, readers, clients and volume checkers. Durations are in milliseconds.
+/// `Simulation` provides the nodes, writers, readers, clients and volume checkers. Durations are in milliseconds unless
+/// stated otherwise.
 final class MachineWorld {
   /// The store's address; it runs on none of the machines.
   static let storePeer = PeerID.instance(3_000_000)
@@ -23,7 +24,7 @@ final class MachineWorld {
   ///
   /// `Simulation.metadata` holds the store's volume epoch and availability.
   var stored: WriterAssignment?
-  /// The state of the store before each compare-and-swap.
+  /// The state of the store before each successful compare-and-swap.
   var backups: [(assignment: WriterAssignment?, epoch: VolumeEpoch)] = []
   var isStoreSlow = false
 

@@ -51,7 +51,8 @@ final class MirrorWorld {
           primary = nil
           source.recover()
         }
-        // Crashes are rare before mirroring begins, because `RegionWorld` already tests interrupted page comparisons.
+        // Few crashes are injected before mirroring begins. The secondary is then still in its page comparison, and
+        // `RegionWorld` already tests interrupted page comparisons.
         if volume.lifetime == nil, chance.chance(1, in: secondary != nil && volume.isMirroring ? 2 : 20) {
           (volume.lifetime, volume.unreached) = (chance.below(4 << chance.below(5)), chance.next() | chance.next())
         }

@@ -6,11 +6,11 @@ import BorealisWire
 
 /// Fails a machine while the writer moves segments to a new machine over a slow link, and checks that commits continue.
 ///
-/// Three machines with two nodes each hold the volume, and a fourth one joins the zone of the first. The seed decides
-/// whether all segments must leave the first machine, which machine is lost and when, and whether the writer is lost
-/// with it.
+/// Three machines with two nodes each hold the volume, and a fourth machine joins the zone of the first. The seed
+/// decides whether all segments must leave the first machine, which machine is lost and when, and whether the writer is
+/// lost with it.
 package final class MoveSimulation {
-  /// The longest time for which a commit may wait while a write quorum of current copies is running.
+  /// The longest time for which a commit may wait while a write quorum of up-to-date copies is running, in nanoseconds.
   static let waitMax: UInt64 = 5_000_000_000
   private static let (groups, pagesPerGroup) = (2, 48)
   /// The nodes of each machine; a node's zone is its number modulo 3.

@@ -5,7 +5,9 @@ import BorealisWire
 struct SegmentHistory {
   /// Whether the node held the segment at the last check.
   var exists = false
-  /// The highest SCL that was ever durable in this segment, which counts toward quorums even while the node is down.
+  /// The highest SCL that was ever durable in this segment.
+  ///
+  /// The simulator's quorum checks use this value even while the node is down.
   var highest = LSN.zero
   /// The highest durable SCL of any segment of this group on the node, including dropped ones.
   var highestEver = LSN.zero

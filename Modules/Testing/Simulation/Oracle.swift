@@ -44,7 +44,8 @@ package final class Oracle {
   private var references: [[Reference]]
   /// The completed recoveries.
   ///
-  /// Each one voids the mini-transactions of older epochs above its VDL, including those that are issued later.
+  /// Each one voids the mini-transactions of older epochs above its VDL, including those that a fenced writer issues
+  /// after the recovery.
   private var openings: [(epoch: VolumeEpoch, vdl: LSN)] = []
   private var scratch: [UInt8]
 
@@ -102,7 +103,7 @@ package final class Oracle {
 
   /// Records a completed recovery, which voids the mini-transactions of older writers above `vdl`.
   ///
-  /// Returns those among them that had been acknowledged.
+  /// Returns the newly voided mini-transactions that had been acknowledged.
   package func open(epoch: VolumeEpoch, vdl: LSN, acknowledged: (Transaction) -> Bool) -> [Transaction] {
     openings.append((epoch, vdl))
     var lost: [Transaction] = []

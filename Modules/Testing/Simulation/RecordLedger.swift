@@ -22,7 +22,10 @@ final class RecordLedger {
   private var chains: [[LSN]] = []
   /// Void ranges as decided by completed recoveries.
   private(set) var void = TruncationList()
-  /// The group of each written page according to its newest record, since a void record may name another group.
+  /// The group of each written page according to its newest record.
+  ///
+  /// An older record can name another group if a recovery has voided that record, and the page was then assigned to a
+  /// group again.
   private var groups: [(page: PageID, group: ProtectionGroupID, lsn: LSN)] = []
   /// Highest LSN that was seen.
   private(set) var highest = LSN.zero

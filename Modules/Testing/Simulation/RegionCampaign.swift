@@ -8,7 +8,8 @@ package struct RegionCampaign {
   package struct Counts: Equatable, Sendable {
     /// Acknowledged commits, and states of Regions that were compared with their primary's.
     package var (acknowledged, statesCompared) = (0, 0)
-    /// Replication sessions that resumed from the log, that compared pages, and that ended for lack of the log.
+    /// Replication sessions that resumed from the log, that compared pages, and that ended because the primary could
+    /// not supply the log.
     package var (resumptions, comparisons, logsLost) = (0, 0, 0)
     /// Replication spools that secondaries applied, and extents that they freed.
     package var (spools, releases) = (0, 0)
@@ -28,7 +29,7 @@ package struct RegionCampaign {
     package var (recordsCompared, restarts) = (0, 0)
     /// Mini-transactions that a secondary wrote again after a recovery, and recoveries that ended inside an LSN gap.
     package var (repeats, openingsInGaps) = (0, 0)
-    /// Crashes of the secondary in `MirrorWorld`, and records that its storage nodes received in two volume epochs.
+    /// Crashes of the secondary in `MirrorWorld`, and records that its storage nodes received again after a recovery.
     package var (crashesOnNodes, repeatsOnNodes) = (0, 0)
 
     mutating func add(_ volume: SimulatedRegionVolume.Counts) {
@@ -46,7 +47,7 @@ package struct RegionCampaign {
     /// The seed, settings and trace needed to investigate a failure.
     package let explanation: String
   }
-  /// The number of runs, including failed ones.
+  /// The number of calls of `run`, including those that found a violation.
   package private(set) var runs: UInt64 = 0
   package private(set) var failed = 0
   package private(set) var counts = Counts()

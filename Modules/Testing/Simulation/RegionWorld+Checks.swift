@@ -79,7 +79,8 @@ extension RegionWorld {
   }
   /// Checks that a secondary has exactly the primary's records of shared pages up to its position, with the same LSNs.
   ///
-  /// It may omit the discard of a page whose extent it has not allocated.
+  /// A missing discard record is accepted, because a secondary omits the discards for extents that it has not
+  /// allocated.
   func checkLog(of region: SimulatedRegion, against primary: SimulatedRegionVolume, after start: LSN) {
     guard let end = region.volume.stored?.position.map({ LSN($0.lsn) }) else { return }
     var own = region.volume.sharedRecords(after: start, through: .max)[...]

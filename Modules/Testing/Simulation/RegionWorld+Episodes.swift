@@ -78,7 +78,7 @@ extension RegionWorld {
       (region.downUntil, region.volume.callsLeft, region.order) = (min(region.downUntil, now), nil, nil)
       for host in region.hosts { (host.downUntil, host.cutOffUntil) = (.zero, .zero) }
     }
-    // Packets that were delayed arrive before this instant.
+    // All packets that the faults have delayed arrive before `start`, so the check uses a commit after that time.
     let start = now.advanced(byMilliseconds: 700)
     let isFollowed = pass(milliseconds: Self.convergenceTimeout) {
       if needsFailover { order(.failover, mostAdvanced) }
@@ -125,6 +125,9 @@ extension RegionWorld {
     counts.copies += 1
   }
   /// Interrupts a secondary twice, and checks that it still has the whole log with the primary's LSNs.
+  ///
+  /// The check is skipped if this run's limits, or a break in the primary's log such as a backtrack, may have forced a
+  /// page comparison.
   private func restart(_ region: SimulatedRegion, following primary: SimulatedRegion) {
     let (start, comparisons, breaks) = (primary.volume.vdl, counts.comparisons, primary.volume.counts.breaks)
     for _ in 0..<2 {
@@ -148,7 +151,8 @@ extension RegionWorld {
     isLoaded = false
     pass(milliseconds: Self.convergenceTimeout) { [old, new].allSatisfy { $0.volume.vdl == $0.volume.head.lsn } }
     cuts = []
-    // An earlier switchover request may have made another Region the primary, so `new` would not send the pages.
+    // An earlier switchover request may have made another Region the primary, in which case `old` does not get its
+    // pages from `new`, and the check below does not apply.
     guard new.isPrimary else { return rest() }
     expectOnlyDifferences(for: old, from: new)
     counts.rejoins += 1

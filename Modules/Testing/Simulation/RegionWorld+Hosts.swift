@@ -107,7 +107,7 @@ extension RegionWorld {
   }
   private func lead(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
     if machine.state?.record.identity == identity {
-      // Remove the Regions that have left the global database from its member list, and add all others.
+      // Update the global database's member list, so that it has exactly the Regions that are not detached.
       try machine.change { record in
         record.members.removeAll { member in regions.contains { $0.name == member.name && isDetached($0) } }
         for other in regions where !isDetached(other) && !record.members.contains(where: { $0.name == other.name }) {

@@ -4,7 +4,7 @@ import BorealisLeadership
 
 // The hosts of a Region, each with the production `RoleController`, and their faults.
 extension RegionWorld {
-  /// Delivers the heartbeats of reachable hosts to the failover controller, and its writer assignment to those hosts.
+  /// Delivers the reachable hosts' heartbeats to the failover controller, and gives those hosts the writer assignment.
   func assignWriter(in region: SimulatedRegion) {
     guard region.hosts.count > 1, now.nanoseconds % 100_000_000 == 0 else { return }
     let reachable = region.hosts.filter { now >= max($0.downUntil, $0.cutOffUntil) }

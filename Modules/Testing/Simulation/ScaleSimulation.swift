@@ -87,7 +87,7 @@ package final class ScaleSimulation {
   }
   /// Commits to random groups during a node outage and message loss, and then ends the faults.
   ///
-  /// No commit follows, so the nodes must detect the missing records without further writes.
+  /// No commit follows the end of the faults, so the nodes must detect the missing records without further writes.
   package func disturb() throws {
     let victim = chance.index(world.nodes.count)
     let isStopped = chance.chance(1, in: 2)

@@ -29,7 +29,7 @@ final class SimulatedMachine {
 class SimulatedProcess {
   let peer: PeerID
   var isAlive = true
-  /// The end of the current pause, until which the process handles no timers, messages or new clients.
+  /// The time until which the process is suspended, and handles no timers, messages or new clients.
   var stoppedUntil = Instant.zero
   /// Whether a periodic read or a compare-and-swap is waiting for the cluster store's response.
   var isAsking = false

@@ -16,7 +16,10 @@ final class SimulatedNode {
     var next = 0
     /// Whether the latency of the next operation has elapsed.
     var isDue = false
-    /// Whether the next operation, a sync, took effect when it began.
+    /// Whether the sync in progress has already taken effect, and so is not performed again when its latency elapses.
+    ///
+    /// Some syncs take effect when they begin, to simulate that a sync need not cover writes that are made while it
+    /// runs.
     var isSynced = false
   }
   let id: NodeID

@@ -2,7 +2,7 @@ import BorealisArchive
 import BorealisCore
 import BorealisVolume
 
-/// A volume as it was at one archived position; each read uses only the backup objects that still exist at that time.
+/// A volume as it was at one archived position; each read uses only the backup objects that have not been deleted.
 ///
 /// It replaces `PastPages` and `PastVolume`, which read pages from a backup in production.
 final class SimulatedPast {

@@ -7,14 +7,15 @@ import BorealisWire
 extension SimulatedRegionVolume {
   /// Appends a mini-transaction, and checks that no LSN can come to name two different records (I3, I5, I24).
   ///
-  /// Records from before a recovery may remain on some nodes, so any that are issued again must be identical.
+  /// Records that a recovery has neither kept nor voided (`leftovers`) may remain on some nodes, so new records with
+  /// their LSNs must be identical to them.
   func append(_ changes: [(lsn: LSN, change: Change)], at time: UInt64, showing shown: Point) -> LSN {
     var (point, previous) = (shown, head.lsn)
     let new = changes.enumerated().map { i, one in
       defer { previous = one.lsn }
       return Record(lsn: one.lsn, previous: previous, change: one.change, time: i == changes.count - 1 ? time : nil)
     }
-    // The real writer waits for the VDL to advance when it reaches the LAL.
+    // The real writer waits for the VDL to advance before it assigns an LSN above VDL + LAL.
     if previous > allocationBound, isMirroring { makeDurable() }
     if previous > allocationBound { durablePlace = points.count - 1 }
     if previous > allocationBound {

@@ -76,7 +76,7 @@ final class SimulatedRegionVolume: RegionVolume {
   var onViolation: (String) -> Void = { _ in }
   /// Whether readers on the host that has opened the volume are attached.
   var hasReaders = false
-  /// Whether readers on other hosts are attached, which can only be stopped by reopening the volume.
+  /// Whether readers on other hosts are attached; only reopening the volume stops such readers.
   var hasOtherReaders = false
   /// Whether the next commit must reopen the volume to stop readers on other hosts, and whether a commit has done so.
   var (needsOpening, hasReopened) = (false, false)
@@ -94,7 +94,9 @@ final class SimulatedRegionVolume: RegionVolume {
   var leftovers: [(point: Point, records: [Record])] = []
   var isMirroring = false
   var waitingWrite: PageWrite?
-  /// Whether each extent has been written since the last `resetGaps`; the first such write is preceded by an LSN gap.
+  /// Whether each extent has been written since it was last released and since the last `resetGaps`.
+  ///
+  /// The primary leaves an LSN gap before the first such write, in which a secondary can allocate the extent.
   private var hasRecords: [Bool]
   /// The index of the first record that the log still has, and of the first one that `holdLog` asked it to keep.
   private var (floor, hold): (Int, Int?) = (0, nil)

@@ -72,7 +72,7 @@ final class SimulatedWriter {
   var firstLSN = LSN.zero
   var waiters: [Waiter] = []
   var reads: [PendingRead] = []
-  /// The discards whose records may not all have been sent.
+  /// The discards whose records may not all have been sent; the oracle learns the discarded pages from those records.
   var discards: [Discard] = []
   /// The read points that clients hold, oldest first.
   var points: [LSN] = []

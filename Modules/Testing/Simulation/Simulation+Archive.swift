@@ -95,7 +95,9 @@ extension Simulation {
     for snapshot in travel.snapshots { restore(snapshot.position, isHeld: true) }
     return true
   }
-  /// Returns whether `time` is within the retention period, with a margin because each clone has its own virtual clock.
+  /// Returns whether `time` is within the retention period by a margin of five ticks.
+  ///
+  /// The margin is needed because each clone is a separate simulation, whose clock can differ slightly from this one's.
   func isInWindow(_ time: UInt64) -> Bool { time >= wallClock - Self.window + 5 * Self.archiveTickInterval }
 
   /// Makes the first commit of an archiver run, which records the run's number in the volume.
@@ -235,7 +237,8 @@ extension Simulation {
   }
   /// Restores a position, and compares every page with its expected contents.
   ///
-  /// - Parameter isHeld: whether to compare inherited pages too, which the retention period or a snapshot must protect.
+  /// - Parameter isHeld: Whether the retention period or a snapshot protects the position. Only then must its inherited
+  ///   pages still exist, so only then are they compared too.
   func restore(_ position: ArchivePosition, isHeld: Bool) {
     counts.restores += 1
     let view = Oracle.View.at(position.lsn)

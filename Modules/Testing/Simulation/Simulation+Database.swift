@@ -5,7 +5,8 @@ import BorealisVolume
 //
 // A transaction takes its instance's write lock, reads the latest version of some pages, and submits its changes to
 // them and to page 0 as one mini-transaction. The next transaction may begin before that one is durable. A snapshot
-// opens a read point, reads every page, trying the cached latest version first, and closes the read point.
+// opens a read point, reads every page, and closes the read point. It may try a page's latest version first, which is
+// usable if the page has not changed since the read point.
 extension Simulation {
   /// One step of a client.
   func databaseStep(_ open: [SimulatedWriter]) {

@@ -15,8 +15,8 @@ extension Simulation {
   /// Performs at most `steps` steps of deleting an object, in the order of `VolumeWriterHost.discard`.
   ///
   /// It discards the object's extents, marks the object as inheriting no pages, so that reads no longer find them in
-  /// the backup, and then discards any extents that were allocated in between. The object's contents are undefined
-  /// until the last step.
+  /// the backup, and then discards any extents that were allocated between those two steps. The object's contents are
+  /// undefined until the last step.
   func delete(_ object: ObjectID, steps: Int, on writer: SimulatedWriter) {
     guard writer.destination == nil else { return }
     let mark = Oracle.Write(page: shown.pageCount + Int(object.value) - 1, offset: 0, bytes: [1])

@@ -150,13 +150,13 @@ extension Simulation {
 
   /// Loses a disk permanently, if the fault model allows it.
   ///
-  /// The remaining members must form a write quorum under every quorum rule that may be in force. A partition may have
-  /// kept some members from creating their segment, so the remaining members that do have a segment must also form a
-  /// write quorum under the current rule.
+  /// The remaining members without flipped bits must form a write quorum under every quorum rule that may be in force.
+  /// A partition may have kept some members from creating their segment, so the remaining members that do have a
+  /// segment must also form a write quorum under the current rule.
   private func loseDisk() -> Bool {
     let i = faultChance.index(nodes.count)
     let node = nodes[i]
-    // No disk is lost while the volume is being created, because a failed creation is simply started again.
+    // Disks are lost only after the volume has been created; until then, they hold no commits.
     guard metadata.isCreated, !node.isLost, !fleet[node.id].hasRot else { return false }
     for group in recentConfigurations where group.index(of: node.id) != nil {
       let rotten = nodes.filter { fleet[$0.id].hasRot }.map(\.id)
@@ -203,7 +203,7 @@ extension Simulation {
   // MARK: instances
 
   private func crashWriter() -> Bool {
-    // The writer that creates the volume is exempt, because an unfinished creation would start over.
+    // Writers crash here only after the volume has been created; until then, there are no commits to recover.
     guard metadata.isCreated, !writers.isEmpty else { return false }
     let writer = writers[faultChance.index(writers.count)]
     story.note(now, "\(writer.peer) crashes")
@@ -214,7 +214,8 @@ extension Simulation {
 
   private func startSecondWriter() -> Bool {
     guard metadata.isCreated, writers.count < 3 else { return false }
-    // In a quarter of the runs, the first writer is paused meanwhile, often for longer than its timeouts.
+    // In some runs, which the cache size selects arbitrarily, the current writer is paused while the new one starts.
+    // The pause is often longer than the paused writer's timeouts.
     if options.cachePages.isMultiple(of: 4), let writer = newestWriter {
       writer.stoppedUntil = now.advanced(byNanoseconds: 2 * duration())
       story.note(now, "\(writer.peer) is stopped until \(writer.stoppedUntil)")

@@ -7,7 +7,7 @@ import BorealisVolume
 extension Simulation {
   private static let backtracksMax = 4
 
-  /// Resolves a random time or LSN to a commit, and begins a hold on it.
+  /// Resolves a random time or LSN to a commit, and begins a hold on that commit.
   ///
   /// `left` has the objects that a running garbage collection will keep. If it is given, the hold is on a commit that
   /// those objects cannot restore, so that the hold races with the collection.

@@ -40,8 +40,8 @@ extension Simulation {
       delete(object, steps: 8, on: writer)
     }
     guard let inheritedState = writer.inheritedState, archiveChance.chance(1, in: 3) else { return }
-    // After all pages are copied, the hold on the origin expires with the retention period. Read points from before the
-    // end of the copy can then no longer be checked.
+    // After all pages are copied, the hold on the origin lasts for one more retention period. Read points from before
+    // the end of the copy still inherit pages from the origin, so they are not checked after that period.
     let first = inheritedState.retiredAt.map(isInWindow) == false ? inheritedState.end ?? .max : writer.servesFrom
     let points = writer.points.filter { $0 >= first }
     let isOld = !points.isEmpty && archiveChance.chance(1, in: 2)
@@ -49,7 +49,7 @@ extension Simulation {
   }
   /// Whether the liveness phase is comparing copies or reading pages, during which VDL must not advance.
   var isQuiet: Bool { phase == .liveness && [.agreeing, .probing, .reading].contains(liveness.stage) }
-  /// Returns whether all holds and page copying have finished, and if so checks every page.
+  /// Returns whether no hold is pending and the copying of inherited pages has finished, and if so checks every page.
   func hasFinishedHoldsAndCopy() -> Bool {
     guard let writer = newestWriter else { return false }
     liveness.waitingFor =

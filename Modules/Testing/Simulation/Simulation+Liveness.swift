@@ -64,7 +64,7 @@ extension Simulation {
 
   /// Ends all faults.
   ///
-  /// In half of the runs, recovery and commits must first succeed on a minimal set of nodes.
+  /// In up to half of the runs, recovery and commits must first succeed on a minimal set of nodes.
   private func beginLiveness() {
     phase = .liveness
     story.note(now, "all faults end")
@@ -195,7 +195,9 @@ extension Simulation {
     return true
   }
 
-  /// Writes every page once more, so that every group has a new tail.
+  /// Commits the next few pages of `pagesLeft`, and returns whether none is left.
+  ///
+  /// The `committing` stage writes every page in use once more, so that every group has a new tail.
   private func commitLast() -> Bool {
     guard let writer = newestWriter else { return false }
     var budget = 4
@@ -293,12 +295,12 @@ extension Simulation {
     guard liveness.probeIndex < liveness.probes.count else { return true }
     let probe = liveness.probes[liveness.probeIndex]
     liveness.waitingFor = "\(probe.node) does not serve page \(oracle.page(probe.page)) at \(liveness.probePoint)"
-    // Responses trigger further probes, so this only retries those that were not answered.
+    // This sends the first probes and retries unanswered ones. `probeAnswered` sends more as responses arrive.
     if now.nanoseconds(since: liveness.probeSentAt) >= 20_000_000 { sendProbes() }
     return false
   }
 
-  /// Asks for all pages that are not answered yet, a few at a time.
+  /// Sends up to 24 probes, beginning with the first unanswered one.
   private func sendProbes() {
     guard let writer = newestWriter else { return }
     liveness.probeSentAt = now

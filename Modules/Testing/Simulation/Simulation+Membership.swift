@@ -60,7 +60,8 @@ extension Simulation {
 
   /// Starts a random membership change as an injected fault.
   func changeMembership() -> Bool {
-    // The fault model excludes moving a group's only copy, which a partition could make unreachable during the move.
+    // This fault is injected only with three or more copies. In particular, the simulator never moves a group's only
+    // copy, because a partition could make that copy unreachable during the move.
     guard let writer = newestWriter, options.policy.copies >= 3 else { return false }
     let groups = configurations(of: writer)
     guard !groups.isEmpty else { return false }

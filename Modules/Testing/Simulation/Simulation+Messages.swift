@@ -112,7 +112,8 @@ extension Simulation {
   private func inspect(_ bytes: [UInt8], _ envelope: Envelope, fromNode node: NodeID, to: PeerID) {
     switch envelope.kind {
     case MessageKind.appendAck:
-      // An acknowledgement lacks the epoch of the node's truncation list, so the last observed one is used.
+      // The checker needs the epoch of the node's truncation list. An acknowledgement does not carry it, so the epoch
+      // that the simulator last observed on the node is used.
       void.counted(
         Envelope.lsn(bytes, at: 0), by: node, envelope.group,
         holding: fleet[node][envelope.group].truncationEpoch, ledger: ledger, &verdicts)

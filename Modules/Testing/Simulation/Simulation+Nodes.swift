@@ -8,7 +8,7 @@ import BorealisWire
 extension Simulation {
   var nodeTickInterval: UInt64 { 10_000_000 * pace }
 
-  /// Makes the nodes: as many in each zone as the policy's placement needs, then the spares.
+  /// Creates the nodes of each zone, at least as many as the replication policy needs, and then the spares.
   func makeFleet() {
     zones = (0..<options.policy.zones).map { ZoneID(UInt8($0)) }
     for zone in zones {
@@ -32,10 +32,10 @@ extension Simulation {
     var configuration = StorageNodeConfiguration()
     configuration.pageSize = options.pageSize
     configuration.chunkSize = options.chunkBytes
-    // A node reserves an eighth of its log for repair, which must fit all records that a writer may have in flight.
+    // A node reserves an eighth of its log for repair, and that part must hold all of a writer's records in flight.
     configuration.logLimit = max(UInt64(options.chunkBytes) * 24, 512 << 10)
     if options.hotChanges > 0 {
-      // These runs keep a read point open throughout, so nodes cannot discard any of their log.
+      // Runs with `hotChanges` keep a read point open throughout, so nodes cannot discard any of their log.
       configuration.logLimit *= 8
       configuration.changesPerVersion = 16
     }
@@ -50,7 +50,7 @@ extension Simulation {
     configuration.baselineHold = 500_000_000
     configuration.lostZoneRetention = 300_000_000
     configuration.scrubInterval = 50_000_000 * pace
-    // The scrubber saves its progress at fractions of this period: after 60 ms, and then every 600 ms.
+    // With this period and a `pace` of 1, the scrubber saves its progress after 60 ms and then every 600 ms.
     configuration.scrubPeriod = 600_000_000_000 * pace
     configuration.diskRetryInterval = 40_000_000
     configuration.plantedBug = options.plantedBug
@@ -69,8 +69,8 @@ extension Simulation {
       var machine = try StorageNode(
         id: node.id, volume: volume, backend: node.disk.backend, configuration: nodeConfiguration(), now: now)
       machine.handOutReads()
-      // A node can report acknowledged commits that a recovery has voided. Most planted bugs disable that report, so
-      // that it does not preempt the checker that is meant to detect them.
+      // A node can report acknowledged commits that a recovery has voided. That report is disabled for most planted
+      // bugs, so that it does not fail the run before the intended checker has detected the bug.
       machine.keepsLostCommits = options.plantedBug == nil || options.plantedBug == .reportUnacknowledgedTail
       // In a quarter of the runs, half of the node processes behave as if they ran at an older format level, at which a
       // page copy transfers all pages instead of only those that differ.
@@ -152,7 +152,9 @@ extension Simulation {
     pump(i)
   }
 
-  /// Calls `body`, in which a node handles a message, and checks the cost of the liveness phase's direct page reads.
+  /// Calls `body`, in which a node handles a message, and checks how many records the node applies for a page read.
+  ///
+  /// The check runs only in the stage of the liveness phase that reads pages directly from the nodes.
   private func watchingWork(of node: SimulatedNode, for envelope: Envelope, _ body: () -> Void) {
     guard envelope.kind == MessageKind.readPage, liveness.stage == .probing, let process = node.process else {
       return body()
@@ -275,7 +277,7 @@ extension Simulation {
     }
   }
 
-  /// Checks the node's internal invariants after a sample of steps, because the check costs more than a step.
+  /// Checks the node's internal invariants after one step in 24 on average, because the check costs more than a step.
   private func checkNode(_ node: SimulatedNode) {
     guard let process = node.process, diskChance.chance(1, in: 24) else { return }
     verdicts.report(machine: node.id.description, process.machine.checkInvariants())

@@ -170,9 +170,8 @@ extension Simulation {
         now.nanoseconds(since: read.begun) >= Self.readTimeout, .machine,
         "\(reader.peer) is attached but abandons a read of \(page) at \(point) before the timeout")
     case .readPointTooOld:
-      // Read points stay valid when a reader reattaches, but storage may stop keeping their page versions once a newer
-      // writer recovers the volume. The error is therefore a violation only for a protected read point of the newest
-      // writer.
+      // Storage may discard the page versions of a read point that is unprotected, or whose writer has been superseded
+      // by a higher epoch. In all other cases this error is a violation, even if the reader has reattached meanwhile.
       guard let point = read.point, reader.points.contains(where: { $0.lsn == point && $0.isLive }),
         let writer = newestWriter, writer.peer == reader.writer, writer.epoch == metadata.highest
       else { break }

@@ -14,8 +14,9 @@ extension Simulation {
   ///
   /// For every group, and for the next two that growth would add, the set contains a write quorum of each configuration
   /// that a recovery could find in force. A tail segment discards records once two full segments have coalesced them.
-  /// One of those two must remain available. In a group with tail segments, the set therefore omits at most one full
-  /// member, or only the lost full members if there are any.
+  /// One of those two must remain available, because they may be the only members that have those changes. In a group
+  /// with tail segments, the set therefore omits at most one full member, or only the lost full members if there are
+  /// any.
   func drawSurvivors() -> [Int] {
     var kept = nodes.indices.filter { !nodes[$0].isLost }
     var needed = recentConfigurations
@@ -76,8 +77,8 @@ extension Simulation {
 
   /// Starts the members that a new group requires, once commits have waited a second for that group.
   ///
-  /// `drawSurvivors` cannot predict those members, because placement depends on the lost nodes and more groups may be
-  /// created.
+  /// `drawSurvivors` cannot predict those members, because their placement depends on which nodes are lost, and the
+  /// volume may grow by more than two groups.
   func bringBackForGrowth() {
     guard now.nanoseconds(since: liveness.stageSince) > 1_000_000_000, let writer = newestWriter,
       let next = writer.writer?.machine.configurations.count,
@@ -103,7 +104,7 @@ extension Simulation {
     MemberSet.first(configuration.members.count).filter(configuration.members) { !fleet[$0.node].isLost }
   }
 
-  /// Restarts the other nodes after recovery and commits have succeeded on the minimal set.
+  /// Restarts the nodes outside the minimal set after recovery and commits have succeeded without them.
   func bringBackOthers() {
     liveness.isMinimal = false
     liveness.deadline = now.advanced(byNanoseconds: options.livenessTime)

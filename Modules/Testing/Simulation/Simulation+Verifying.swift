@@ -31,7 +31,7 @@ extension Simulation {
 
   /// Takes one step of a periodic verification: either begins to list the sink, or checks the finished listing.
   func verify(_ archiver: SimulatedArchiver) {
-    // Planted bugs of other components are left to the checkers that are meant to find them.
+    // Verification is skipped if another component has a planted bug, so that the intended checker finds that bug.
     guard options.plantedBug == nil else { return }
     if let (head, begin) = archiver.listing.take() {
       for name in archiver.verifier.unknownBases(in: sink.all) {

@@ -9,7 +9,7 @@ extension Simulation {
   static let readerDeadline: UInt64 = 400_000_000
   static let readTimeout: UInt64 = 1_000_000_000
 
-  /// Starts a writer if none is running or recovering.
+  /// Starts a writer if none is running or recovering, unless the run has simulated hosts, which start the writers.
   func supervise() {
     isSupervising = false
     let isAlive = writers.contains { !$0.isDead && !$0.isFenced }
@@ -317,11 +317,11 @@ extension Simulation {
     durability.acknowledged(oracle.transactions[transaction], vdl: writer.vdl, &verdicts)
   }
 
-  /// Stops a writer that has crashed or detected that it is fenced.
+  /// Stops a writer, for example after a crash, after fencing or after a failed recovery.
   func end(_ writer: SimulatedWriter) {
     guard !writer.isDead else { return }
     writer.isDead = true
-    // Keep the writer so that a successor can reuse its cache, unless it has already passed that cache on.
+    // Sometimes keep a writer that still has cached pages, so that a successor can reuse its cache.
     if let process = writer.writer, process.machine.statistics.cachedPages > 0, clientChance.chance(3, in: 4) {
       formerWriter = process
     }

@@ -42,7 +42,9 @@ public final class Simulation {
   var readers: [SimulatedReader] = []
   /// The hosts and failover controllers of a multi-host run, which start and stop the writers and inject the faults.
   var machines: MachineWorld?
-  /// The factor by which periodic work is slowed to save CPU time in multi-host runs, which simulate about a minute.
+  /// The factor by which periodic work is slowed.
+  ///
+  /// A multi-host run simulates about a minute, and does periodic work less often to save CPU time.
   var pace: UInt64 { machines == nil ? 1 : 5 }
   /// The zones, in the order in which the replication policy numbers them.
   var zones: [ZoneID] = []
@@ -86,7 +88,9 @@ public final class Simulation {
   var outgoing: [Outgoing] = []
   var isSupervising = false
   var isSupervisingReaders = false
-  /// The indexes of the liveness phase's direct page reads that nodes answered out of order.
+  /// The indexes of the entries of `liveness.probes` that were answered out of order.
+  ///
+  /// A probe is a page read that the simulator itself sends to a storage node in the liveness phase.
   var answered: Set<Int> = []
 
   enum Phase { case safety, liveness, ended }

@@ -46,7 +46,7 @@ public struct SimulationOptions: Sendable {
   public var clients: Int
   /// Mini-transactions to be committed in the safety phase.
   public var transactions: Int
-  /// The safety phase ends after this time even when fewer have been committed.
+  /// The time after which the safety phase ends, even if fewer mini-transactions than `transactions` have committed.
   public var safetyTime: UInt64
   /// Mean pause of a client between operations.
   public var thinkTime: UInt64
@@ -101,7 +101,7 @@ public struct SimulationOptions: Sendable {
   package var plantedBug: PlantedBug?
   /// A fault planted in the verifier of the backup.
   package var verifierBug: VerifierBug?
-  /// Whether the backup's sink loses objects, as it does for a quarter of the seeds.
+  /// Whether the backup's sink loses objects, as in a quarter of the runs with a backup, faults and no planted bug.
   package var losesBackupObjects: Bool { isBackedUp && plantedBug == nil && !faults.isEmpty && seed % 4 == 2 }
 
   /// Derives all options from `seed`.
@@ -138,7 +138,8 @@ public struct SimulationOptions: Sendable {
     // This option also has its own generator, so that it does not affect the random values of the others.
     var hot = DeterministicGenerator(seed: seed ^ 0x0407_5EED_0F0D_5EED)
     hotChanges = hot.chance(1, in: 6) ? Int(hot.within(4...10)) : 0
-    // Swarm testing: each run has its own mixture, so that one kind of fault does not hide what another would show.
+    // Swarm testing: each run enables a random subset of the kinds of fault, because one kind can prevent the
+    // situations in which another would expose a bug.
     var faults: FaultClass = []
     for (_, value) in FaultClass.named where value != .metadataAmnesia && g.chance(1, in: 2) { faults.insert(value) }
     if g.chance(1, in: 20) { faults = [] }

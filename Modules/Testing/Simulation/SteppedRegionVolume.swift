@@ -7,7 +7,7 @@ import BorealisWire
 
 /// A secondary Region's volume that runs the production writer, recovery and storage nodes in virtual time.
 ///
-/// Each blocking call advances the nodes in `fleet` until it completes, and may end in a simulated crash.
+/// Each blocking call advances the nodes in `fleet` until the call completes or a simulated crash ends it.
 final class SteppedRegionVolume: RegionVolume {
   let fleet: SteppedFleet
   let pageSize: Int

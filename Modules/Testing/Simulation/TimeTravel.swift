@@ -1,10 +1,10 @@
 import BorealisArchive
 import BorealisCore
 
-/// The state of a run's snapshots, holds, backtracks and clones.
+/// The state of a simulation run's snapshots, holds, backtracks and clones.
 struct TimeTravel {
   var sinks = SimulatedSinks()
-  /// The number of clone operations between the original volume and this one.
+  /// The depth of cloning: 0 for the original volume, 1 for its clones, 2 for their clones, and so on.
   var depth = 0
   /// Decides which objects the sink loses, and which times in the reported restorable window are test-restored.
   var lossChance = DeterministicGenerator(seed: 0)

@@ -113,8 +113,8 @@ struct BenchOptions: ParsableArguments, Sendable {
     #endif
     let work = try makeWorkDirectory(in: URL(fileURLWithPath: directory).standardizedFileURL.path, "borealis-bench")
     defer {
-      // The removal must not descend into a volume that is still mounted. If the removal fails, only temporary files
-      // remain.
+      // The directory is kept if a volume is still mounted in it, so that the removal does not descend into the mount.
+      // An error of the removal is ignored, because it only leaves temporary files behind.
       let mounts = (try? String(contentsOfFile: "/proc/self/mounts", encoding: .utf8)) ?? ""
       if !mounts.contains(work) { try? FileManager.default.removeItem(atPath: work) }
     }

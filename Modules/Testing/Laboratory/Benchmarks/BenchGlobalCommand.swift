@@ -87,7 +87,7 @@ private enum GlobalBenchmarks {
 
   /// Measures one client's single-row commits, alternately with and without a secondary Region.
   ///
-  /// The secondary has one copy in memory, because a real one does not share the primary's disk.
+  /// The secondary stores a single copy in memory, because a real secondary would not compete for the primary's disk.
   static func cost(in directory: String, _ effort: Effort) async throws -> [Measurement] {
     let database = try await start(in: directory, far: Storage(.inMemory, replication: .single))
     let alone = try await Cluster.start(ClusterConfiguration("alone") { Storage(.files(at: directory + "/alone")) })
@@ -163,7 +163,7 @@ private enum GlobalBenchmarks {
       if done % 200 == 190 { printToStderr("\(done + 10) of \(megabytes) MB") }
     }
   }
-  /// Waits until a Region follows the primary, and its reader answers.
+  /// Waits until a Region follows the primary, and all its instances are available readers.
   private static func follows(_ region: String, in database: GlobalDatabase) async throws {
     let deadline = ContinuousClock.now + .seconds(900)
     while try database.status().regions.first(where: { $0.name == region })?.state != .following

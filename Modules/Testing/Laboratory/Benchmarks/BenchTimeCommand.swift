@@ -101,7 +101,10 @@ private enum TimeBenchmarks {
     ]
   }
 
-  /// Times a snapshot, the first query after a clone, a restore and a backtrack, and the restore's background copy.
+  /// Times a snapshot, a clone, a restore and a backtrack.
+  ///
+  /// The last three are timed until the first query has been answered. The rate at which the restored cluster copies
+  /// its pages in the background is measured too.
   static func travel(_ megabytes: Int, in directory: String) async throws -> [Measurement] {
     let cluster = try await Cluster.start(configuration("source", in: directory))
     try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v BLOB)")

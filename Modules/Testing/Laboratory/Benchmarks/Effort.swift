@@ -8,6 +8,6 @@ struct Effort: Sendable {
   private let divisor: Int
   var isTrial: Bool { divisor > 1 }
 
-  /// Scales `count` down for a trial, but not below the smaller of `least` and `count`.
+  /// Scales `count` down for a trial, but not below `least`; a `count` below `least` is returned unchanged.
   func callAsFunction(_ count: Int, least: Int = 1) -> Int { max(min(count, least), count / divisor) }
 }

@@ -3,7 +3,7 @@ import Foundation
 
 /// One benchmark result, which is printed as a line of JSON or text.
 struct Measurement: Codable {
-  /// The name that the documentation uses: `commit-1`.
+  /// The name that the documentation uses, such as `commit-1`.
   var name: String
   var value: Double
   /// The unit of `value`, such as `us`, `1/s`, `s` or `MiB`.
@@ -53,7 +53,8 @@ struct Latencies {
   }
 }
 
-/// Waits for the storage nodes of this process to coalesce a bulk load, which would distort the next measurement.
+/// Waits for the storage nodes of this process to coalesce a bulk load, because that work would distort the next
+/// measurement.
 enum Settling {
   /// Waits until this process uses less than a tenth of a CPU, for at most one minute.
   static func wait(while goesOn: () -> Bool = { true }) {

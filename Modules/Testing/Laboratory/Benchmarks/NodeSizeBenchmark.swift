@@ -61,7 +61,7 @@ enum NodeSizeBenchmark {
   }
   private static func contents(_ number: UInt64) -> [UInt8] { withUnsafeBytes(of: ~number) { Array($0) } }
 
-  /// Writes files of 1 GiB, whose pages hold their number and zeros.
+  /// Writes objects of 1 GiB, in which each page holds the bitwise complement of its number, followed by zeros.
   private static func load(_ pages: UInt64, into volume: Volume) throws {
     var (last, image) = (LSN.zero, [UInt8](repeating: 0, count: volume.metadata.pageSize))
     for first in stride(from: 0, to: pages, by: 64) {

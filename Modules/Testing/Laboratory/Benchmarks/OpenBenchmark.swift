@@ -20,7 +20,7 @@ enum OpenBenchmark {
       volume.close()
       fleet.stop()
     }
-    // The first time is the one after kill -9; the others show the spread.
+    // Only the first measurement follows the SIGKILL, so it is the result. The other two show how much the time varies.
     return [
       Measurement(
         name: name, value: times[0], unit: "s", target: "< 1, flat",

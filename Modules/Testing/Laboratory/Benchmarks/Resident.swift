@@ -2,8 +2,8 @@ import Foundation
 
 /// Returns the text of a file in `/proc`, or an empty string if it cannot be read.
 ///
-/// Foundation is avoided because it leaks 4 KiB for each empty file (Swift 6.3.1). The `children` file of most threads
-/// is empty, so hours of sampling would increase the measured memory.
+/// Foundation's file reading is avoided because it leaks 4 KiB for each empty file (Swift 6.3.1). The `children` file
+/// of most threads is empty, so hours of sampling would increase the measured memory.
 private func text(of path: String) -> String {
   let file = open(path, O_RDONLY | O_CLOEXEC)
   guard file >= 0 else { return "" }

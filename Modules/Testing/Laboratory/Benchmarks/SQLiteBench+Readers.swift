@@ -38,7 +38,7 @@ extension SQLiteBenchmarks {
       note: note("%.2f s, local %.2f s, %.0f MiB", best[0], best[1], Double(size) / 1_048_576))
     return [scan, try delayedScan(bench, size), try readerAdd(bench, size, row: rows / 2)]
   }
-  /// Compares a table scan on a new reader whose requests take 2 ms to reach the nodes with one without that delay.
+  /// Measures a table scan on a new reader, with and without a delay of 2 ms on its requests to the storage nodes.
   private static func delayedScan(_ bench: SQLiteBench, _ size: UInt64) throws -> Measurement {
     var times: [[Double]] = [[], []]
     for turn in 0..<10 {

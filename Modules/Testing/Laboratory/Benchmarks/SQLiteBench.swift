@@ -110,8 +110,8 @@ enum SQLiteBenchmarks {
       try session.execute("PRAGMA synchronous = FULL")
       return session
     }
-    // A commit waits for four of six copies. Its lower bound on this disk is therefore the time to write six plain
-    // files and wait for the first four syncs.
+    // A commit waits for four of six copies. The lower bound of its latency on this disk is therefore the time to write
+    // six plain files and wait for the first four syncs.
     let least = Latencies(limit).microseconds(0.5)
     func one(_ name: String, _ peer: Int, _ target: String) -> Measurement {
       Measurement(

@@ -133,8 +133,9 @@ struct AccidentChild: ParsableCommand, Sendable {
     }
   }
 
-  /// Deletes half of the copies and waits for spares to replace them, because the next start would fail with only half
-  /// of the copies.
+  /// Deletes the files of half of the copies, and waits for spares to replace those copies.
+  ///
+  /// Without the wait, the cluster's next start would find only half of the copies, and fail.
   private func loseFiles(_ cluster: Cluster) async throws {
     let lost = Array(cluster.fleet.topology.prefix(3))
     let places = lost.map { "\(directory)/volume/zone-\($0.zone)/node-\($0.node.value)" }

@@ -78,7 +78,7 @@ struct AccidentRun {
 
   // MARK: A full disk
 
-  /// Checks that the cluster reports the full disk, either at startup or when its reserved log space is exhausted.
+  /// Checks that the cluster reports the full disk, either at startup or when its preallocated log space is exhausted.
   ///
   /// The cluster is started twice. The first start uses up the nodes' preallocated log space, so the second has none.
   private mutating func startOnFullDisk() throws {

@@ -67,7 +67,7 @@ struct CrashCommand: ParsableCommand {
     var problems: [String] = []
     for time in 1...(times + 1) {
       let isLast = time == times + 1
-      // Up to two nodes are down from the start. If fewer are, another may stop while commits are in progress.
+      // Up to two nodes are down from the start. With fewer than two, one more may stop while commits are in progress.
       var nodes = (0..<6).map { $0 }
       for i in stride(from: 5, to: 0, by: -1) { nodes.swapAt(i, generator.index(i + 1)) }
       let down = isLast ? [] : Array(nodes.prefix(generator.index(3)))

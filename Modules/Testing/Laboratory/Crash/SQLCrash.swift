@@ -51,7 +51,9 @@ struct SQLCrash {
     try report(seconds: (ContinuousClock.now - start).seconds)
   }
 
-  /// Deletes a node's directory, so that the spare in its zone replaces it in the following rounds.
+  /// Deletes a node's directory, so that the spare in its zone replaces the node in the following rounds.
+  ///
+  /// It does nothing if an earlier lost node has not been replaced yet, or if no spare is left.
   private mutating func loseDisk() throws {
     let isSettled = wiped.allSatisfy { !members.contains($0) }
     guard isSettled, let node = (0..<3).map({ $0 * 3 + wiped.count % 3 }).first(where: { members.contains($0) }),

@@ -66,7 +66,8 @@ struct SQLCrashClient {
           try make(transaction, statements)
           break
         } catch {
-          // SQLite may already have rolled back. If the transaction stays open instead, the next BEGIN fails.
+          // An error of the ROLLBACK is ignored, because SQLite may already have rolled back. A transaction that has
+          // stayed open is still detected, because the next BEGIN then fails.
           try? connection.run("ROLLBACK")
           guard error.isRetryable else { throw error }
         }

@@ -1,4 +1,4 @@
-/// The parent's record of the transactions that each client of the SQL crash harness has begun and committed.
+/// The parent process's record of the transactions that each client of the SQL crash harness has begun and committed.
 ///
 /// A client's transactions are sequential, so at most one is *in doubt*, which means begun but not acknowledged. The
 /// methods return a violation, or nil.

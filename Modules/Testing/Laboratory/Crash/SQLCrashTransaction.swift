@@ -24,7 +24,8 @@ struct SQLCrashTransaction: Equatable {
     case dropTable = 6
     /// Compacts the ledger by removing the client's transactions up to `a`, with their batches and tables.
     ///
-    /// Their transfers are added to `accounts.base`, the balance from which the remaining ledger starts.
+    /// The amounts that those transactions transferred are added to `accounts.base`, the balance from which the
+    /// remaining ledger starts.
     case compact = 7
     /// Rewrites all items of batch `a`.
     case rewriteBatch = 8

@@ -108,7 +108,8 @@ struct SimulateCommand: ParsableCommand {
     let (count, first, isVerbose) = (seeds, seed, verbose && seeds == 1)
     let width = minutes == nil ? min(threads, Int(clamping: seeds)) : threads
     let progress = CampaignProgress(total: minutes == nil ? count : nil) { report, number in
-      // Failures are printed immediately. The digest is computed at the end, in the order of the seeds.
+      // Failures are printed immediately, in the order in which the runs finish. The summary's digest must not depend
+      // on that order, so it is computed at the end from the reports sorted by seed.
       if json {
         print(line(report))
       } else if number <= Self.tracesMax {

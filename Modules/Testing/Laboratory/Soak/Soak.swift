@@ -12,12 +12,13 @@ struct Soak: Sendable {
     var seed: UInt64
   }
   private static let readers = 2
-  /// The default instance class of `borealis up`, whose caches fill quickly; memory must not grow after that.
+  /// The default instance class of `borealis up`, whose caches fill so quickly that later memory growth suggests a
+  /// leak.
   static let size = InstanceClass.localSmall
   /// The maximum size of a node's log in bytes, which is a quarter of the default.
   ///
-  /// Under load, a node coalesces its log when it is half full. With the default size that takes most of an hour, and
-  /// unbounded growth of disk usage could not be detected sooner.
+  /// Under load, disk usage grows until a node's log is half full and coalescing begins. With the default size that
+  /// takes most of an hour, during which a leak of disk space would look like normal growth.
   static let logLimit: UInt64 = 256 << 20
   /// The interval between samples of throughput, memory and disk usage.
   private static let sampleSeconds = 5.0

@@ -48,7 +48,7 @@ extension SoakResult {
 
       """
   }
-  /// The next round number above a value: 1, 2 or 5 times a power of ten.
+  /// The lowest round number at or above a value: 1, 2 or 5 times a power of ten.
   private static func round(_ value: Double) -> Double {
     let power = pow(10, floor(log10(max(value, 1))))
     for step in [1.0, 2, 5] where value <= step * power { return step * power }

@@ -47,7 +47,7 @@ struct DeployedCluster: Sendable {
       result = .success(try await body(clusters))
     } catch { result = .failure(error) }
     await onThread {
-      // A cluster stops before its storage nodes, and unmounts its volume.
+      // The order is reversed, so that a cluster stops and unmounts its volume while its storage nodes still run.
       for process in processes.withLock({ $0 }).reversed() {
         process.terminate()
         process.kill(after: 120_000)

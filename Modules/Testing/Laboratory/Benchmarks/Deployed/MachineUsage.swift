@@ -23,7 +23,7 @@ struct MachineUsage: Codable, Sendable, Equatable {
       disk: text("/sys/dev/block/\(major):\(minor)/stat"))
   }
 
-  /// The usage between an earlier reading and this one, for each of `count` operations.
+  /// The usage between an earlier reading and this one, divided by `count` operations.
   func since(_ earlier: MachineUsage, per count: Double = 1) -> MachineUsage {
     MachineUsage(
       cpuMicroseconds: (cpuMicroseconds - earlier.cpuMicroseconds) / count,

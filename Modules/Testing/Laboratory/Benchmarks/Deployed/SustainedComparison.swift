@@ -4,8 +4,8 @@ import Foundation
 
 /// Compares a cluster with a replicated peer over minutes, on data that exceeds their buffers.
 ///
-/// The deployments run one after the other, because each needs the machine's page cache. All work that a deployment
-/// defers is counted.
+/// The deployments run one after the other, because each needs the machine's page cache. CPU time and disk writes are
+/// measured until the machine is idle again (`settle`), so that they include the work that a deployment defers.
 struct SustainedComparison: Sendable {
   /// The result of a long run of transactions.
   struct Run: Sendable {
@@ -99,7 +99,7 @@ struct SustainedComparison: Sendable {
 
   /// Runs a checkpoint, and waits until the machine has been nearly idle for 8 s, but for five minutes at most.
   ///
-  /// The wait is that long because a storage node releases unused disk space only after five idle seconds.
+  /// The idle period is 8 s because a storage node releases unused disk space only after five idle seconds.
   func settle(_ deployment: some Deployment) async throws {
     try await deployment.checkpoint()
     await onThread { sync() }

@@ -47,7 +47,7 @@ final class FleetProcess: Sendable {
     }
   }
 
-  /// Suspends the process, whose connections stay open, so that its peers receive no error.
+  /// Suspends the process and leaves its connections open, so that its peers receive no error.
   func freeze() { child.signal(SIGSTOP) }
   /// Suspends all descendants.
   ///

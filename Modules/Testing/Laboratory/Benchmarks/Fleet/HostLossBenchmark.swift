@@ -159,7 +159,7 @@ private final class ThreeMachines {
 /// Clients that insert single rows through each host's writer endpoint, and record the outcomes.
 private final class Ledger: Sendable {
   private struct ClientHistory: Sendable {
-    /// The mark that was current when the last acknowledged statement began.
+    /// The latest result of `mark()` when the last acknowledged statement began.
     ///
     /// `at` is the time at which the client's first statement under that mark was acknowledged.
     var recovery: (mark: Int, at: Instant)?

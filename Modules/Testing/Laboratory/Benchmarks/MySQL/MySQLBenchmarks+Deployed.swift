@@ -3,7 +3,7 @@
   import BorealisMySQL
   import Foundation
 
-  // Compares clusters that `borealis up` runs with conventional replicated deployments.
+  // Compares conventional replicated deployments with clusters that are started by `borealis up`.
   extension MySQLBenchmarks {
     func deployed(in directory: String) async throws -> [Measurement] {
       let (storages, flavor) = (DeployedCluster.Storage.allCases, installation.flavor)

@@ -104,7 +104,7 @@
       ]
     }
 
-    /// Measures the time from a commit's acknowledgment to its visibility, at half of the writer's greatest rate.
+    /// Measures the time from a commit's acknowledgment until a reader shows it, at half of the maximum write load.
     func readerLag(_ cluster: Cluster, _ sysbench: Sysbench) async throws -> [Measurement] {
       try await cluster.writer.execute("CREATE TABLE marker (id int PRIMARY KEY, n bigint)")
       try await cluster.writer.execute("INSERT INTO marker VALUES (1, 0)")

@@ -5,7 +5,7 @@
   import BorealisSystem
   import Foundation
 
-  /// Servers with stock durability on ordinary directories, which are the baselines of the cluster.
+  /// Runs ordinary MySQL or MariaDB servers with durable commits on local directories, as baselines for the benchmarks.
   struct MySQLPeers: Sendable {
     /// A source and its semi-synchronous replicas.
     struct Group: Sendable {

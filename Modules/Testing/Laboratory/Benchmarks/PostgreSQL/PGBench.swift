@@ -68,7 +68,7 @@ struct PGBench: Sendable {
   let interruption: Interruption
   /// The storage nodes of the server's volume, or nil if they are not in this process or there is no volume.
   var nodes: StorageFleet?
-  /// A trial does not wait for the nodes to become idle, because its results are not meaningful.
+  /// The amount of work; a trial does not wait for the nodes to become idle, because its timings are not meaningful.
   var effort = Effort.full
 
   private static let minutes: UInt64 = 60_000
@@ -101,8 +101,8 @@ struct PGBench: Sendable {
   func prepare(scale: Int) async throws {
     let begin = SystemClock.now
     try await fill(scale: scale)
-    // Storage nodes do not coalesce during `openingPause` after a recovery. Wait until it is over, because `settle`
-    // would otherwise conclude that they have no work left.
+    // Storage nodes do not coalesce during `openingPause` after the volume is opened. Wait until that pause is over,
+    // because `settle` would otherwise conclude that they have no work left.
     let pause = StorageNodeConfiguration().openingPause
     let passed = SystemClock.now.nanoseconds(since: begin)
     if nodes != nil, !effort.isTrial, passed < pause { try await Task.sleep(for: .nanoseconds(pause - passed)) }

@@ -6,7 +6,7 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// The default size of both cluster instances and baseline servers: 256 MB of `shared_buffers`, 117 connections.
+/// The default size of cluster instances and of baseline servers: 256 MB of `shared_buffers`, 117 connections.
 private let size = InstanceClass.localMedium
 
 /// Removes a directory in which nothing is mounted.
@@ -17,7 +17,7 @@ private func removeFiles(_ directory: String) async {
   }
 }
 
-/// A cluster of PostgreSQL on six nodes on files, in this process.
+/// A PostgreSQL cluster whose storage nodes (six by default) run in this process and store their data in files.
 struct BenchCluster: Sendable {
   static let name = "bench"
   let cluster: Cluster
@@ -82,7 +82,7 @@ struct BenchCluster: Sendable {
   }
 }
 
-/// PostgreSQL servers on ordinary directories, which are the baselines of the cluster.
+/// PostgreSQL servers on ordinary directories, which are the baselines with which a benchmark compares the cluster.
 final class LocalServers: Sendable {
   private static let password = "only for this benchmark"
   private let directory: String

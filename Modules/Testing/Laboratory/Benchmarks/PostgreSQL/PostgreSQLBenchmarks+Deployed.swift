@@ -45,7 +45,7 @@ extension PostgreSQLBenchmarks {
       }
     }
   }
-  /// Starts each peer, and runs `body` with them and the servers that already run.
+  /// Starts each peer, and calls `body` with the servers in `running` followed by those peers.
   private static func withPeers(
     _ peers: ArraySlice<(String, Int)>, after running: [Server], _ options: PGBenchOptions, in directory: String,
     _ body: ([Server]) async throws -> [Measurement]
@@ -64,8 +64,9 @@ extension PostgreSQLBenchmarks {
   {
     /// Returns the deployments to compare, each of which performs `run`.
     ///
-    /// A baseline server runs a checkpoint only after a bulk load, because a checkpoint between runs of transactions
-    /// would slow the next run down with additional full-page writes.
+    /// A peer runs a checkpoint only after a bulk load, because a checkpoint between runs of transactions would slow
+    /// the next run down with additional full-page writes. A cluster has `full_page_writes` off, and runs a checkpoint
+    /// in both cases.
     func sides(isLoad: Bool, _ run: @escaping @Sendable (PGBench) async throws -> (Double, Double))
       -> [DeployedComparison.Side]
     {
@@ -80,7 +81,7 @@ extension PostgreSQLBenchmarks {
         }
       }
     }
-    /// Returns deployments that run a bulk load, whose rate is the size of `table` in megabytes per second.
+    /// Returns deployments that run a bulk load, whose rate is the megabytes in `table` divided by the seconds taken.
     func load(_ table: String, _ body: @escaping @Sendable (PGBench) async throws -> Void) -> [DeployedComparison.Side]
     {
       sides(isLoad: true) { clients in

@@ -14,8 +14,8 @@ extension PostgreSQLBenchmarks {
   private static let loadMax: UInt64 = 39_000
   /// Returns the duration of the load before failure number `run`, which is counted from 0.
   ///
-  /// The durations increase evenly from 0 to `longest`. The kinds of failure rotate, so each kind follows both short
-  /// and long loads.
+  /// The durations increase in equal steps, from just above 0 to just below `longest`. The kinds of failure rotate, so
+  /// each kind follows both short and long loads.
   static func loadMilliseconds(before run: Int, of runs: Int, longest: UInt64) -> UInt64 {
     longest * UInt64(2 * run + 1) / UInt64(2 * runs)
   }

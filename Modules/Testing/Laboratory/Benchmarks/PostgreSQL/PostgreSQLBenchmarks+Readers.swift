@@ -7,12 +7,13 @@ import Synchronization
 
 extension PostgreSQLBenchmarks {
   static let readerNames = ["reader-add-pg", "reader-lag-pg"]
-  /// The commits per second at which replica lag is measured, and the lowest rate for which the target applies.
+  /// The commits per second at which replica lag is measured, and the lowest achieved rate at which the result is still
+  /// compared with the target for the lag.
   private static let (commitRate, commitRateMin) = (500, 490.0)
   /// The number of writing clients; a single client might not reach the rate.
   private static let committers = 4
 
-  /// Measures the startup time and the replica lag of a new reader of pgbench's tables.
+  /// Measures the startup time and the replica lag of a new reader, on a database with pgbench's tables.
   static func readers(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
     try wait {
       try await BenchCluster.with(options.interruption, in: directory, effort: options.effort) { bench in
@@ -22,7 +23,7 @@ extension PostgreSQLBenchmarks {
         var lines: [Measurement] = []
         if options.wants(readerNames[0]) {
           let line = try await add(options, bench, size)
-          // Results are printed only at the end, so this one would be lost if the next benchmark failed.
+          // This result is also printed now, because the final report is not printed if the next benchmark fails.
           printToStderr(line.row)
           lines.append(line)
         }

@@ -10,7 +10,7 @@ import Foundation
 
     /// Compares the select-only throughput of three ways to route clients with that of a direct connection.
     ///
-    /// They are the router's packet forwarding in the kernel, its TCP relay in user space, and HAProxy.
+    /// The three ways are the router's kernel forwarding, its TCP relay in user space, and HAProxy.
     static func router(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
       try wait {
         try await BenchCluster.with(options.interruption, in: directory, effort: options.effort) { cluster in
@@ -58,7 +58,8 @@ import Foundation
       let addresses: [(NetworkPath, EngineAddress)] = [
         (.kernel, forwarding?.routes[0].address), (.direct, bench.clients.address), (.relay, relay), (.proxy, proxy),
       ].compactMap { path, address in address.map { (path, $0) } }
-      // Short runs in rotating order make changes in machine speed, and the preceding run, affect all paths equally.
+      // The paths take turns in short runs, in a different order each round. Changes in the machine's speed and the
+      // aftereffects of the preceding run then affect all paths equally.
       let seconds = options.effort(3)
       let rounds = options.effort(max(4, options.seconds / seconds))
       let result: Result<Void, any Error>

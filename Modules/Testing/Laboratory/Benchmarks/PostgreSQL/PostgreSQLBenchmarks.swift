@@ -129,9 +129,9 @@ enum PostgreSQLBenchmarks {
   ///
   /// The cluster finishes its checkpoint and coalescing before the next run, so that they take no CPU time from a
   /// baseline. That work between runs counts in no result, so short runs favor the cluster, and long runs should be
-  /// measured too. A local server runs a checkpoint only after its last run, because an earlier one would cause more
-  /// full-page writes. It also starts one automatically after 5 minutes or 530 MB of WAL, possibly during another
-  /// server's run.
+  /// measured too. A baseline server is not asked for another checkpoint until after its last run, because each
+  /// checkpoint causes more full-page writes. It still starts a checkpoint by itself after 5 minutes or 530 MB of WAL,
+  /// possibly during another server's run.
   private static func inTurn(
     _ options: PGBenchOptions, _ workload: PGBench.Workload, clients: Int, _ sides: [PGBench?]
   ) async throws -> [PGBench.Result?] {

@@ -136,7 +136,7 @@ final class TransferLoad: Sendable {
 
   // MARK: Auditing
 
-  /// Compares the ledger with what was acknowledged since the last time, and removes those rows from it.
+  /// Compares the ledger with what was acknowledged since the last audit, and deletes the compared rows.
   func audit() async throws {
     for client in clients.withLock({ $0.indices }) {
       // All transfers before the one in progress have finished.
@@ -171,7 +171,7 @@ final class TransferLoad: Sendable {
       seen.withLock { $0.problems.append("the accounts add up to \(rows[0]) instead of 0 and \(accounts)") }
     }
   }
-  /// Runs a statement that may be repeated, until it succeeds.
+  /// Runs a statement that is safe to repeat, and retries it for up to three minutes.
   private func withRetries<T>(_ body: () async throws -> T) async throws -> T {
     let deadline = ContinuousClock.now + .seconds(180)
     while true {
