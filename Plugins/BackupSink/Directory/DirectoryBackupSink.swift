@@ -4,7 +4,7 @@ import BorealisSystem
 /// A backup sink that stores each object as a file under a directory.
 ///
 /// Slashes in an object's name separate subdirectories. Any number of sinks and processes may share the directory. Only
-/// its owner can read it, because backups contain all of the data.
+/// the user who owns the directory can read it, because backups contain all of the data.
 ///
 /// If the file system that held the directory is no longer mounted, every call fails with `.unavailable`, so that the
 /// directory is not created again on the file system that contains the mount point.
@@ -15,7 +15,7 @@ public final class DirectoryBackupSink: BackupSink {
   private static let exemptSizeMax = 64 << 10
 
   private struct Usage {
-    /// The total size of all objects in bytes, or nil until a capacity check needs it.
+    /// The last measured size of all objects in bytes, adjusted by this sink's changes; nil before the first check.
     var stored: UInt64?
     /// The total size of the writes in progress, in bytes.
     var reserved: UInt64 = 0
@@ -25,14 +25,16 @@ public final class DirectoryBackupSink: BackupSink {
 
   /// The maximum total size of the objects in bytes, or nil for no limit.
   ///
-  /// Writes of up to 64 KiB are exempt.
+  /// Writes of up to 64 KiB are exempt. Sinks that share a directory can exceed the limit together, because each sink
+  /// measures the directory only for its first check and before it refuses a write. In between, it counts only its own
+  /// changes.
   public let capacity: UInt64?
   private let keepingFree: UInt64
   private let tree: ObjectTree
   private let mount: MountGuard
-  /// The space accounting, which stays accurate because objects are linked and unlinked only under this lock.
+  /// The space accounting, whose lock this sink also holds while it adds or removes an object's file.
   ///
-  /// It is taken only on threads that may block.
+  /// Because the lock is held during disk I/O, it is taken only on threads that may block.
   private let usage = Guarded(Usage())
   private let limiter = ConcurrencyLimiter(admitting: 32)
 
@@ -43,7 +45,9 @@ public final class DirectoryBackupSink: BackupSink {
   public convenience init(at path: String, capacity: UInt64? = nil, keepingFree: UInt64 = 0) {
     self.init(at: path, capacity: capacity, keepingFree: keepingFree, mountRecord: nil)
   }
-  /// Creates a sink that keeps the directory's mount point in the file `mountRecord`, so that it outlasts a restart.
+  /// Creates a sink that records the directory's mount point in the file `mountRecord`.
+  ///
+  /// With that record, the sink detects a missing mount even after the process has restarted.
   package init(at path: String, capacity: UInt64?, keepingFree: UInt64, mountRecord: String?) {
     let tree = ObjectTree(root: path)
     (self.tree, self.capacity, self.keepingFree) = (tree, capacity, keepingFree)

@@ -16,9 +16,9 @@ package final class MountGuard: Sendable {
 
   /// Creates a guard without accessing the disk.
   ///
-  /// The file `record` keeps the mount point for later processes. It is written only if it is on another file system
-  /// than the directory, because it would otherwise disappear with the directory. An operator removes the file to make
-  /// the guard accept the directory's current file system.
+  /// The file `record` keeps the mount point for later processes. It is not written if it would be on the directory's
+  /// file system and so disappear with it, or if the mount point is `/`, which is never unmounted. An operator removes
+  /// the file to make the guard accept the directory's current file system.
   package init(_ directory: String, record: String?) { (self.directory, self.record) = (directory, record) }
 
   /// Why the mount point could not be recorded, or nil; each call of `problem()` tries again to record it.

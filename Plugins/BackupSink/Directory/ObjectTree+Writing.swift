@@ -44,7 +44,8 @@ extension ObjectTree {
       descriptor = open(path, flags, 0o600)
     }
     guard descriptor >= 0 else { throw failure(errno, name, "could not create a file") }
-    // If the file system does not support locks, cleanup cannot lock the file either, and does not remove it.
+    // A failure to lock is ignored. On a file system without locks, `removeAbandonedFiles` cannot lock the file either,
+    // and so does not remove it.
     while flock(descriptor, LOCK_EX) != 0, errno == EINTR {}
     return TemporaryFile(path: path, descriptor: descriptor)
   }
@@ -71,7 +72,7 @@ extension ObjectTree {
   /// Gives the file its final name; returns false if the object already exists or the file must be written again.
   func publish(_ file: TemporaryFile, as name: String) throws(BackupSinkError) -> Bool {
     var number: Int32 = 0
-    // Another process may remove a new, empty directory before the link is created in it.
+    // The link is retried, because another process may remove a new, empty directory before the link is created in it.
     for _ in 0..<100 {
       number = link(file, to: name)
       switch number {
@@ -118,7 +119,7 @@ extension ObjectTree {
 
   func flush(folder: String, for name: String) throws(BackupSinkError) {
     let descriptor = open(path(folder), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    // The directory was removed together with its last object.
+    // A missing subdirectory needs no flush, because it was removed together with its last object.
     if descriptor < 0, errno == ENOENT, !folder.isEmpty { return }
     guard descriptor >= 0 else { throw failure(errno, name, "could not open the object's directory") }
     defer { close(descriptor) }

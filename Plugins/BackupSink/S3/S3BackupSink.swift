@@ -110,7 +110,8 @@
       var request = S3Client.Request("GET")
       request.query = ["list-type": "2", "prefix": client.address.folder + prefix]
       if let after, after >= prefix {
-        // Some stores reject a start key outside the prefix. Such a key sorts before or after all matching names.
+        // Some stores reject a start key that does not begin with the prefix, so such a key is never sent. If it sorts
+        // before the prefix, it excludes no name. If it sorts after the prefix, it excludes all names.
         guard after.hasPrefix(prefix) else { return [] }
         if !after.isEmpty { request.query["start-after"] = client.address.folder + after }
       }

@@ -45,8 +45,8 @@
 
     /// Sends a request, retries it after transient failures, and returns what `interpret` makes of the response.
     ///
-    /// `interpret` receives successful responses, 416 for a range outside the object, and 404 for HEAD. If it throws
-    /// `.unavailable`, the request is retried too.
+    /// `interpret` receives successful responses, and also the statuses 416 (range outside the object) and, for a HEAD
+    /// request, 404. If it throws `.unavailable`, the request is retried too.
     package func send<Value>(
       _ request: Request, for name: String, _ interpret: (HTTPResponse) throws(BackupSinkError) -> Value
     ) async throws(BackupSinkError) -> Value {

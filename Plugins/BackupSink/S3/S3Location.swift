@@ -9,9 +9,9 @@
   /// - `s3+aws://BUCKET/PREFIX` is on AWS.
   /// - `s3+https://HOST[:PORT]/BUCKET/PREFIX`, or the same with `http`, is on another store.
   ///
-  /// The last two forms are percent-encoded, and take the parameters `region`, `addressing` and `path`, which is the
-  /// path of the endpoint. They have schemes of their own because release 0.2.0 would take parameters after `s3://` for
-  /// a part of the prefix, and would silently start another backup there.
+  /// The last two forms are percent-encoded, and take the query parameters `region`, `addressing` (the S3 addressing
+  /// style) and `path` (the path in the endpoint's URL). These forms have schemes of their own because release 0.2.0
+  /// would take parameters after `s3://` for a part of the prefix, and would silently start another backup there.
   package struct S3Location: Equatable, Sendable {
     /// The bucket and the prefix, as they were written.
     private var path: String
@@ -48,7 +48,7 @@
         if scheme != "s3+aws" { endpoint = "\(scheme.dropFirst(3))://\(authority)\(endpointPath)" }
       }
       // This rejects credentials in the form "KEY:SECRET@BUCKET". It looks for the colon instead of the '@', because
-      // the bucket ends at the first slash, and a secret can contain a slash.
+      // the bucket ends at the first slash, so `bucket` lacks the '@' if the secret contains a slash.
       guard !bucket.isEmpty, !bucket.contains(":") else { throw invalid }
     }
 

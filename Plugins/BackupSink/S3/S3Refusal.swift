@@ -37,8 +37,8 @@
       let status = response.status
       // Only the store's own code counts: the 404 of a proxy or of a wrong endpoint says nothing about the object.
       if errorCode == "NoSuchKey" { return .notFound }
-      // The object is in an archive storage class. With `.notFound`, a snapshot or hold in such a class would be
-      // mistaken for a deleted one.
+      // The object exists, but cannot be read while it is in an archive storage class. With `.notFound`, a snapshot or
+      // hold in such a class would be mistaken for a deleted one.
       if errorCode == "InvalidObjectState" { return .damaged }
       if status == 507 || errorCode.hasSuffix("QuotaExceeded") || errorCode.hasSuffix("StorageFull") { return .full }
       if isClockSkew || isExpiredToken || Self.transient.contains(errorCode) { return .unavailable }

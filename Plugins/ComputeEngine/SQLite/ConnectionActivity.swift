@@ -42,7 +42,7 @@ final class ConnectionActivity: Sendable {
 final class StatementLog: Sendable {
   private static let entriesMax = 100
 
-  /// The duration from which a statement is slow; until the first sample, it is `.max` and nothing is collected.
+  /// The minimum duration of a slow statement; until the first call of `take`, it is `.max` and nothing is collected.
   private let slowNanoseconds = Atomic(UInt64.max)
   private let pending = Mutex(EngineActivity())
 

@@ -85,7 +85,7 @@ final class ConnectionScope: @unchecked Sendable {
     if shared == nil { registry.close(last) }
   }
 
-  /// Moves the largest set of staged pages to a temporary file, if all databases together have `bytes` in memory.
+  /// Moves the largest set of staged pages to a temporary file, if all sets together take at least `bytes` of memory.
   func spillToFit(within bytes: Int) throws(VolumeError) {
     guard handles.reduce(0, { $0 + $1.staging.bytes }) >= bytes else { return }
     try handles.max { $0.staging.bytes < $1.staging.bytes }?.staging.spill()
@@ -95,7 +95,9 @@ final class ConnectionScope: @unchecked Sendable {
 
   /// Whether a file has passed the first phase of SQLite's two-phase commit, and has not yet reached the second.
   var isCommitIncomplete: Bool { handles.contains { $0.isPrepared && !$0.isFinal } }
-  /// Abandons the current commit, and invalidates the files in which SQLite already considers it complete.
+  /// Abandons the current commit, and invalidates the handles of the files that SQLite already considers committed.
+  ///
+  /// Those files' pages were waiting to be submitted together with the other files' pages, and now never will be.
   func abandonCommit() {
     for handle in handles where handle.isFinal { handle.abandon() }
   }

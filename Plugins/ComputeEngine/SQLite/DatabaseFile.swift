@@ -56,9 +56,10 @@ final class DatabaseFile: Sendable {
   }
   /// The time that reading connections wait for a submission, which takes microseconds without backpressure.
   private static let submissionMilliseconds: UInt64 = 1
-  /// The minimum lock timeout while `FileMaintenance` holds the lock, even for a connection without a busy timeout.
+  /// The minimum lock timeout of the first connection that waits while `FileMaintenance` holds the write lock.
   ///
-  /// Background work must not cause `SQLITE_BUSY`. `FileMaintenance` normally holds the lock for only milliseconds.
+  /// It applies even without a busy timeout, because background work must not cause `SQLITE_BUSY`. `FileMaintenance`
+  /// normally holds the lock for only milliseconds.
   private static let maintenanceMilliseconds: UInt64 = 5000
 
   /// The file, held open.
@@ -76,7 +77,7 @@ final class DatabaseFile: Sendable {
 
   // MARK: Write lock
 
-  /// Acquires the write lock unless another connection holds it.
+  /// Acquires the write lock unless another connection holds or awaits it; the call may wait for `FileMaintenance`.
   func tryAcquire(_ handle: UInt64) -> Bool { acquire(handle, timeoutMilliseconds: 0) }
   /// Acquires the write lock in FIFO order, or returns false on a timeout.
   func acquire(_ handle: UInt64, timeoutMilliseconds: UInt64) -> Bool {
@@ -127,8 +128,9 @@ final class DatabaseFile: Sendable {
   var head: Version { state.withLock { state in state.versions[state.versions.count - 1] } }
   /// Returns the version that a snapshot sees, or an empty file if the snapshot is older than all recorded versions.
   ///
-  /// A commit that is being submitted may belong to the snapshot, so this waits for it briefly. Under backpressure a
-  /// submission lasts until other transactions are durable, so the layout is then read from the volume instead.
+  /// A commit that is being submitted may belong to the snapshot, so this waits briefly for its version to be recorded.
+  /// The wait can time out, because under backpressure a submission lasts until other transactions are durable. The
+  /// file's layout at the snapshot is then read from the volume.
   func version(at snapshot: Snapshot) throws(FileSystemError) -> Version {
     let lsn = snapshot.lsn
     while true {

@@ -14,8 +14,8 @@ extension DatabaseHandle {
   /// files.
   ///
   /// SQLite runs the first phase in all files of a connection, and then the second phase in each. The last file to
-  /// reach the second phase submits for all. The commits of the others are postponed, and they keep their locks until
-  /// then.
+  /// reach the second phase submits for all. Until then, the commits of the other files are postponed, and those files
+  /// keep their locks.
   func commitPhaseTwo() -> Int32 {
     if isTentative, !staging.isEmpty {
       isBroken = true

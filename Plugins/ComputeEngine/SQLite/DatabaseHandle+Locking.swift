@@ -40,8 +40,8 @@ extension DatabaseHandle {
     if vfs.origin.hasEnded { throw VolumeError(.closed, operation: "lock") }
     if let file, scope.intent == .write, !isTentative {
       guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
-      // Refuse if the connection reads another database file at an LSN before this file's last change. It would
-      // otherwise see rows twice that a commit in between has moved from that file to this one.
+      // Refuse if the connection reads another database file at an LSN before this file's last change. If a commit
+      // after that LSN had moved rows from that file to this one, the connection would see them in both files.
       if scope.handles.contains(where: {
         $0 !== self && $0.level > Level.none && $0.readLSN ?? .max < file.head.changed
       }
@@ -83,7 +83,7 @@ extension DatabaseHandle {
   private func waitForWriteLock(of file: DatabaseFile) -> Bool {
     scope.activity.waiting(for: .writeLock) { file.acquire(number, timeoutMilliseconds: scope.lockTimeoutMilliseconds) }
   }
-  /// Acquires the write lock, provided that nothing was committed since the snapshot.
+  /// Acquires the write lock, provided that nothing was committed to this file since the snapshot.
   private func reserve() throws -> Int32 {
     guard let file else { return SQLITE_READONLY }
     if scope.intent == .write {

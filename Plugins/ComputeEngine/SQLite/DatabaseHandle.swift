@@ -11,6 +11,10 @@ import Synchronization
 /// and EXCLUSIVE add nothing, because writes never block reads. Writes collect in `staging`, and `commitPhaseTwo`
 /// submits them to the volume atomically. The *head* of a file is its latest version, which may not be durable yet.
 ///
+/// A transaction can change several attached files, and SQLite runs each of the two commit phases on one file after
+/// another. To keep the commit atomic, the earlier files *postpone* their second phase, and the last file submits the
+/// changes of all. A connection *declares to write* with `SQLiteIntent.write`, before its first lock.
+///
 /// ## States
 ///
 /// | state | `level` | `writing` | what the connection sees |
@@ -58,7 +62,7 @@ final class DatabaseHandle: @unchecked Sendable {
     case staging
     /// The second commit phase is waiting for other files.
     ///
-    /// SQLite has requested an unlock to `level`.
+    /// `level` is the lock level that SQLite expects the file to have. An unlock is deferred until the wait ends.
     case postponed(level: Int32)
     /// The second commit phase has begun and is not waiting for other files.
     case final

@@ -22,7 +22,7 @@ final class FileMaintenance: Sendable {
     var leastFree: UInt32 = 0
     /// The database's page size in bytes, or 0 until its header was read.
     var pageSize = 0
-    /// The record of the free pages that were already discarded, which the next thread continues with.
+    /// The record of the free pages that were already discarded, which is kept for the next maintenance thread.
     var sweep: FreePageSweep?
   }
   /// The owner ID with which this type takes the write lock of a `DatabaseFile`; no connection has this ID.
@@ -35,7 +35,9 @@ final class FileMaintenance: Sendable {
   /// The database's page size in bytes, or 0 if it is not known yet.
   var pageSize: Int { state.withLock { $0.pageSize } }
 
-  /// Records the number of free pages, and returns whether they have grown by `bytes` and should be discarded.
+  /// Records the number of free pages, and returns whether they should be discarded.
+  ///
+  /// Discarding is due when the free pages in excess of `leastFree` amount to at least `bytes`.
   func isSweepDue(free: UInt32, pageSize: Int?, keeping bytes: Int) -> Bool {
     state.withLock { state in
       state.pageSize = pageSize ?? state.pageSize
@@ -120,7 +122,7 @@ final class FileMaintenance: Sendable {
     }()
     if let lsn { try volume.waitUntilDurable(lsn) }
     guard vfs()?.commits != commits else { return }
-    // Other connections are committing, so leave them three quarters of the time.
+    // To leave time for the connections that are committing, pause three times as long as the step took, up to 100 ms.
     let now = SystemClock.now
     _ = pause.wait(until: now.advanced(byNanoseconds: min(3 * now.nanoseconds(since: start), 100_000_000)))
   }

@@ -4,7 +4,7 @@ import BorealisSystem
 
 /// The VFS's custom opcodes for `sqlite3_file_control(db, "main", number, &value)`.
 public enum SQLiteFileControl {
-  /// Sets the connection's `SQLiteIntent` from an `Int32`.
+  /// Sets the kind of access that the connection declares for its statements (`SQLiteIntent`) from an `Int32`.
   public static let intent: Int32 = 0x0B0A_0001
   /// Returns and resets the LSN that must be durable before results are exposed, as a `UInt64`.
   public static let owed: Int32 = 0x0B0A_0002
@@ -113,8 +113,8 @@ enum FileMethods {
       }
       return SQLITE_OK
     case SQLITE_FCNTL_SYNC:
-      // An argument names a super-journal, which means that the transaction also changes local databases. SQLite would
-      // commit the local databases even if the commit on the volume then failed in `COMMIT_PHASETWO`. Such a
+      // An argument names a super-journal, which means that the transaction also changes databases outside the volume.
+      // SQLite would commit those databases even if the commit on the volume then failed in `COMMIT_PHASETWO`. Such a
       // transaction would not be atomic, so it is rejected now.
       if argument != nil { return SQLITE_IOERR }
       handle.prepare()
@@ -155,7 +155,8 @@ enum FileMethods {
   /// - `journal_mode` is fixed, because the journal is private and temporary, and WAL mode is unsupported.
   /// - `locking_mode` is fixed. In exclusive mode SQLite increments the change counter only once, so concurrent readers
   ///   would use stale caches.
-  /// - `busy_timeout` sets the timeout of the lock queue. SQLite's busy handler would repeat that wait on each retry.
+  /// - `busy_timeout` sets how long this VFS waits for the write lock, if the connection has declared an intent. The
+  ///   pragma is then hidden from SQLite, whose busy handler would repeat that whole wait on each retry.
   private static func pragma(
     _ handle: DatabaseHandle, _ arguments: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>
   ) -> Int32 {

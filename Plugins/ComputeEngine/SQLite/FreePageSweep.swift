@@ -37,7 +37,7 @@ struct FreePageSweep {
   func freelist(of head: DatabaseFile.Version) throws(VolumeError) -> Freelist? {
     try Freelist(size: head.layout.size, reader(head))
   }
-  /// Begins a sweep, and loads the trunks into the cache without the write lock, so that writers are not delayed.
+  /// Begins a sweep, and loads the trunks into the cache without the write lock, so that commits are not delayed.
   mutating func begin(_ head: DatabaseFile.Version) throws(VolumeError) {
     (plan, plannedAt) = ([], nil)
     guard let list = try freelist(of: head) else { return }
@@ -52,8 +52,8 @@ struct FreePageSweep {
     var budget = 1
     if plannedAt != head.changed {
       guard let found = try walk(list, read) else { return end() }
-      // Each concurrent commit forces another walk of the chain. A step then handles more trunks the longer the chain
-      // is, which keeps the total work linear.
+      // Each concurrent commit forces another walk of the chain. The number of trunks per step then grows with the
+      // chain's length, so that the total cost of these walks stays linear in that length.
       if plannedAt != nil { budget += trunks / 512 }
       (plan, plannedAt) = (found, head.changed)
     }

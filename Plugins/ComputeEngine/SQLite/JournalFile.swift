@@ -8,8 +8,9 @@ import CBorealisSQLite
 final class JournalFile {
   /// Bytes of memory that a journal may take.
   ///
-  /// The rollback journals of a connection share 4 MiB. A statement journal has a small fixed limit, because SQLite
-  /// does not say to which connection it belongs, and a connection can have one for each of its up to eleven databases.
+  /// The rollback journals of a connection share 4 MiB. A statement journal has a fixed limit of 512 KiB instead,
+  /// because SQLite does not say to which connection the journal belongs. That limit is small because a connection can
+  /// have a statement journal for each of its up to eleven databases.
   private var memoryMax: Int { scope.map { (4 << 20) / max(1, $0.handles.count) } ?? 512 << 10 }
 
   /// The part of the journal that is in memory, which begins at the offset `spilled`.

@@ -90,7 +90,7 @@ public final class SQLiteConnection: Sendable {
   }
   private static var closed: SQLiteError { SQLiteError(code: SQLITE_MISUSE, message: "the connection is closed") }
 
-  /// Runs statements, discards their rows, and returns when they are durable.
+  /// Runs statements, discards their rows, and returns when the changes that they have committed are durable.
   ///
   /// - Returns: The number of rows that the last statement changed.
   @discardableResult
@@ -100,9 +100,9 @@ public final class SQLiteConnection: Sendable {
   }
   /// Returns a sequence that runs the statement when it is iterated.
   ///
-  /// A read-only statement streams its rows from one snapshot. A statement that writes returns its rows once it is
-  /// durable. If the connection is used for another call during the iteration, the remaining rows are first loaded into
-  /// memory.
+  /// A read-only statement streams its rows from one snapshot. A statement that writes returns its rows only when it
+  /// has finished, which includes its durable commit unless a transaction is open. If the connection is used for
+  /// another call during the iteration, the remaining rows are first loaded into memory.
   public func query(_ sql: String, _ parameters: any SQLiteConvertible...) -> SQLiteRows {
     SQLiteRows(connection: self, sql: sql, parameters: parameters.map(\.sqlValue))
   }
@@ -130,8 +130,8 @@ public final class SQLiteConnection: Sendable {
   }
   /// Runs a statement that produces its rows on demand.
   ///
-  /// - Parameter finished: called once, on the connection's thread and before the last answer, with whether a
-  ///   transaction is open then, and whether the statement failed.
+  /// - Parameter finished: Called once on the connection's thread, before the feed reports its end or error. It
+  ///   receives whether a transaction is open then, and whether the statement failed.
   func feed(
     _ sql: String, parameters: [SQLiteValue],
     finished: (@Sendable (_ isInTransaction: Bool, _ failed: Bool) -> Void)? = nil

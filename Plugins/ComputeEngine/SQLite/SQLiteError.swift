@@ -46,7 +46,7 @@ public struct SQLiteError: Error, Sendable, CustomStringConvertible {
 
   /// The volume's error as a message.
   ///
-  /// For an oversized transaction it is only the detail, which includes the advice.
+  /// For an oversized transaction it is only the error's `detail`, which already tells the user what to do.
   package var cause: String? {
     volumeError.map { $0.code == .tooLarge && !$0.detail.isEmpty ? $0.detail : "\($0)" }
   }

@@ -24,7 +24,7 @@ enum SQLiteErrorCode {
     if let error = error as? VolumeError, error.isFull || error.code == .tooLarge { return SQLITE_FULL }
     return ioError(operation)
   }
-  /// Returns the operation's extended `SQLITE_IOERR` code, on which SQLite aborts the transaction and drops its pages.
+  /// Returns the operation's extended `SQLITE_IOERR` code, which makes SQLite roll back and clear its page cache.
   private static func ioError(_ operation: Operation) -> Int32 {
     let detail: Int32 =
       switch operation {

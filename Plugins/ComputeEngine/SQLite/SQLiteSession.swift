@@ -6,10 +6,11 @@ import CBorealisSQLite
 
 /// A blocking connection to a database on a volume, for use by one thread at a time.
 ///
-/// Before each statement, the session declares to the VFS whether it writes. A writing session queues for the write
-/// lock, releases it once its transaction is submitted to the volume, and then waits for durability, so that sessions
-/// share storage flushes. The next writing session can thus read data that is not durable yet, but neither a commit nor
-/// a query returns before its data is durable. `SQLiteConnection` is the asynchronous equivalent.
+/// Before each statement, the session tells SQLite's file system layer (the VFS) whether the statement writes. A
+/// writing session queues for the write lock, releases it once its transaction is submitted to the volume, and then
+/// waits for durability, so that sessions share storage flushes. The next writing session can thus read data that is
+/// not durable yet, but neither a commit nor a query returns before its data is durable. `SQLiteConnection` is the
+/// asynchronous equivalent.
 public final class SQLiteSession {
   /// What a transaction may do.
   public enum TransactionKind: Sendable {
@@ -212,7 +213,8 @@ public final class SQLiteSession {
       let isWhole = isFirst && after.allSatisfy(\.isWhitespace)
       do throws(SQLiteError) {
         if isStreaming, !prepared.isReadOnly {
-          // A writing statement can follow a streamed one. Buffer its rows until they are durable.
+          // `forEachRow` checks only the first statement, so a later one can write. Buffer its rows until they are
+          // durable.
           var rows: [SQLiteRow] = []
           try run(prepared, isFirst ? parameters : []) { row in
             rows.append(row())
@@ -260,8 +262,8 @@ public final class SQLiteSession {
         sql: statement.sql)
     }
     declare(statement)
-    // Reset the declaration afterward. Code that uses the raw `handle` does not call `settle`, so the VFS itself must
-    // wait for durability, even if that code commits a transaction that began here.
+    // The declaration can tell the VFS that this session waits for durability, in `settle`. It is reset afterward,
+    // because code that uses the raw `handle` never calls `settle`, so the VFS must wait for that code's commits.
     defer {
       scope?.intent = .undeclared
       scope?.isOwedWaitedFor = false
@@ -331,8 +333,8 @@ public final class SQLiteSession {
   package var lastCause: String? { error(SQLITE_FULL, "").cause }
   private func error(_ code: Int32, _ sql: String) -> SQLiteError {
     let cause = SQLiteError.volumeError(in: scope?.lastError)
-    // Waiting for another connection's commit can fail in the same way, so the outcome is unknown only if this
-    // connection has submitted a transaction.
+    // The volume also reports an unknown outcome if a wait for another connection's commit fails. This statement's
+    // outcome is therefore unknown only if this connection has submitted a transaction.
     let isUnknown = scope?.hasSubmitted == true && cause?.outcome == .unknown && code & 0xFF == SQLITE_IOERR
     return SQLiteError(
       code: code, message: String(cString: sqlite3_errmsg(handle)), sql: sql, isOutcomeUnknown: isUnknown,
@@ -407,8 +409,9 @@ public final class SQLiteSession {
   }
   /// Runs a rollback, unless the transaction has ended, and returns false if it failed.
   ///
-  /// A cancelled task interrupts its connection repeatedly, which can also hit the rollback. The attempts are limited,
-  /// because SQLite keeps an interrupt in effect while another statement is active, in which case every attempt fails.
+  /// A cancelled task interrupts its connection repeatedly, which can also interrupt the rollback, so the rollback is
+  /// retried. The attempts are limited, because SQLite keeps an interrupt in effect while another statement is active,
+  /// in which case every attempt fails.
   @discardableResult private func rollBack(_ sql: String) -> Bool {
     for _ in 0..<16 where !isAutocommit {
       do throws(SQLiteError) {

@@ -99,7 +99,9 @@ final class SQLiteStatement {
     sqlite3_strlike("%ml!_%", text, 33) == 0
       && ModelFunctions.names.contains { sqlite3_strlike("%\($0.name)%", text, 0) == 0 }
   }
-  /// Whether the statement may have a table scan for Parallel Query; false from `noteHasNoScan` until it is replanned.
+  /// Whether the statement may have a table scan for Parallel Query.
+  ///
+  /// After `noteHasNoScan`, the value is false until SQLite prepares the statement again.
   var mayScan: Bool { preparationWithoutScan != sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
   func noteHasNoScan() { preparationWithoutScan = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
   var runCount: Int32 { sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_RUN, 0) }

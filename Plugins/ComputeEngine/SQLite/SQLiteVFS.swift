@@ -33,7 +33,8 @@ public struct SQLiteVFSOptions: Sendable {
 ///
 /// The VFS is registered under `name` for the lifetime of this object, and any code that opens a database with it
 /// (through `sqlite3_open_v2`, `?vfs=` in a URI, or GRDB) works on the volume. Transactions are atomic, the volume
-/// never contains a journal, and readers use snapshots and never wait for a lock.
+/// never contains a journal, and a read transaction never waits for a lock, because it uses a *snapshot*, which here
+/// means an open read point.
 ///
 ///     let vfs = try SQLiteVFS(writer: try VolumeFileSystem.format(on: volume))
 ///     let session = try SQLiteSession(vfs, "/orders.db")
@@ -200,8 +201,8 @@ public final class SQLiteVFS: Sendable {
   }
   /// Ends one use of a file.
   func release(_ file: DatabaseFile, by user: DatabaseFile.User) {
-    // Do not wait for durability, because this may run on Swift's cooperative pool. The next open waits instead. The
-    // file is released outside the lock, because closing it may write its timestamps.
+    // Do not wait for durability, because this may run on Swift's cooperative pool. The next open waits instead. `last`
+    // keeps the file alive until the lock is released, because closing the file may write its timestamps.
     let last = files.withLock { files in
       file.closed(by: user) && files[file.file.inode] === file ? files.removeValue(forKey: file.file.inode) : nil
     }
@@ -222,7 +223,7 @@ public final class SQLiteVFS: Sendable {
     return true
   }
 
-  /// Bytes of the databases that are open, and those of them that are free pages; nil on a reader.
+  /// The total size of the open databases and the size of their free pages, in bytes; nil on a reader.
   var space: (bytes: UInt64, free: UInt64)? {
     guard !isReadOnly else { return nil }
     return files.withLock { $0.values.map(\.space) }.reduce((0, 0)) { ($0.0 + $1.bytes, $0.1 + $1.free) }
@@ -289,7 +290,7 @@ public final class SQLiteVFS: Sendable {
     try publishLayout(of: file, at: lsn)
     return lsn
   }
-  /// Publishes a file's layout after a merge step.
+  /// Makes a file's layout, which locates its pages on the volume, known to the connections after a merge step.
   ///
   /// Unlike after a commit, a snapshot need not wait for the new layout. A merge step only copies pages, so the
   /// previous layout yields the same contents until the next commit.

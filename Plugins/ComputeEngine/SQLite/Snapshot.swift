@@ -38,8 +38,8 @@ enum PageOrigin: Sendable {
 
 /// A consistent state of the volume for SQLite transactions, which holds a read point open while this object exists.
 ///
-/// A read first tries the latest version of a page, which is usually cached. It requests an older version from storage
-/// unless the page's LSN shows that it has not changed since the requested LSN.
+/// A read first tries the latest version of a page, which is usually cached. If the page's LSN does not prove that this
+/// version was already current at the requested LSN, the read fetches the right version from storage.
 final class Snapshot: Sendable {
   /// How long a read waits for a reader to reconnect to the writer's stream.
   private static let reattachMilliseconds: UInt64 = 5000
@@ -150,7 +150,8 @@ private final class SnapshotSpace: PageSpace {
 
 /// Tracks the snapshots of the writer's connections.
 ///
-/// Each commit records a new layout of the database file, and an old layout is kept while a snapshot can still see it.
+/// Each commit records a new *layout*, which locates the database file's pages on the volume. An old layout is kept
+/// while a snapshot can still see it.
 final class SnapshotRegistry: Sendable {
   private struct State {
     var held: [(lsn: LSN, count: Int)] = []
@@ -176,6 +177,6 @@ final class SnapshotRegistry: Sendable {
       if state.held[i].count == 0 { state.held.remove(at: i) }
     }
   }
-  /// The lowest snapshot held.
+  /// The lowest LSN of the registered snapshots, or nil if there are none.
   var lowest: LSN? { state.withLock { state in state.held.map(\.lsn).min() } }
 }

@@ -4,7 +4,8 @@ import BorealisVolume
 
 /// The pages that a transaction has written, private until it commits: in memory, or in a temporary file.
 ///
-/// Pages have the volume's page size, regardless of the database's. Only one connection uses each object.
+/// Pages have the volume's page size, regardless of the database's. A `Staging` is used by only one connection. To
+/// *spill* is to move the pages from memory to the temporary file.
 final class Staging {
   /// The size of a slab, which is one allocation that is divided into slots for pages.
   private static let slabBytes = 1 << 20
@@ -50,7 +51,7 @@ final class Staging {
   var isEmpty: Bool { count == 0 && size == nil }
   /// Whether the transaction has spilled, and so needs more than one mini-transaction.
   var isLarge: Bool { file != nil }
-  /// Whether the next page needs another slab, or a `spill`.
+  /// Whether the next page would be the first of a slab.
   var isAtEndOfSlab: Bool { pages.count % pagesPerSlab == 0 }
   /// Bytes of pages in memory.
   var bytes: Int { pages.count * pageSize }
@@ -60,7 +61,7 @@ final class Staging {
       start: slabs[slot / pagesPerSlab] + slot % pagesPerSlab * pageSize, count: pageSize)
   }
   func contains(_ page: UInt64) -> Bool { slots[page] != nil || spilled.contains(page) }
-  /// Reads a page that is staged and not in memory; false where it is not staged.
+  /// Reads a page from the temporary file, or returns false if it is not there; the page must not be in memory.
   func readSpilled(_ page: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> Bool {
     guard let file, spilled.contains(page) else { return false }
     try file.read(at: page * UInt64(pageSize), into: buffer)
@@ -102,7 +103,7 @@ final class Staging {
   func find(_ page: UInt64) -> UnsafeMutableRawBufferPointer? { slots[page].map { pointer($0) } }
   /// Stages a page that is not in memory, with the bytes that `fill` gives it.
   ///
-  /// The previous contents remain visible while `fill` runs, and if it throws.
+  /// The page is registered only after `fill` has succeeded, so `fill` can still read the page's previous contents.
   func add(
     _ page: UInt64, fill: (UnsafeMutableRawBufferPointer) throws(VolumeError) -> Void
   ) throws(VolumeError) -> UnsafeMutableRawBufferPointer {
@@ -134,7 +135,7 @@ final class Staging {
     spilled.removeAll(from: end)
     count = spilled.count + slots.keys.count { !spilled.contains($0) }
   }
-  /// Adds the staged pages to a mini-transaction, and zeros where the file was cut off and has grown again.
+  /// Adds the pages in memory to a mini-transaction, and pages of zeros where the file was truncated and then extended.
   func write(to object: ObjectID, oldSize: UInt64, newSize: UInt64, into transaction: inout MiniTransaction) {
     transaction.reserve(pages: slots.count)
     for slot in pages.indices {

@@ -42,7 +42,7 @@ final class VFSRegistration: @unchecked Sendable {
     let code = sqlite3_vfs_register(vfs, 0)
     precondition(code == SQLITE_OK, "SQLite cannot register a VFS: \(code)")
   }
-  /// Installs `ConnectionSetup` once for all new connections, including those of libraries such as GRDB.
+  /// Makes SQLite call `ConnectionSetup` for every new connection, even one that a library such as GRDB opens.
   private static let setsUpConnections: Bool = {
     borealis_sqlite_on_open { connection, _, _ in
       if let connection { ConnectionSetup.opened(connection) }
@@ -72,7 +72,7 @@ final class VFSRegistration: @unchecked Sendable {
     // it.
     if flags & SQLITE_OPEN_SUPER_JOURNAL != 0 { return SQLITE_CANTOPEN }
     // SQLite's own temporary files cannot be encrypted, so with encryption, sorts and temporary tables use
-    // `JournalFile`.
+    // `JournalFile`, which encrypts what it writes to disk.
     let isProtected = (flags & SQLITE_OPEN_MAIN_DB == 0 || name == nil) && ProcessKeys.protectsTemporaryFiles
     if flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_SUBJOURNAL) != 0 || isProtected {
       let database = flags & SQLITE_OPEN_MAIN_JOURNAL != 0 ? name.flatMap { sqlite3_database_file_object($0) } : nil
@@ -93,7 +93,8 @@ final class VFSRegistration: @unchecked Sendable {
     }
     do {
       let handle = try owner.open(String(cString: name), flags: flags)
-      // SQLITE_OPEN_MEMORY makes SQLite commit several databases without a super-journal.
+      // SQLite needs no super-journal for a database that reports SQLITE_OPEN_MEMORY, so a transaction can still change
+      // several databases on the volume.
       var given = flags | SQLITE_OPEN_MEMORY
       handle.isTentative = sqlite3_uri_boolean(name, "tentative", 0) != 0
       if owner.isReadOnly, !handle.isTentative {

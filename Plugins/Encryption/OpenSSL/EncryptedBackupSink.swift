@@ -52,7 +52,7 @@ public final class EncryptedBackupSink: KeyedBackupSink {
     count <= 128 << 10 ? body() : await onThread(body)
   }
 
-  /// Encrypts and stores an object; the same bytes always give the same ciphertext.
+  /// Encrypts and stores an object; the same name, bytes and data key always give the same ciphertext.
   public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
     try Self.check(name, size: bytes.count)
     let cipher = try await keys.cipherForWriting()
@@ -89,7 +89,7 @@ public final class EncryptedBackupSink: KeyedBackupSink {
       }
     }
     guard let size = try await listedSize(of: name) else {
-      // The wrapped sink says whether the object is absent or cannot be read.
+      // This empty read throws the wrapped sink's own error, which distinguishes absent objects from unreadable ones.
       _ = try await base.read(name, 0..<0)
       throw BackupSinkError(.notFound, name)
     }

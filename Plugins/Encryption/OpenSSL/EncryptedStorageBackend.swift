@@ -57,7 +57,7 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
     try partialBlocks.withLock { _ throws(StorageBackendError) in try body() }
   }
 
-  /// Returns the size without the `NodeKeyHeader` at the start of a journal file.
+  /// Returns the size without the `NodeKeyHeader`, which stores the key envelope at the start of each journal file.
   public func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
     ByteCount(max(try base.size(of: file).value, start(of: file)) - start(of: file))
   }

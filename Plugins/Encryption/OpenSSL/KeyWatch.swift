@@ -24,10 +24,13 @@ package final class KeyWatch: Sendable {
 
   /// Starts the checks: every two seconds for a key file, and every minute for a key service.
   ///
+  /// While the checks of a key service fail, they run every ten seconds.
+  ///
   /// - Parameters:
   ///   - keyring: The keys of the process.
   ///   - graceMilliseconds: How long the key may be denied before `onRevoked` is called.
-  ///   - onChange: Receives the failure when the checks begin to fail, and nil when they succeed again.
+  ///   - onChange: Receives the failure when the checks begin to fail or the error code changes, and nil when they
+  ///     succeed again.
   ///   - onRevoked: Has to stop the process.
   package init(
     _ keyring: Keyring, graceMilliseconds: UInt64 = 600_000, onChange: @escaping @Sendable (KeyProviderError?) -> Void,

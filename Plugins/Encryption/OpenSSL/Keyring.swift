@@ -14,8 +14,9 @@ protocol EnvelopeHolder: AnyObject, Sendable {
 
 /// The key providers of a cluster, and the data keys that they have unwrapped for this process.
 ///
-/// A process creates one data key, from which each new storage node, backup and folder of secrets derives a key of its
-/// own. A start therefore needs few calls of the provider, and reads and writes need none. All calls may block.
+/// A keyring creates one data key at the start and one at each rotation. Each new storage node, backup and folder of
+/// secrets derives a key of its own from the newest data key. A start therefore needs few calls of the provider, and
+/// reads and writes need none. All calls may block.
 package final class Keyring: DataEncryption {
   private struct Holder: Sendable { weak var value: (any EnvelopeHolder)? }
   private struct State: Sendable {
@@ -54,7 +55,7 @@ package final class Keyring: DataEncryption {
 
   // MARK: Envelopes
 
-  /// Wraps a data key, and checks that it can be unwrapped before anything depends on that.
+  /// Wraps a data key, and checks that the provider can unwrap the result, so that no data becomes unreadable.
   private static func wrap(_ dataKey: [UInt8], with key: any KeyProvider) throws(KeyProviderError) -> [UInt8] {
     guard XTSCipher.isAvailable, SIVCipher.isAvailable else {
       throw KeyProviderError(
@@ -184,7 +185,7 @@ package final class Keyring: DataEncryption {
     let (holders, folders) = state.withLock { ($0.holders.compactMap(\.value), $0.folders) }
     return (holders, folders.filter(\.isMaintained))
   }
-  /// Asks the providers whether a restart could wrap a new data key, and unwrap all that are in use.
+  /// Asks the providers whether a restart could wrap a new data key, and unwrap all data keys in use.
   package func check() throws(KeyProviderError) {
     let (holders, folders) = users
     var envelopes = holders.compactMap(\.storedEnvelope)
@@ -193,7 +194,7 @@ package final class Keyring: DataEncryption {
     var seen: Set<[UInt8]> = []
     for envelope in envelopes where seen.insert(envelope.wrappedKey).inserted { _ = try unwrap(envelope) }
   }
-  /// Whether the current key is a file, which can be checked often.
+  /// Whether the current key is a file, so that checking it needs no network request and can be done often.
   var isLocal: Bool { state.withLock { $0.key is FileKey } }
   /// Checks that a key works, and returns a wrapped random key that only the same key unwraps.
   package static func probe(_ key: any KeyProvider) throws(KeyProviderError) -> [UInt8] {

@@ -44,7 +44,7 @@ final class SinkKeys: EnvelopeHolder {
       do throws(BackupSinkError) {
         if let envelope = KeyEnvelope(try await base.read(object.name, nil)) { envelopes.append(envelope) }
       } catch {
-        // A rotation in another process has replaced the object.
+        // If the object has disappeared, a rotation in another process has replaced it, so the listing is repeated.
         if error.code == .notFound, try await base.list(object.name, after: nil, limit: 1).isEmpty {
           return try await storedEnvelopes()
         }
@@ -86,7 +86,7 @@ final class SinkKeys: EnvelopeHolder {
     try await changes.pass(for: EncryptedFormat.keyFolder, body)
   }
 
-  /// Returns the cipher for new objects, whose key is stored when the call returns.
+  /// Returns the cipher for new objects, after ensuring that its data key is stored in the sink.
   func cipherForWriting() async throws(BackupSinkError) -> SIVCipher {
     if let key = writing.withLock({ $0 }) { return key.cipher }
     return try await exclusively { () async throws(BackupSinkError) in
@@ -122,7 +122,8 @@ final class SinkKeys: EnvelopeHolder {
           try await base.delete(Self.name(of: old))
         }
         // Other sinks of this process, such as the archiver's, may use the same data key. They get the new envelope,
-        // because `Keyring.check` unwraps every envelope in use, and would otherwise still need the user's former key.
+        // because `Keyring.check` tests the access to the user's keys by unwrapping every envelope in use. With the old
+        // envelope, it would still need the user's former key.
         for case let sink as SinkKeys in keyring.users.holders {
           sink.writing.withLock { if $0?.envelope.check == new.check { $0?.envelope = new } }
         }

@@ -38,8 +38,8 @@ struct DirectoryMatcher: Sendable {
     let old = directories[inode]
     directories[inode] = steps.isEmpty ? nil : Directory(parent: directory, name: name, steps: steps)
     guard let old, old.steps != steps else { return }
-    // A rename has changed what the directory matches. Update its descendants now, because the kernel has cached their
-    // names and will not look them up again.
+    // A rename has changed what the directory matches. Update its tracked descendants now, because the kernel has
+    // cached their names and will not look them up again.
     for (below, known) in directories where known.parent == inode && below != .root {
       found(known.name, in: inode, below)
     }

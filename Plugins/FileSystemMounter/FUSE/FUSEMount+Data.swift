@@ -6,7 +6,7 @@ import Synchronization
 
 // Open files and their data.
 extension FUSEMount {
-  /// The maximum size of a read or write, which fits in one kernel request and one mini-transaction.
+  /// The maximum size of a read or write in bytes, which fits in one kernel request and one mini-transaction.
   static let requestBytesMax: UInt32 = 1 << 20
 
   private func handle(_ number: UInt64) throws(FileSystemError) -> FileHandle {
@@ -43,7 +43,7 @@ extension FUSEMount {
   ) throws(FileSystemError) -> fuse_file_info {
     if information.flags & O_TRUNC != 0, attributes.size > 0 {
       do throws(FileSystemError) { try files.truncate(file, to: 0) } catch {
-        // The caller needs the error of the truncation. The handle is closed even if this call fails.
+        // The caller needs the error of the truncation. The file is closed even if `close` throws.
         try? files.close(file)
         throw error
       }
@@ -89,7 +89,8 @@ extension FUSEMount {
     }
     let handle = try handle(number)
     // `BlockAssembler` may be buffering the first part of a block write that the kernel has split. Get that part before
-    // reading the file: if the block is completed in between, the read then includes it.
+    // reading the file: in the opposite order, a block that was completed between the two steps would be missing from
+    // both.
     let begun = handle.blocks?.begun
     var count = try files.read(handle.file, at: offset, into: buffer)
     if handle.blocks != nil { prefetcher?.noteRead(handle.file, at: offset, count: count) }
@@ -153,8 +154,8 @@ extension FUSEMount {
   /// Rejects the growth of a large file when free space is low.
   ///
   /// Accepted growth is reported to `options.promised`, which tracks the disk space that files will consume later.
-  /// Growth that leaves a hole is not reported: that is how WAL segments get their size, and space for the WAL is
-  /// reserved separately.
+  /// Growth that starts beyond the end of the file is not reported, because WAL segments get their size in that way,
+  /// and space for the WAL is reserved separately.
   func checkGrowth(
     of file: OpenFile, from offset: UInt64, to end: UInt64, _ operation: StaticString
   ) throws(FileSystemError) {

@@ -12,7 +12,8 @@ extension FUSEMount {
   private static let parentOffset: UInt64 = 2
 
   func openDirectory(_ information: fuse_file_info) -> Answer {
-    // After ENOSYS, the kernel opens directories without a request, and caches listings until it changes the directory.
+    // The reply ENOSYS tells the kernel to open directories without sending a request from now on. The kernel then also
+    // caches each listing until the directory is changed through this mount.
     directoriesNeedNoOpen.load(ordering: .relaxed) ? .error(ENOSYS) : .opened(information)
   }
 

@@ -16,7 +16,8 @@ extension FUSEMount {
       found(name, in: directory, attributes.inode, attributes.type)
       return .entry(attributes)
     } catch {
-      // The kernel may cache a negative entry if only this mount can create the name.
+      // An entry without attributes lets the kernel cache that the name is absent, which is safe if only this mount can
+      // create the name.
       guard error.code == .notFound, caching.seconds > 0, removed.attributes(directory) == nil else { throw error }
       return .entry(nil)
     }
@@ -132,8 +133,8 @@ extension FUSEMount {
     if let held = removed.add(before) { try? files.close(held) }
     return .done
   }
-  /// Runs `body`, which unlinks `before`, and if that was its last link, keeps the file open until the kernel sends
-  /// FORGET.
+  /// Runs `body`, which unlinks the file with the attributes `before`, and if that was its last link, keeps the file
+  /// open until the kernel sends FORGET.
   ///
   /// Otherwise a process that has already looked it up would get `ESTALE`. The kernel hides that error by repeating the
   /// lookup, but only once, which is not enough for a name that is replaced frequently.

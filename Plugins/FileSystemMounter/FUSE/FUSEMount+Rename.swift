@@ -57,8 +57,8 @@ extension FUSEMount {
   }
   /// Returns an errno if local files prevent the rename.
   ///
-  /// A local file can move only to a path that `ScratchFiles` selects. Other moves fail with `EXDEV`, so that `mv`
-  /// copies the file.
+  /// A local file can move only to a path that is configured for local files (`ScratchFiles`), because programs expect
+  /// all other files to survive a restart. Other moves fail with `EXDEV`, which makes `mv` copy the file instead.
   private func refusal(_ old: NamedEntry, _ new: NamedEntry, _ mode: RenameMode) -> Int32? {
     guard let localFiles else { return nil }
     if let replaced = new.stored, mode == .replace, replaced.inode != old.stored?.inode,

@@ -154,8 +154,8 @@ final class FUSEMount: MountedFileSystem {
     guard let found else { return }
     let isAtItsPath = isAtItsPath
     if point.abort(minor: found.minor, isThere: isAtItsPath) { return }
-    // This user may not abort the connection, so close /dev/fuse instead. The connection ends only when no thread is
-    // blocked in a read of that device, so `wake` sends a request to each serving thread.
+    // This user is unable to abort the connection, so close /dev/fuse instead. The connection ends only when no thread
+    // is blocked in a read of that device, so `wake` sends a request to each serving thread.
     session.closeDevice()
     guard isAtItsPath else { return }
     point.wake(found.running + 1)
@@ -237,7 +237,8 @@ final class FUSEMount: MountedFileSystem {
       if isEnded { return }
       for thread in serving { interruptIfKilled(thread) }
       pending.interruptIfKilled(after: FUSEMount.checksMin, caching)
-      // If every thread is still serving the same request, all are waiting for the volume.
+      // A thread increments `progress` before and after each request. If all values are odd and unchanged since the
+      // last check, every thread is still in its request, and is assumed to be waiting for the volume.
       let now = serving.map { $0.progress.load(ordering: .relaxed) }
       if now == before, now.allSatisfy({ $0 % 2 == 1 }) { addThreads(options.threads) }
       if now == before, now.allSatisfy({ $0 % 2 == 0 }), !pending.hasEntries {

@@ -22,8 +22,8 @@ extension FUSERequest {
   }
   /// Serves a modifying request, which is never interrupted.
   ///
-  /// If the caller got an early reply, its change would keep running, and could take effect after changes that other
-  /// processes have made since.
+  /// An interruption would release the caller without stopping its change. The change would keep running, and could
+  /// take effect after changes that other processes have made since.
   func change(_ body: (FUSEMount) throws(FileSystemError) -> Answer) {
     let mount = mount
     mount.counters.other()

@@ -122,7 +122,7 @@ struct KernelCaching: Sendable {
   /// The translation of the owners in all attributes that the kernel receives.
   let ownerMapping: OwnerMapping?
 
-  /// The timeout if only this mount changes the files, in which case any value is safe.
+  /// The cache timeout if only this mount changes the files; it can be long, because the kernel sees every change.
   private static let longSeconds = 86400.0
 
   init(_ options: MountOptions, isStill: Bool) {

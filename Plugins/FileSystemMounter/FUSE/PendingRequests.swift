@@ -55,8 +55,8 @@ final class PendingRequests: Sendable {
   }
   /// Interrupts the requests of killed callers that have been pending for the given number of checks.
   ///
-  /// A sync fails with EINTR. A synchronous write has already been applied, so it reports success; after an error, the
-  /// kernel would keep the old file size.
+  /// A sync fails with EINTR. A synchronous write has already been applied, so it reports success. If it reported an
+  /// error, the kernel would keep the old file size although the file may have grown.
   func interruptIfKilled(after checks: Int, _ caching: KernelCaching) {
     let old = state.withLock { state in
       for i in state.entries.indices { state.entries[i].checks += 1 }

@@ -3,9 +3,10 @@ import BorealisFileSystem
 
 /// Counts the misses of the kernel's cache in each region of a file, and decides which regions to read as a whole.
 ///
-/// A region here is an aligned range of `regionBytes`, and reading it costs about as much as 80 single misses. It is
-/// first read after only `firstMisses`, because nearly all of it is then uncached. Reading the region again gains less,
-/// so a later read requires `laterMisses` misses, which together cost more than that read.
+/// A region here is an aligned range of `regionBytes`, and reading it costs about as much as 80 single misses. The
+/// first read happens after only `firstMisses` misses, because nearly all of the region is still uncached, so the read
+/// prevents many more. Reading the region again gains less, so each later read requires `laterMisses` misses, which
+/// together cost more than reading the region.
 struct RegionMisses: Sendable {
   struct Region: Hashable, Sendable {
     var inode: InodeNumber
@@ -28,7 +29,7 @@ struct RegionMisses: Sendable {
   private var queue: [Region] = []
   private var nextAging = Instant.zero
 
-  /// Creates a counter that tracks one region more than fit in `memoryBytes`.
+  /// Creates a counter that tracks at most as many regions as fit in `memoryBytes`, plus one.
   ///
   /// Reaching that number shows that the regions in use cannot all be cached.
   init(memoryBytes: UInt64) { regionsMax = Int(clamping: memoryBytes / Self.regionBytes) + 1 }

@@ -78,8 +78,8 @@ final class RegionPrefetcher: Sendable {
   /// descriptors.
   private func readThroughMount(_ region: RegionMisses.Region, at path: [CChar]) {
     // Give this thread a private descriptor table without /dev/fuse. A thread that waits for a FUSE reply cannot be
-    // killed until the connection ends, which happens when that descriptor is closed. If this thread kept that
-    // descriptor open while it waited, the process would never end after kill -9.
+    // killed until the FUSE connection ends, which happens when the last descriptor of /dev/fuse for it is closed. If
+    // the waiting thread itself held such a descriptor, the process would never end after kill -9.
     guard borealis_leave_descriptors() == 0 else { return stop() }
     let file = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
     guard file >= 0 else { return }

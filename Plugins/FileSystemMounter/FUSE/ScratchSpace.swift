@@ -55,8 +55,8 @@ final class ScratchSpace: Sendable {
   ///
   /// - Throws: `.noSpace`.
   func allocate(_ size: UInt64) throws(FileSystemError) -> UInt64 {
-    // Only files of 1 MiB or more use the largest extents. Smaller files may grow even when space is low, because the
-    // statements with which a user frees space may need temporary files.
+    // Only files of 1 MiB or more use the largest extents. Only their growth is refused when the disk is nearly full,
+    // because the statements with which a user frees space may need small temporary files.
     if size == Self.extentMax, refusesGrowth?() == true {
       throw FileSystemError(
         .noSpace, operation: "write", detail: "the local disk has no free space for temporary files")

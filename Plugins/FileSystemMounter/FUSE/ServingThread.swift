@@ -1,10 +1,10 @@
 import BorealisSystem
 import Synchronization
 
-/// The state that a thread that serves FUSE requests shares with the mount's watcher thread.
+/// The state that is shared between the mount's watcher thread and one thread that serves FUSE requests.
 ///
-/// The watcher checks periodically for blocked requests. It fails those whose calling process is being killed, because
-/// the kernel does not let a process exit while it waits for a reply.
+/// The watcher checks periodically for blocked requests. It fails a read-only request whose calling process is being
+/// killed, because the kernel does not let a process exit while it waits for a reply.
 final class ServingThread: Sendable {
   /// A request that the watcher may interrupt if its caller is being killed.
   struct Waiting: Sendable {

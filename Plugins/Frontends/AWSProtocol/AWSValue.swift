@@ -26,7 +26,7 @@ import BorealisParsing
 
     /// The member of a structure, or `.null` if it is absent.
     ///
-    /// If this value is itself `.null`, setting a member turns the value into a structure.
+    /// Setting a member of a value that is not an `.object`, such as `.null`, replaces the value with a structure.
     package subscript(member: String) -> AWSValue {
       get { object?[member] ?? .null }
       set {
@@ -45,7 +45,7 @@ import BorealisParsing
     package var object: [String: AWSValue]? { if case .object(let value) = self { value } else { nil } }
     /// The value as JSON text.
     package var json: String { JSONCodec.json(of: self).text }
-    /// A timestamp in nanoseconds since the Unix epoch, limited to the range of the result.
+    /// A timestamp in nanoseconds since the Unix epoch, rounded to microseconds and clamped to 0 to 9 billion seconds.
     package var nanoseconds: UInt64? {
       guard case .timestamp(let seconds) = self, seconds.isFinite else { return nil }
       return UInt64((min(max(0, seconds), 9e9) * 1e6).rounded()) * 1000

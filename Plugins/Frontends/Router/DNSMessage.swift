@@ -48,7 +48,7 @@
     /// Returns the EDNS version of a query, or nil if the query does not use EDNS.
     private static func extensionVersion(in query: [UInt8], after end: Int) -> UInt8? {
       // The OPT record consists of the root name, type, size, extended code, version, flags and length. Resolvers send
-      // it as the only record.
+      // no other record, so the OPT record is expected directly after the question.
       guard query[6...9].allSatisfy({ $0 == 0 }), query[10] == 0, query[11] > 0, query.count >= end + 11 else {
         return nil
       }

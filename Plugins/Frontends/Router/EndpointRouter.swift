@@ -16,10 +16,10 @@
   ///     print(router.routes[0].address)    // psql -h 127.0.0.1 -p 5432
   ///
   /// Each connection is routed independently and stays with its instance. While no instance is eligible, as during a
-  /// failover, a new connection waits. When an instance fails or changes its role, its connections are closed even if
-  /// it is still running, so that no client keeps using a replaced writer or writes to a reader. As with any lost
-  /// connection, the client does not learn the outcome of work in progress. On a host that is cut off from its cluster,
-  /// a route without an instance closes its port until the host is connected again.
+  /// failover, a new connection waits for up to `Route.waitMilliseconds`. When an instance fails or changes its role,
+  /// its connections are closed even if it is still running, so that no client keeps using a replaced writer or writes
+  /// to a reader. As with any lost connection, the client does not learn the outcome of work in progress. On a host
+  /// that is cut off from its cluster, a route without an instance closes its port until the host is connected again.
   public final class EndpointRouter: Sendable {
     private let table: RouteTable
     private let group: MultiThreadedEventLoopGroup
@@ -106,8 +106,8 @@
     ///   - threads: The number of event loops of the relay.
     ///   - forwarding: How connections are forwarded. With kernel forwarding, the relay still handles clients for which
     ///     no instance is currently available.
-    ///   - onTrouble: Called at most once per second and route when file descriptors run out, or when kernel forwarding
-    ///     fails and the relay takes over.
+    ///   - onTrouble: Called when file descriptors run out (at most once per second for each route), when kernel
+    ///     forwarding fails and the relay takes over, and when a closed port cannot be opened again.
     /// - Throws: `.cannotListen` with the address, or `.cannotForward` if kernel forwarding was requested but is
     ///   unavailable. No route remains open after an error.
     public static func start(
@@ -211,10 +211,10 @@
       }
       return try await bootstrap.bind(host: relay.route.host, port: Int(relay.route.port)).get()
     }
-    /// Closes the ports of endpoints that refuse clients, and opens the others again; false if one cannot be opened.
+    /// Closes the ports of endpoints that refuse clients, and reopens the other ports.
     ///
-    /// Every driver and load balancer tries its next host after a refused connection, but libpq does not after a
-    /// connection that was accepted and then closed.
+    /// A closed port makes client libraries and load balancers try their next host. Accepting a connection and then
+    /// closing it would not have that effect on libpq. The result is false if a port could not be reopened.
     private static func updateListeners(
       _ table: RouteTable, on group: MultiThreadedEventLoopGroup, _ limits: RouterLimits,
       _ onError: @Sendable (RouterError) -> Void
@@ -346,7 +346,7 @@
     }
   }
 
-  /// Reports why clients cannot be accepted, and pauses the listener until they can, for at least one second.
+  /// Reports why clients cannot be accepted, and pauses the listener for a second at a time until it can accept them.
   ///
   /// NIO's `AcceptBackoffHandler` cannot be used, because it only suppresses new read requests. The listener already
   /// has a pending read request, so it would call accept(2) in a busy loop.

@@ -16,8 +16,9 @@
     static let marks = UInt32(0x80)...0xff
     /// The counter from which new marks are derived.
     ///
-    /// A socket has only one mark, even if two routers forward to it. All routers of the process therefore share the
-    /// counter, so that they do not give the same mark to different servers.
+    /// A socket keeps the first mark that it is given, so one router may have to use a mark that another has chosen.
+    /// All routers of the process therefore share the counter, so that they do not choose the same mark for different
+    /// servers.
     private static let nextMark = Atomic<UInt32>(0)
 
     /// A server's listening socket.
@@ -95,7 +96,7 @@
         do throws(RouterError) { try lookup.forward(entry.address, counter: entry.counter, to: []) } catch {
           lastError = error
         }
-        // The address may be opened again for another endpoint.
+        // Reset the connection counter, because the address may be opened again for another endpoint.
         lookup.reset(entry.counter)
       }
       entries.removeAll { !open.contains($0.address) && $0.targets.isEmpty }

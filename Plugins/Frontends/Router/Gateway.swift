@@ -42,7 +42,7 @@
 
     package var clients: [Client] { connected.withLock { Array($0.values) } }
 
-    /// Listens on exactly these addresses, and returns why some of them could not be opened; blocks.
+    /// Listens on exactly these addresses, and returns an error message for each one that fails; the call blocks.
     package func listen(on addresses: Set<EngineAddress>) -> [String] {
       listeners.withLock { listeners in
         for (address, channel) in listeners where !addresses.contains(address) {

@@ -21,7 +21,7 @@
     /// The lock is held for a whole update, so that an older cluster state never overwrites a newer one.
     private let table: Mutex<ForwardingTable?>
     private let terminate: TerminateConnections
-    /// Whether stale connections remain because terminating them has failed.
+    /// Whether stale connections remain, because their termination is in progress or has failed.
     let hasStale = Atomic(false)
 
     /// Sets up forwarding without any routes; blocks for a few milliseconds.
@@ -43,7 +43,8 @@
       try table.withLock { table throws(RouterError) in
         guard table != nil else { return }
         let lastError = table?.follow(routes())
-        // The table is updated first, so that no new connection reaches a stale instance after the termination.
+        // The table is updated first, so that no new connection reaches a failed or changed instance after its stale
+        // connections have been terminated.
         let stale = table?.stale ?? []
         hasStale.store(!stale.isEmpty, ordering: .relaxed)
         try terminate(stale)

@@ -13,11 +13,11 @@
   ///     analytics.demo.cluster.local   a custom endpoint
   ///     demo-1.cluster.local           an instance
   ///
-  /// Responses may be cached for `ttlSeconds`, which bounds how long a new lookup can return a former writer. While an
-  /// endpoint has no instance, as during a failover, the server returns its last address, because some clients,
-  /// including Java, cache a negative response for ten seconds. A response contains no port, so the instances should
-  /// listen on separate addresses (127.0.0.0/8) and the same port. A query resumes a paused cluster and is answered
-  /// when the writer is available.
+  /// Responses may be cached for `ttlSeconds`, which bounds how long a new lookup can return a former writer. The
+  /// exception is an endpoint that has no instance, as during a failover. The server then repeats the last address that
+  /// it returned, because some clients, including Java, would cache a negative response for ten seconds. A response
+  /// contains no port, so the instances should listen on separate addresses (127.0.0.0/8) and the same port. A query
+  /// resumes a paused cluster and is answered when the writer is available.
   public final class NameServer: Sendable {
     /// The listening address, for both UDP and TCP.
     public let address: EngineAddress
@@ -164,7 +164,9 @@
     }
   }
 
-  /// The last address returned for each endpoint, which needs no eviction because a cluster has at most a few dozen.
+  /// The last address returned for each endpoint.
+  ///
+  /// Entries are never removed, because a cluster has only a few dozen endpoints.
   private final class LastAddresses: Sendable {
     private let known = Mutex<[String: [UInt8]]>([:])
     subscript(endpoint: String) -> [UInt8]? {

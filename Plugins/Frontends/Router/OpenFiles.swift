@@ -8,7 +8,7 @@
   /// Some descriptors are reserved for the cluster. Otherwise, the clients that wait for a failover could use all of
   /// them, and the failover could not start a server.
   enum OpenFiles {
-    /// The number of descriptors reserved for the cluster, unless an eighth of the limit is less.
+    /// The number of descriptors reserved for the cluster; at most an eighth of the process's limit is reserved.
     private static let reserve = 200
     /// The number of clients that are waiting for an instance, each of which will need a second descriptor.
     static let waiting = Atomic<Int>(0)

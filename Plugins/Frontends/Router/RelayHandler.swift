@@ -142,7 +142,7 @@
         if let partner {
           if buffered.isEmpty { partner.endOutput() }
         } else if buffered.isEmpty {
-          // The peer sent nothing, so there is nothing to relay.
+          // There is no partner and no buffered input, so there is nothing to relay.
           context.close(promise: nil)
         }
       }
@@ -179,7 +179,7 @@
       }
       context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: flushed)
       // A client that has finished sending may wait any length of time for its response, so the inactivity timeout
-      // starts only when the server has finished.
+      // starts here only on the client's channel, whose output ends when the server has finished sending.
       if side == .client { watch() }
     }
     /// Closes this channel after its pending output, because the partner's channel is fully closed.

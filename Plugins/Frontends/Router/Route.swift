@@ -14,7 +14,7 @@
     ///
     /// The time that a paused cluster takes to resume does not count.
     public let waitMilliseconds: UInt64
-    /// How a client is refused; if it is nil, the connection is closed.
+    /// How a client is told that it is refused, or nil to close its connection without a message.
     package var refusal: Refusal?
     /// Returns nil if a client's IP address is allowed, and otherwise the way in which the client is refused.
     package var admission: (@Sendable (_ address: String) -> Refusal?)?

@@ -105,7 +105,8 @@
 
     /// Chooses an instance to which a pooler connects directly, and counts that connection toward the limit.
     ///
-    /// The last free connection is never leased, so that the pooler can still connect through the route's address.
+    /// The last free connection is never leased. It is left for the pooler's own queries, for which the pooler connects
+    /// to the route's address like any client.
     func lease(revoke: @escaping @Sendable () -> Void) -> ServerLease? {
       final class Holder: Sendable {}
       guard state.withLock({ $0.links.count < $0.linksMax - 1 }) else { return nil }
@@ -139,9 +140,9 @@
           }
           return self.retryLater(pending)
         }
-        // Both channels are closed explicitly, because a server's channel would otherwise wait forever to flush its
-        // output to an unreachable server. The guard handles a role change or a client disconnect during the connection
-        // attempt.
+        // Cutting the link closes the server's channel as well as the client's, because the server's channel would
+        // otherwise wait forever to flush its output to an unreachable server. The guard below fails if, for example,
+        // the client disconnected or the instance changed its role during the connection attempt.
         let link = Link(target: target) { for channel in [client, server] { channel.close(promise: nil) } }
         guard client.isActive, self.register(link, of: client) else {
           server.close(promise: nil)

@@ -26,7 +26,9 @@
       borealis_lookup_close(&lookup)
     }
 
-    /// Forwards an address to `servers` in round-robin order, or to its own listener if `servers` is empty.
+    /// Forwards an address's new connections to `servers` in round-robin order.
+    ///
+    /// If `servers` is empty, they go to the socket that listens on the address itself.
     func forward(_ address: IPv4Address, counter: UInt32, to servers: [UInt32]) throws(RouterError) {
       var lookup = lookup
       let count = UInt32(servers.count)

@@ -8,7 +8,8 @@
     ///
     /// GRDB's record types, migrations, observations and savepoints work unchanged. A write returns when it is durable
     /// on a write quorum. A read sees a consistent state and does not wait for other transactions. On a reader
-    /// instance, the queue is read-only, and each read sees the data that is durable when it begins.
+    /// instance, the queue is read-only, and each read sees the commits that the reader has applied when the read
+    /// begins.
     ///
     ///     let queue = try DatabaseQueue(borealis: vfs, "/orders.db")      // was: DatabaseQueue(path: "orders.db")
     ///     try queue.write { db in try Order(what: "tea").insert(db) }

@@ -52,8 +52,8 @@
         own.label = (configuration.label ?? "Borealis") + "." + name
         return try DatabaseQueue(path: uri, configuration: own)
       }
-      // GRDB does not observe a `readonly` connection, so the flag is not set even on a reader instance. The VFS
-      // rejects writes there.
+      // GRDB does not observe a `readonly` connection. The pool therefore does not set that flag on the writing
+      // connection, even on a reader instance, where the VFS rejects writes anyway.
       writer = try queue(configuration, "writer", .writer)
       var reading = configuration
       reading.readonly = true

@@ -11,13 +11,13 @@
   public struct KMSKey: KeyProvider {
     private let key: String
     private let client: ServiceClient
-    /// `kms:` followed by the key.
+    /// `kms:` followed by the key's ID, ARN or alias.
     public var name: String { "kms:" + key }
 
     /// Uses the key with an ID, an ARN or an alias such as `alias/orders`.
     ///
-    /// Prefer an ID or an ARN if you rotate keys. Once an alias points to another key, the data keys that were wrapped
-    /// through it earlier can no longer be unwrapped through it.
+    /// Prefer an ID or an ARN if you rotate keys. Once an alias points to another KMS key, the alias can no longer be
+    /// used to unwrap the data keys that the former KMS key has wrapped.
     public init(_ key: String, environment: [String: String] = ProcessInfo.processInfo.environment) {
       (self.key, client) = (key, ServiceClient(environment: environment, timeout: .seconds(4)))
     }

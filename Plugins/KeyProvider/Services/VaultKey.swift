@@ -8,7 +8,7 @@
   /// A key in the transit secrets engine of HashiCorp Vault or OpenBao.
   ///
   /// It uses `VAULT_ADDR`, `VAULT_CACERT` and `VAULT_NAMESPACE`. The token is `VAULT_TOKEN`, or is read at every use
-  /// from `~/.vault-token`, where Vault Agent can renew it. It needs `read` on `MOUNT/keys/KEY`, and `update` on
+  /// from `~/.vault-token`, where Vault Agent can renew it. The token needs `read` on `MOUNT/keys/KEY`, and `update` on
   /// `MOUNT/encrypt/KEY` and `MOUNT/decrypt/KEY`.
   public struct VaultKey: KeyProvider {
     private let path: String

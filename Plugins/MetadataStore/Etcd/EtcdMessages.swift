@@ -35,7 +35,7 @@
     struct Entry: Decodable { let value: Data? }
     struct Header: Decodable {
       private enum CodingKeys: String, CodingKey { case revision, member = "member_id" }
-      /// Responses about members have no revision.
+      /// The revision of etcd's data, or nil in a response about etcd's membership.
       let revision: String?
       let member: String?
     }
@@ -74,7 +74,7 @@
   /// Why a member has not served a request.
   struct EtcdFailure: Error {
     let reason: String
-    /// Whether the request itself is at fault, so that no other member would serve it.
+    /// Whether every other member would also reject the request, for example because it is invalid or etcd is full.
     var isFinal = false
   }
 #endif

@@ -7,10 +7,10 @@
   /// A store for the state that a cluster's hosts share, which uses the JSON gateway of etcd version 3.
   ///
   /// A call first goes to the member that responded last, with timeouts of 0.3 s to connect and 0.7 s to respond. If
-  /// that fails, the store sends a read to all members concurrently and repeats the call on the first that responds; if
-  /// that is the member that just failed, the short timeouts no longer apply. After 4 s the call fails with
-  /// `.unavailable`, and the next call starts with the read to all members, without the short timeouts. Calls block and
-  /// are thread-safe.
+  /// that fails, the store probes all members concurrently with a read, and repeats the call on the first that
+  /// responds. If that is the member that just failed, the short timeouts no longer apply. After 4 s the call fails
+  /// with `.unavailable`; the next call then begins by probing all members, and does not use the short timeouts. Calls
+  /// block and are thread-safe.
   public final class EtcdStore: ClusterStore {
     private static let callLimit = Duration.seconds(4)
     /// The delay before a failed member is retried, so that a member that fails immediately is not flooded.
@@ -24,7 +24,7 @@
     private let lastMember = Atomic(0)
     /// The index of the endpoint that the next call tries first.
     package var preferredMember: Int { lastMember.load(ordering: .relaxed) }
-    /// Whether the last call failed, in which case the next call does not use the short timeouts.
+    /// Whether the last call timed out, in which case the next call does not use the short timeouts.
     ///
     /// An overloaded member may need longer than the short timeouts to accept a connection. Abandoning and repeating
     /// every handshake would add to its load, so that it would never recover.

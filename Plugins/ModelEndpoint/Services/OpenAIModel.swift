@@ -19,7 +19,7 @@
       (client, self.model, self.key, size) = (ModelClient(url), model, key, batchSize)
     }
 
-    /// Returns the batch size for embeddings, 1 for predictions, and 0 for sentiments.
+    /// Returns the batch size for embeddings, 1 for predictions, and 0 for sentiments, which are not supported.
     public func batchSize(for task: ModelTask) -> Int { task == .embedding ? size : task == .prediction ? 1 : 0 }
     /// Posts to `/embeddings`.
     public func embed(_ texts: [String]) async throws(ModelError) -> [[Float]] {

@@ -43,7 +43,7 @@ final class DataFile: Sendable {
 
   /// A subset of the blocks that were written before, and can be overwritten without a metadata change.
   ///
-  /// Their metadata is durable once `changes` are flushed.
+  /// The file system's metadata for these blocks is durable once `flushed` has reached `changes`.
   private let written: Mutex<ByteRanges>
 
   /// The direct I/O path of the log, or nil if all writes use the page cache.
@@ -140,13 +140,13 @@ final class DataFile: Sendable {
     return StorageBackendError(failure.code, operation: "write", file: file, detail: failure.detail)
   }
 
-  /// Changes the helper file that is synced in order to flush the device's write cache.
+  /// Changes the length of the helper file `direct.device`, whose sync flushes the device's write cache.
   ///
-  /// ext4 skips that flush for a file that has not changed for 2^31 journal commits; see
+  /// ext4 skips that flush for a file that has not changed for 2^31 commits of ext4's journal; see
   /// `Descriptor.renewAsDeviceFile`.
   ///
-  /// A failure is ignored, because the call is repeated every hour and needs to succeed only once in 2^31 commits of
-  /// the file system's journal.
+  /// A failure is ignored, because the call is repeated every hour and needs to succeed only once in that many commits,
+  /// which take 50 days at 500 per second.
   func renewDeviceFile() { try? direct?.device?.renewAsDeviceFile() }
 
   // MARK: Writes through a queue

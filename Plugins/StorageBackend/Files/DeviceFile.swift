@@ -9,7 +9,8 @@ import CBorealisSystem
 struct DeviceFileRenewal {
   /// The time between renewals, which is one hour, in nanoseconds.
   ///
-  /// The commit numbers could wrap around within that time only at 600,000 journal commits per second.
+  /// A renewal lasts for 2^31 journal commits. It would take about 600,000 commits per second to use those up in an
+  /// hour.
   static let interval: UInt64 = 3600 * 1_000_000_000
   private var last: Instant
 
@@ -28,12 +29,12 @@ extension Descriptor {
   /// On ext4, `fdatasync` ends with a device flush (fs/ext4/fsync.c), which makes the completed writes of all files
   /// durable.
   ///
-  /// - With a journal, it must be a regular file. For a directory, ext4 only commits the journal, and skips the device
-  ///   flush if there is nothing to commit.
-  /// - Without a journal, it is the file system's top directory. The file `lock` would be slower, because ext4 first
-  ///   writes a file's inode block if that is dirty. `lock` shares that block with logs, whose timestamps change every
-  ///   few milliseconds. Before Linux 6.5 no file is suitable, because ext4 flushes the device only for a file that has
-  ///   changed.
+  /// - If ext4 has a journal, the result is `lock`, because it must be a regular file. For a directory, ext4 only
+  ///   commits the journal, and skips the device flush if there is nothing to commit.
+  /// - Without a journal, the result is the file system's top directory. The file `lock` would be slower, because ext4
+  ///   first writes a file's inode block if that is dirty. `lock` shares that block with logs, whose timestamps change
+  ///   every few milliseconds. Before Linux 6.5 no file is suitable, because ext4 flushes the device only for a file
+  ///   that has changed.
   ///
   /// - Parameter directory: The backend's directory, which contains the lock file, `lock`.
   func deviceFile(in directory: Descriptor) -> Descriptor? {
@@ -74,9 +75,9 @@ extension Descriptor {
 
   /// Ensures that syncing this file still flushes the device during the next 2^31 commits of ext4's journal.
   ///
-  /// For each file, ext4 records the commit in which it was last changed or opened, and flushes the device itself if
-  /// that commit has finished. Commit numbers have 32 bits and wrap around. After 2^31 commits (50 days at 500 per
-  /// second), the recorded commit appears to be in the future, so ext4 skips the flush
+  /// For each file, ext4 records the commit in which it was last changed or opened, and a sync of the file issues its
+  /// own device flush if that commit has finished. Commit numbers have 32 bits and wrap around. After 2^31 commits (50
+  /// days at 500 per second), the recorded commit appears to be in the future, so ext4 skips the flush
   /// (jbd2_trans_will_send_data_barrier). Changing the file's length records the current commit. A directory needs no
   /// renewal and is not changed.
   func renewAsDeviceFile() throws(SystemFailure) { try truncate(to: try size() == 0 ? 1 : 0) }

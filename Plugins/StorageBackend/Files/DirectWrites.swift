@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-/// Performs writes that bypass the page cache (O_DIRECT) and are durable on return (O_DSYNC).
+/// Performs writes that bypass the kernel's page cache (O_DIRECT) and are durable on return (O_DSYNC).
 ///
 /// O_DSYNC gives one write the guarantee of fdatasync: the data and the metadata needed to find it are on the device,
 /// whose cache is flushed. O_DIRECT saves copying the data and tracking dirty pages. In a measurement with six logs, a
@@ -20,7 +20,7 @@ final class DirectWrites: @unchecked Sendable {
   /// The size of the ranges that are evicted from the page cache before the first write to each.
   private static let evictionLength: UInt64 = 1 << 20
 
-  /// The longest write of a commit; longer ones use `writeLarge`.
+  /// The maximum number of bytes that `write` accepts; longer writes use `writeLarge`.
   static let lengthMax = 64 << 10
   /// The size of the pieces into which `writeLarge` splits a write.
   private static let largeLength = 1 << 20
@@ -120,7 +120,9 @@ final class DirectWrites: @unchecked Sendable {
     }
     return outcome ?? .declined
   }
-  /// Writes more than `lengthMax` bytes, which would cost several times as much CPU time through the page cache.
+  /// Writes more than `lengthMax` aligned bytes durably, or declines the write.
+  ///
+  /// Writing the same bytes through the page cache would cost several times as much CPU time.
   func writeLarge(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(SystemFailure) -> Outcome {
     guard bytes.count > DirectWrites.lengthMax, isAligned(offset, bytes.count) else { return .declined }
     for start in stride(from: 0, to: bytes.count, by: DirectWrites.largeLength) {
@@ -163,7 +165,7 @@ final class DirectWrites: @unchecked Sendable {
         descriptor.number, off_t(start), off_t(DirectWrites.evictionLength), Int32(POSIX_FADV_DONTNEED))
     #endif
   }
-  /// Records a queued or large write, so that it is read back into the page cache.
+  /// Records a direct write that did not go through `write`, so that its bytes are also read back into the page cache.
   func note(_ offset: UInt64, _ length: Int) {
     recentRange.withLock { recent in note(offset, UInt64(length), in: &recent) }
   }

@@ -6,9 +6,9 @@ import BorealisSystem
 struct FileNames: Sendable {
   /// An absolute path, because the working directory may change.
   private let directory: String
-  /// Whether inode numbers identify the files.
+  /// Whether inode numbers identify the files; if they do not, `findLoss` checks nothing.
   ///
-  /// Some file systems assign a new number on each lookup.
+  /// Some file systems assign a new number on each lookup, so that every file would appear to have been replaced.
   private let areStable: Bool
 
   init(in directory: String, _ files: [DataFile], _ lock: Descriptor) {

@@ -8,7 +8,8 @@ import BorealisSystem
 /// (fdatasync). Where the system allows it, sector-aligned writes to the log bypass the cache and are durable on
 /// return; `begin` queues the small ones, which commits produce, for a shared thread (see
 /// `FileStorageOptions.LogWrites`). Reserved space is allocated, and for the log also zero-filled. Released ranges
-/// become holes. An exclusive `flock` on `lock` excludes other users until the process exits.
+/// become holes. An exclusive `flock` on `lock` keeps others from opening the directory until the backend is closed or
+/// the process exits.
 ///
 /// All methods are thread-safe. `close` waits for calls in progress.
 public final class FileStorageBackend: StorageBackend {
@@ -37,7 +38,7 @@ public final class FileStorageBackend: StorageBackend {
         try Descriptor.open(directory, flags: O_RDONLY | O_DIRECTORY)
       }
       opened.append(place)
-      // If a required directory lacks its files, its disk is unmounted or empty, so they must not be created.
+      // With `.mustExist`, missing files mean that the disk is unmounted or empty, and creating them would hide that.
       let flags = O_RDWR | (options.creation == .createIfMissing ? O_CREAT : 0)
       let lockPath = "\(directory)/lock"
       let lock = try step(lockPath) { () throws(SystemFailure) in
@@ -54,12 +55,12 @@ public final class FileStorageBackend: StorageBackend {
         opened.append(descriptor)
         files.append(
           try step(path) { () throws(SystemFailure) in
-            // This flush precedes the opening of further descriptors, because Linux reports an old writeback error to
-            // each new descriptor until one has seen it.
+            // This flush consumes any writeback error from before the file was opened. It comes first, because Linux
+            // would otherwise also report that error to the descriptors that are opened below.
             if options.flush == .device { try descriptor.forgetLostWrites() }
             let isDirect = file == .log && options.flush == .device
             let direct = isDirect ? DirectWrites(path, device: descriptor.deviceFile(in: place)) : nil
-            // Linux reports a writeback error once per open file, so `reserve` must not consume a commit's error.
+            // `reserve` needs its own descriptor, or its flush could consume a writeback error that a commit must see.
             let reserving = file == .log ? try Descriptor.open(path, flags: O_RDWR) : descriptor
             if file == .log { opened.append(reserving) }
             return try DataFile(file, descriptor, reserving: reserving, flush: options.flush, direct: direct)
@@ -69,7 +70,7 @@ public final class FileStorageBackend: StorageBackend {
       // itself, which may be a link to another disk.
       let log = files[Int(StorageFile.log.rawValue)].descriptor
       let device = try step(directory) { () throws(SystemFailure) in try log.identity().device }
-      // Always flush, because the process that created the files may have been killed before it did.
+      // Flush the directory even if the files existed, because their creator may have been killed before its own flush.
       try step(directory) { () throws(SystemFailure) in try place.flushDirectory() }
       place.close()
       self.directory = directory
@@ -155,7 +156,7 @@ public final class FileStorageBackend: StorageBackend {
     defer { use.leave() }
     try files[Int(file.rawValue)].truncate(to: size.value)
   }
-  /// Whether the process has a queue for writes to logs.
+  /// Whether this backend can queue writes to its log with `begin`.
   public var queuesLogJobs: Bool { queue != nil }
   /// The object through which a committing thread can perform the queued writes itself, or nil without a queue.
   public var leadership: (any FlushLeadership)? { queue }

@@ -10,8 +10,9 @@ import Synchronization
 /// all writes together, and needs no wake-up under load. If io_uring is unavailable, as in many containers, there is no
 /// queue and each node writes on its own thread.
 ///
-/// If the whole device can be flushed (`Descriptor.deviceFile`), one flush covers all nodes, which takes 205 instead of
-/// 480 us for six logs. Each device has its own thread, so a stalled device does not delay others.
+/// If the whole device can be flushed (`Descriptor.deviceFile`), one flush covers all nodes. Six logs then take 205 us,
+/// compared with 480 us if each is flushed separately. Each device has its own thread, so a stalled device does not
+/// delay others.
 ///
 /// When the queue is idle, a committing client flushes on its own thread, and is then called the leader
 /// (`FlushLeadership`). Each write has a lane (`LogLane`), which is the object that receives the write's outcome on
@@ -89,8 +90,9 @@ final class FlushQueue: FlushLeadership {
       let isMore = inbox.withLock { !$0.isEmpty }
       if isMore { isAsleep.store(false, ordering: .sequentiallyConsistent) }
       isIdle.store(!isMore && ring.count == 0, ordering: .relaxed)
-      // Wait for all writes, because none can be acknowledged before the shared flush. A wake-up from `put` also counts
-      // as a completion, so a write that is queued meanwhile waits at most for the writes in progress.
+      // Wait for as many completions as there are writes that need the device flush, because the flush begins only
+      // after all of them. A write that `put` queues meanwhile is delayed at most until they complete. If there are
+      // no such writes, the wake-up from `put` ends the wait, because it also counts as a completion.
       ring.take(least: isMore ? 0 : max(1, ring.writing))
       isIdle.store(false, ordering: .relaxed)
       isAsleep.store(false, ordering: .sequentiallyConsistent)

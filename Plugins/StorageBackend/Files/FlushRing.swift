@@ -75,10 +75,10 @@ final class FlushRing: @unchecked Sendable {
     }
   }
 
-  /// Flushes the device once all writes have completed, and calls `then` before notifying their storage nodes.
+  /// Flushes the device for the writes in `written`, and calls `then` before notifying their storage nodes.
   ///
-  /// New writes cannot postpone the flush indefinitely, because a node begins no further write until its previous write
-  /// has been flushed.
+  /// The call does nothing while another write that needs a device flush is incomplete. New writes cannot postpone the
+  /// flush indefinitely, because a node begins no further write until its previous write has been flushed.
   func flush(then: () -> Void = {}) {
     guard writing == 0, let first = written.first else { return }
     let failure = first.flushDevice()
@@ -114,8 +114,8 @@ final class FlushRing: @unchecked Sendable {
   }
   private func enter(least: UInt32) {
     let code = borealis_flush_ring_enter(ring, least)
-    // After any other error, the results of the pending writes cannot be obtained. The process crashes, because the
-    // commits that wait for those writes would otherwise hang.
+    // After an error other than those below, the results of the pending writes cannot be obtained. The process crashes,
+    // because the commits that wait for those writes would otherwise hang.
     precondition(
       code == 0 || code == EINTR || code == EAGAIN || code == EBUSY,
       "io_uring_enter failed: \(String(cString: strerror(code)))")

@@ -25,7 +25,7 @@ final class QueuedLogWrite: @unchecked Sendable {
     let length: Int
     /// Whether the write is durable only with the next flush of its device.
     var wantsFlush: Bool
-    /// The number of the last file change that the pending flush makes durable.
+    /// The value of the file's change counter up to which the pending flush makes changes durable.
     var change: UInt64 = 0
   }
 
@@ -92,8 +92,8 @@ final class QueuedLogWrite: @unchecked Sendable {
       return end(pending, pending.file.directWriteFailed(failure))
     }
     pending.direct.note(pending.offset, pending.length)
-    // The job's sync also covers earlier writes that went through the page cache, and those need a flush of the file
-    // itself.
+    // The job's sync must also make earlier writes durable. If any are still in the kernel's page cache, a device flush
+    // would miss them, so the file itself is flushed.
     guard let change = pending.file.unflushed else { return pending.wantsFlush ? .written : end(pending, nil) }
     pending.change = change
     pending.wantsFlush = false
@@ -102,7 +102,7 @@ final class QueuedLogWrite: @unchecked Sendable {
     return .again
   }
 
-  /// Flushes the device, which makes this write and all other completed writes durable.
+  /// Flushes the device, which makes this write and the other completed direct writes to that device durable.
   func flushDevice() -> SystemFailure? {
     guard let device = pending?.direct.device else {
       preconditionFailure("a device flush was requested, but the device is unknown")

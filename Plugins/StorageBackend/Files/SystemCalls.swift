@@ -12,7 +12,7 @@ struct SystemFailure: Error {
   /// The corresponding error code of the storage backend protocol.
   var code: StorageBackendError.Code {
     switch number {
-    // EFBIG: the process's file size limit, which can be raised like a quota.
+    // EFBIG reports the process's file size limit. It counts as a lack of space, because that limit acts like a quota.
     case ENOSPC, EDQUOT, EFBIG: .noSpace
     default: .inputOutput
     }
@@ -80,7 +80,7 @@ struct Descriptor: Sendable {
   }
   /// The alignment that direct I/O requires, or 0 if writes are not known to bypass the page cache.
   var directAlignment: UInt64 { UInt64(borealis_direct_alignment(number)) }
-  /// Returns the ranges of written blocks, which are empty if the file system does not report them.
+  /// Returns the ranges of written blocks, or no ranges if the file system does not report them.
   func writtenBlocks() -> ByteRanges {
     var (found, start) = (ByteRanges(), Int64(0))
     while case let end = borealis_next_written(number, &start), end > start {
@@ -166,8 +166,8 @@ struct Descriptor: Sendable {
   func flushData() throws(SystemFailure) { try retrying { borealis_data_sync(number) } }
   /// Flushes the file and evicts it from the page cache, so that reads return the contents of the device.
   ///
-  /// Linux keeps pages that it failed to write as clean pages. After reopening, they would be mistaken for durable
-  /// data.
+  /// When Linux fails to write a cached page, it marks the page as clean and keeps it. Without the eviction, a process
+  /// that reopens the file would mistake that page for durable data.
   func forgetLostWrites() throws(SystemFailure) {
     #if os(Linux)
       // The first flush may report an error from before the file was opened, which must not prevent opening.
@@ -184,7 +184,7 @@ struct Descriptor: Sendable {
       if error.number != EINVAL { throw error }
     }
   }
-  /// Takes the exclusive lock of this open file, until its process ends; false when another has it.
+  /// Takes an exclusive `flock` without waiting, or returns false if the file is already locked by another opener.
   func lock() throws(SystemFailure) -> Bool {
     do throws(SystemFailure) {
       try retrying { flock(number, LOCK_EX | LOCK_NB) }

@@ -3,8 +3,8 @@ import Synchronization
 
 /// Admits concurrent calls until `end`, which waits for them to finish.
 ///
-/// This prevents a descriptor number from being reused while a call still refers to it. A call may enter and leave on
-/// different threads.
+/// The owner of a file descriptor closes it in `end`, so that its number cannot be reused while a call still refers to
+/// it. A call may enter and leave on different threads.
 final class UseLock: Sendable {
   private let count = Atomic(0)
   private let isEnded = Atomic(false)

@@ -50,7 +50,7 @@
           .copyMemory(from: bytes + Int(part.lowerBound - range.lowerBound), byteCount: part.count)
         wasUsed = true
       }
-      /// Takes `part` from `source`, which begins at the file's offset `start`.
+      /// Copies the file range `part` into this block from `source`, whose first byte is at the file offset `start`.
       func take(_ part: Range<UInt64>, from source: UnsafeRawPointer, at start: UInt64) {
         (bytes + Int(part.lowerBound - range.lowerBound))
           .copyMemory(from: source + Int(part.lowerBound - start), byteCount: part.count)
@@ -133,7 +133,7 @@
 
     /// Caches a nonempty write.
     ///
-    /// Unsent blocks are pinned until `markSent`.
+    /// With `isUnsent`, Ceph does not have the write yet, so its blocks are pinned in the cache until `markSent`.
     func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer, isUnsent: Bool) {
       guard let source = bytes.baseAddress else { return }
       let written = offset..<offset + UInt64(bytes.count)

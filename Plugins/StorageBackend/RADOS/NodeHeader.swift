@@ -6,8 +6,8 @@
   /// The Ceph object that records the index of the last object of each of a node's files.
   ///
   /// Each file is stored as a sequence of numbered Ceph objects (`StripedFile`). Its size is the last object's index
-  /// times the maximum object size, plus the last object's size. The header therefore changes only when the number of
-  /// objects does.
+  /// times the maximum object size, plus the last object's size. The header therefore changes only when another object
+  /// becomes a file's last one.
   final class NodeHeader: Sendable {
     private let objects: RADOSObjects
     private let name: String

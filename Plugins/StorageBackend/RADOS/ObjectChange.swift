@@ -3,7 +3,7 @@
 
   /// A sequence of operations that Ceph applies to one object atomically and in order.
   ///
-  /// Each step copies the bytes that it is given. A change is performed once.
+  /// Each method copies the bytes that it is given, so the caller need not keep them. A change is performed only once.
   final class ObjectChange: @unchecked Sendable {
     // @unchecked: a change is either transferred to another thread or protected by a lock.
     let operation: rados_write_op_t = rados_create_write_op()
@@ -55,7 +55,7 @@
       rados_write_op_create(operation, LIBRADOS_CREATE_EXCLUSIVE, nil)
       return self
     }
-    /// Makes the change fail with `mismatch` unless the object begins with `bytes`.
+    /// Makes the change fail with an error number of at least `mismatch` unless the object begins with `bytes`.
     func ifBeginning(with bytes: [UInt8]) -> ObjectChange {
       rados_write_op_cmpext(operation, bytes.map { CChar(truncatingIfNeeded: $0) }, bytes.count, 0, nil)
       return self

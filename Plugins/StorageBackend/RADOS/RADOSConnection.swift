@@ -119,7 +119,8 @@
     ///
     /// After this call returns, every object that this connection accesses rejects all further writes of that client.
     /// The blocklist is part of Ceph's OSD map. Each request carries the version of its sender's map, and an OSD (a
-    /// Ceph storage daemon) catches up to that version before it responds.
+    /// Ceph storage daemon) catches up to that version before it responds. This call therefore ends by fetching the map
+    /// that has the new entry.
     func addToBlocklist(_ address: String) throws(RADOSFailure) {
       // The monitors ignore an expiry without a decimal point, so the JSON is built by hand.
       let order = #"{"prefix": "osd blocklist", "blocklistop": "add", "addr": "\#(address)", "#

@@ -7,9 +7,10 @@
 
   /// Gives a connection exclusive use of a volume or node until it releases the lock or becomes unresponsive.
   ///
-  /// Ceph's object lock is only advisory. The holder also watches the object and acknowledges notifications. A holder
-  /// that does not respond for `RADOSOptions.patience` is blocklisted before its lock is broken, so a takeover is safe
-  /// whether the holder is dead, suspended or partitioned.
+  /// Ceph's object lock is only advisory. The holder also watches the object and acknowledges notifications. A process
+  /// that wants the lock sends such notifications as *probes*. If the holder does not respond for
+  /// `RADOSOptions.patience`, that process blocklists it, which makes Ceph refuse its requests, and only then breaks
+  /// the lock. A takeover is therefore safe whether the holder is dead, suspended or partitioned.
   final class RADOSLock: Sendable {
     private let objects: RADOSObjects
     private let object: String

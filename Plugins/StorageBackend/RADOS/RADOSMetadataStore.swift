@@ -6,8 +6,8 @@
 
   /// A metadata store that keeps a volume's metadata in one Ceph object and updates it by compare-and-swap.
   ///
-  /// Every call blocks for at most `RADOSOptions.answerLimit`, and a successful change is durable. After
-  /// `.unavailable`, a change may or may not have been applied.
+  /// Every call blocks, and each of its requests to Ceph times out after `RADOSOptions.answerLimit`. A successful
+  /// change is durable. After `.unavailable`, a change may or may not have been applied.
   public final class RADOSMetadataStore: MetadataStore, UpgradableMetadataStore {
     private let objects: RADOSObjects
     static let object = "volume.meta"

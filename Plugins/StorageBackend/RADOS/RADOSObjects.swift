@@ -12,7 +12,7 @@
 
     /// The behavior of a change when the pool is full.
     enum WhenFull {
-      /// It fails if it makes an object longer.
+      /// The change fails if it makes an object longer.
       case fail
       /// The change is forced, because it frees space, uses reserved space, or is a small write needed for opening.
       case force
@@ -103,7 +103,7 @@
 
     /// Changes different objects concurrently, even in a full pool.
     ///
-    /// No change is in progress after the return.
+    /// It waits for every change that it has started, even if it then throws.
     func perform(_ changes: [(object: String, change: ObjectChange)]) throws(RADOSFailure) {
       for first in stride(from: 0, to: changes.count, by: Self.concurrencyMax) {
         let batch = changes[first...].prefix(Self.concurrencyMax)

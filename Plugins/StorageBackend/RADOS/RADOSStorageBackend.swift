@@ -8,7 +8,7 @@
   ///
   /// Synced data is as durable as the pool makes it. Calls wait indefinitely while the disks that they need are
   /// unavailable. If this process is unresponsive for so long that another one takes over, every later call fails with
-  /// `.inputOutput`, and none of its changes reaches the pool.
+  /// `.inputOutput`, and no further change by this process reaches the pool.
   ///
   /// Use `StorageLocation.rados(pool:name:zonePools:)` to store a whole volume in Ceph.
   public final class RADOSStorageBackend: StorageBackend {

@@ -14,7 +14,9 @@
   package final class RADOSVolume: Sendable {
     private let objects: RADOSObjects
     private let space: PoolSpace
-    /// The volume's lock, whose mutex is held while it is acquired or released.
+    /// The volume's lock in Ceph, or nil while this process does not hold it.
+    ///
+    /// The surrounding mutex stays locked during each request to acquire or release the lock in Ceph.
     private let lock = Guarded<RADOSLock?>(nil)
 
     private static let lockObject = "volume.lock"

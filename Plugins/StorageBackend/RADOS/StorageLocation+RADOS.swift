@@ -16,8 +16,8 @@
     /// - Parameters:
     ///   - pool: A replicated or erasure-coded pool.
     ///   - name: The name that distinguishes the volume from others in the pool.
-    ///   - zonePools: For a policy with several copies, one pool of size 1 for each zone. `pool` then holds only
-    ///     metadata.
+    ///   - zonePools: For a policy with several copies, one unreplicated pool (of size 1) for each zone. `pool` then
+    ///     holds only metadata.
     /// - Returns: The storage location.
     public static func rados(
       pool: String, name: String = RADOSOptions.defaultName, zonePools: [String] = []
@@ -27,7 +27,7 @@
 
     /// A storage location in Ceph with the given options.
     ///
-    /// `StorageFleet.rados` lists the errors of starting it.
+    /// `StorageFleet.rados` lists the errors that can occur when the location is opened.
     public static func rados(_ options: RADOSOptions) -> StorageLocation {
       StorageLocation(options.address) { storage throws(StorageBackendError) in
         try StorageFleet.rados(

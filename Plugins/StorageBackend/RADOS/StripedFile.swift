@@ -190,7 +190,7 @@
 
     /// Runs a change under the lock.
     ///
-    /// Any failure other than a full pool during the extension of an object rejects all later changes.
+    /// After a failure, all later changes are rejected, unless the pool was merely full and no buffered write was lost.
     private func changing(_ body: (inout State) throws(RADOSFailure) -> Void) throws(RADOSFailure) {
       try state.withLock { state throws(RADOSFailure) in
         if let failure = state.failure { throw failure }

@@ -44,7 +44,7 @@ package enum Crypto {
   ///
   /// - Parameters:
   ///   - name: The common name, which can have at most 64 characters.
-  ///   - authority: The key and the certificate that sign it as PEM, or nil to create an authority.
+  ///   - authority: The signing authority's key and certificate as PEM, or nil to create a new authority.
   ///   - names: The alternative names, such as `DNS:db1` and `IP:10.0.0.1`.
   ///   - usage: The extended key usage, such as `serverAuth`.
   /// - Returns: Nil if `authority` is not valid.

@@ -19,7 +19,7 @@ package struct AccessRules: Hashable, Sendable {
   /// The file that lists the instances of a managed cluster, for the servers' Aurora-compatible topology queries.
   package var topologyFile: String?
 
-  /// Returns whether the allow-list has the IP address of a client.
+  /// Returns whether `networks` admits a client's IP address; loopback addresses are always admitted.
   package func admits(_ address: String) -> Bool {
     guard let networks else { return true }
     guard let client = NetworkRange(String(address.prefix { $0 != "%" })) else { return false }

@@ -98,7 +98,7 @@ extension DatabaseServerEngine {
     try directories.passwordIsSet(of: cluster)
     Files.removeAll(directories.secrets(of: cluster) + "/" + ServerSecrets.unknownMark)
   }
-  /// Returns the files of the newest certificate among a cluster's servers on this machine, if there is one; blocks.
+  /// Returns the newest certificate and its key from the `certificates` folders of a cluster's local instances; blocks.
   package func newestCertificate(of cluster: String) -> (certificate: String, key: String)? {
     let folders = SystemFiles.names(in: "\(directory)/\(cluster)").map { "\(directory)/\(cluster)/\($0)/certificates" }
     let aged = folders.compactMap { folder in

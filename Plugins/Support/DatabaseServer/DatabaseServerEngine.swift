@@ -128,7 +128,7 @@ extension DatabaseServerEngine {
       "a new database needs \(needed) MiB per copy, but only \(free) MiB is available; "
         + "free up disk space, or choose another directory")
   }
-  /// Refuses to create a database in `folder` if the volume holds that of another engine.
+  /// Refuses to create a database in `folder` if the volume already holds a database of another engine.
   package func checkVolume(_ files: VolumeFileSystem, of cluster: String, isFreeFor folder: FileName) throws {
     let others =
       [("main.db", "SQLite", "sqlite"), ("pgdata", "PostgreSQL", "postgresql")] + [

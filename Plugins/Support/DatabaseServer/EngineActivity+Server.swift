@@ -5,7 +5,8 @@ extension EngineActivity {
   /// Creates a Performance Insights sample from a server's active sessions and its mount's sync statistics.
   ///
   /// The columns of `rows` are the wait type, the wait event, the statement, the user, the database, the application
-  /// and the client. A session is committing if its statement is `COMMIT` or `isCommitWait` accepts it.
+  /// and the client. A session is committing if its statement is `COMMIT` or `END`, or if `isCommitWait` returns true
+  /// for the session.
   package init(rows: [SQLRow], mount: any MountedFileSystem, isCommitWait: (ActiveSession) -> Bool) {
     self.init()
     sessions = rows.map { row in

@@ -11,11 +11,11 @@ import Synchronization
 package final class GrowthLimit: Sendable {
   /// The WAL's reserve is at most the capacity divided by this number; replication slots may retain as much again.
   package static let logPart: UInt64 = 16
-  /// The interval between checks of the disks, which are also checked after tables have grown by `recheckBytes`.
+  /// The interval between checks of the disks, which are checked sooner if tables have grown by `recheckBytes`.
   private static let recheckMilliseconds: UInt64 = 100
   private static let recheckBytes: UInt64 = 1 << 20
-  /// The space that a storage node needs to continue with the default sizes: 16 MiB each for incoming records, for the
-  /// next chunk of its log, and for the pages into which it coalesces a chunk.
+  /// The free space that a storage node with the default configuration needs to keep working: 16 MiB each for incoming
+  /// records, for the next chunk of its log, and for the pages into which it coalesces a chunk.
   private static let nodeBytes: UInt64 = 48 << 20
   /// The extra free space that is required to resume growth shortly after it has stopped.
   ///
@@ -39,7 +39,7 @@ package final class GrowthLimit: Sendable {
   private let isOn = Atomic(false)
   private let lastCheck = Mutex(LastCheck())
 
-  /// Fails if the free space is unknown.
+  /// Creates a limit, or returns nil if `options` has no way to measure the free space.
   package init?(
     _ options: any ServerOptions, promised: PromisedSpace? = nil,
     onChange: @escaping @Sendable (String?) -> Void = { _ in }
@@ -67,7 +67,7 @@ package final class GrowthLimit: Sendable {
       // instead of not at all.
       let owed = promised?.bytes(now: now).value ?? 0
       let capacity = freeSpace()
-      // The space that replication slots may retain is added, because it can grow at any time.
+      // `part` is added a second time for the WAL that replication slots may retain, which can grow at any time.
       let part = capacity.total.value / Self.logPart
       let kept = min(reserve.value, part) + part + Self.nodeBytes
       let margin = wasShort && now < lastCheck.marginEnd ? Self.marginBytes : 0

@@ -34,7 +34,7 @@ package final class ProcessorShare: Sendable {
   /// - Parameter setNice: Sets the session's nice value, if that is possible.
   package init(setNice: @escaping @Sendable (_ nice: Int) -> Void) { self.setNice = setNice }
 
-  /// Sets the session's nice value, unless it is unchanged or was recently reset.
+  /// Sets the session's nice value, except that a negative value is ignored for ten minutes after a reset.
   package func set(_ nice: Int, now: Instant = SystemClock.now) {
     state.withLock { state in
       guard state.nice != nice, nice >= 0 || now >= state.pausedUntil else { return }

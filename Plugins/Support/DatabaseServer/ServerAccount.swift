@@ -4,8 +4,8 @@ import BorealisSystem
 /// The operating-system identity of one cluster's servers, when this process runs as root.
 ///
 /// A database superuser can do whatever the server's user can. Each cluster directory therefore gets its own user ID
-/// and group ID, which cannot access the files, sockets, shared memory and processes of other servers. These IDs work
-/// without a user account, so a temporary cluster leaves nothing in `/etc/passwd`.
+/// and group ID, which cannot access the files, sockets, shared memory and processes of other clusters' servers. These
+/// IDs work without a user account, so a temporary cluster leaves nothing in `/etc/passwd`.
 package struct ServerAccount: Sendable {
   /// IDs above the ranges of `useradd`, systemd and SSSD, and below 2^31, which some programs mishandle.
   package static let range: Range<UInt32> = 2_001_000_000..<2_147_000_000
@@ -62,7 +62,7 @@ package struct ServerAccount: Sendable {
   /// Returns the user ID for a cluster directory: a hash of its path, or the next ID that no other directory has
   /// reserved.
   ///
-  /// A copy of a directory thus gets another ID, and a cluster that is restored to the same path keeps its own.
+  /// A copy of a directory thus gets another ID, and a cluster that is restored to the same path gets the same ID.
   package static func reserve(for path: String, in reservations: String = reservations) -> UInt32 {
     // FNV-1a, which is the same in every process.
     let hash = path.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }

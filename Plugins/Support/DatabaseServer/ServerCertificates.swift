@@ -25,16 +25,17 @@ package struct ServerCertificates: Hashable, Sendable {
     return certificate
   }
 
-  /// Creates a server's certificate in `directory`, or reuses the one that was created for the same names; blocks.
+  /// Creates a server's certificate in `directory`, or reuses the existing one; blocks.
   ///
-  /// The certificate is always valid for `localhost`, `127.0.0.1` and `::1`, too.
+  /// A certificate is reused if it has the same names and authority, and is younger than `renewalSeconds`. It is always
+  /// valid for `localhost`, `127.0.0.1` and `::1`, too.
   static func make(
     in directory: String, authority authorityDirectory: String, names: [String], owner: ServiceUser?
   ) throws(ServerError) -> ServerCertificates {
     try SystemFiles.makeOwnDirectory(directory)
     var all = ["localhost", "127.0.0.1", "::1"]
     for name in names where !all.contains(name) && isName(name) { all.append(name) }
-    // libpq 14 and older compare addresses only with the DNS names of a certificate.
+    // An IP address is also listed as a DNS name, because libpq 14 and older ignore a certificate's IP entries.
     let entries = all.flatMap { isAddress($0) ? ["IP:\($0)", "DNS:\($0)"] : ["DNS:\($0)"] }
     guard let authority = SystemFiles.text(of: authorityDirectory + "/ca.crt") else {
       throw ServerError(.file, authorityDirectory + "/ca.crt", "could not read the CA certificate")
@@ -54,7 +55,8 @@ package struct ServerCertificates: Hashable, Sendable {
       return made
     }
     let issued = try issue(all[all.count - 1], by: signer.prefix(2).joined(), names: entries, in: authorityDirectory)
-    // The certificate is removed first and written last, so that it never belongs to another key.
+    // The certificate is removed first and written last, so that an interruption cannot leave it beside a key that does
+    // not match.
     SystemFiles.removeAll(made.certificate)
     try SystemFiles.write(request, to: directory + "/server.cnf", mode: 0o600)
     try SystemFiles.write(issued[0], to: made.key, mode: 0o600)

@@ -3,11 +3,13 @@ import BorealisSystem
 
 // The marker file `ServerSecrets.unsetMark` makes the next writer set passwords before it admits clients. If the file
 // is empty, the writer sets the superuser's stored password. A backtrack would revert passwords along with the data, so
-// before one, the file is filled with a header and the SQL statements that restore the current password hashes.
+// before a backtrack, the file is filled with a header and the SQL statements that restore the current password hashes.
 extension ServerDirectories {
   private static let keptLoginsHeader = "borealis-logins 1\n"
 
-  /// Makes the next writer run `statements` before it admits a client, or set the stored password for nil; blocks.
+  /// Makes the next writer run `statements` before it admits a client; blocks.
+  ///
+  /// If `statements` is nil, the writer sets the superuser's stored password instead.
   package func keepLogins(_ statements: String?, of cluster: String) throws(SystemError) {
     let mark = secrets(of: cluster) + "/" + ServerSecrets.unsetMark
     guard let statements else { return try Files.write("", to: mark, mode: 0o600) }

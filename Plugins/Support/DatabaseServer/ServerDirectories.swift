@@ -85,7 +85,8 @@ package final class ServerDirectories: Sendable {
 
   /// Reserves a directory for a run of an instance.
   ///
-  /// The first call for an instance cleans up its other run directories after a killed process, and blocks meanwhile.
+  /// The first call for an instance also removes what an earlier, killed Borealis process has left in the instance's
+  /// other run directories, and blocks meanwhile.
   package func claim(_ cluster: String, _ instance: InstanceIdentifier, _ mounter: any FileSystemMounter) -> String {
     let home = home(cluster, instance)
     return taken.withLock { taken in
@@ -102,11 +103,11 @@ package final class ServerDirectories: Sendable {
       return "\(home)/\(number)"
     }
   }
-  /// Removes what a killed process has left in a directory that this process may never use.
+  /// Removes the mount and the external files that a killed process has left for a run directory.
   private func clean(_ path: String, _ mounter: any FileSystemMounter) {
-    // Mounting an empty file system briefly removes a stale mount: the mounter first unmounts a mount whose process has
-    // died, and fails if the mount is still served. After a failure the directory may still be in use, so its files
-    // stay.
+    // An empty file system is mounted for a moment in order to remove a stale mount: the mounter first unmounts a mount
+    // whose process has died, and fails if the mount is still served. After a failure the directory may still be in
+    // use, so its files stay.
     guard let nothing = try? VolumeFileSystem.format(on: InMemoryPageSpace()),
       let mount = try? mounter.mount(nothing, at: path + "/data-mount", options: MountOptions())
     else { return }
@@ -127,9 +128,11 @@ package final class ServerDirectories: Sendable {
 
   // MARK: Secrets
 
-  /// Returns the superuser's password, and creates one if necessary, which counts as new until `passwordIsSet`.
+  /// Returns the superuser's password, and generates one if necessary.
   ///
-  /// The text is empty if the database has a password that must be kept although it is not known here.
+  /// `isNew` is true while the database may not have that password; `passwordIsSet` ends this state. The text is empty
+  /// if the caller must not set a password. That is the case if the database's password is marked as unknown, or if
+  /// `keptLogins` has statements that restore the password hashes after a backtrack.
   package func password(of cluster: String) throws(ServerError) -> (text: String, isNew: Bool) {
     try secretsLock.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/superuser-password"
@@ -176,7 +179,7 @@ package final class ServerDirectories: Sendable {
   package func passwordIsSet(of cluster: String) throws(SystemError) {
     try ServerSecrets(in: "\(root)/\(cluster)").write(nil, as: ServerSecrets.unsetMark)
   }
-  /// The marker that exists while the database may have another password than the file.
+  /// Returns the path of the marker file that exists while the database's password may differ from the stored one.
   private func unset(_ cluster: String) -> String { secrets(of: cluster) + "/superuser-password-unset" }
   /// Returns a server's certificates, signed by the cluster's authority, which is created if necessary.
   package func certificates(
@@ -220,7 +223,8 @@ package final class ServerDirectories: Sendable {
       let range = options.ports.map { " from \($0.lowerBound) to \($0.upperBound)" } ?? ""
       throw ServerError(.notStarted, "instance \(instance)", "no free port\(range) is available on \(options.host)")
     }
-    // Only the first address is stored, so that a temporary port conflict does not change it permanently.
+    // A stored address that the options still allow is kept, so that a temporary port conflict does not change the
+    // instance's address permanently.
     if before == nil {
       try SystemFiles.makeDirectory(home(cluster, instance), mode: 0o711)
       try SystemFiles.write("\(new)\n", to: path, mode: 0o644)
@@ -247,8 +251,7 @@ package final class ServerDirectories: Sendable {
     else { return nil }
     return EngineAddress(host: String(line[..<colon]), port: port)
   }
-  /// Returns a loopback address with the standard port that no other instance of this cluster has, or nil if none is
-  /// free.
+  /// Returns a loopback address on which `port` is free, or nil if there is none among the cluster's 64 addresses.
   private func ownAddress(_ cluster: String, port: UInt16, _ taken: [EngineAddress]) -> EngineAddress? {
     // An FNV-1a hash of the directory separates clusters, and is the same at each start.
     let hash = "\(root)/\(cluster)".utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
@@ -256,7 +259,7 @@ package final class ServerDirectories: Sendable {
     let others = knownAddresses(cluster)
     let free = (1...64).lazy.map { EngineAddress(host: "\(network).\($0)", port: port) }
       .filter { !taken.contains($0) && ListeningAddress.isFree($0.host, $0.port) }
-    // The addresses of removed instances are reused only if no other one is free.
+    // An address that is stored for a stopped or removed instance is used only if no other address is free.
     return free.first { !others.contains($0) } ?? free.first
   }
 }

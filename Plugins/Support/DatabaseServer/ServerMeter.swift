@@ -4,7 +4,7 @@ import BorealisSystem
 
 /// Measures a server's processes through `/proc`, without a control group.
 package struct ServerMeter: Sendable {
-  /// The interval between measurements of memory, each of which reads a file for every process.
+  /// The minimum interval between measurements of memory, which are costly because they read a file for every process.
   private static let memoryMilliseconds: UInt64 = 5000
 
   /// Whether each process of the machine belongs to the server; only new processes are examined.
@@ -29,7 +29,7 @@ package struct ServerMeter: Sendable {
   /// Measures memory use, and the CPU time of the server's running and exited processes and of its mount's threads.
   package mutating func measure(_ server: pid_t, mountThreads: [Int32], sharedBytes: UInt64) -> EngineUsage {
     // When a child exits, its CPU time moves to the server's total for exited children. That total is read first, so a
-    // child that exits during this measurement is missed once and never counted twice.
+    // child that exits during this measurement may be left out of the result, but is never counted twice.
     var time = Self.endedNanoseconds(below: server)
     let processes = [server] + children(of: server)
     for pid in processes { time += ProcessorTime.ofProcess(pid) ?? 0 }

@@ -9,7 +9,7 @@ package protocol UserConnection: AnyObject, Sendable {
   /// Whether a backslash is an escape character in ordinary string literals.
   var hasBackslashEscapes: Bool { get }
 
-  /// Runs one statement whose placeholders are the engine's own.
+  /// Runs one statement whose placeholders have the engine's syntax, such as `$1` for PostgreSQL.
   ///
   /// If the rows exceed `limit` bytes, the result is marked as too large and the rest is discarded. Outside of a
   /// transaction, the statement is then also cancelled.

@@ -11,9 +11,9 @@ public struct ClusterAuthority: Sendable {
   ///
   /// `makeApplicationBundle(named:at:)` issues a bundle with restricted access.
   public enum Role: String, Sendable {
-    /// It runs storage nodes.
+    /// The holder runs storage nodes.
     case node
-    /// It runs writers and readers, a failover controller or a Region, and cannot act as a storage node.
+    /// The holder runs writers and readers, a failover controller or a Region, and cannot act as a storage node.
     case host
   }
   private let path: String
@@ -52,8 +52,8 @@ public struct ClusterAuthority: Sendable {
 
   /// Writes a bundle for `Cluster.join`, which can read pages and run SQL but cannot manage the cluster.
   ///
-  /// Its holder gets no secrets, cannot listen or become the writer, and is refused by etcd and by release 0.2.0. The
-  /// file is durable on return, and only its owner can read it.
+  /// Its holder gets no secrets, cannot accept connections or become the writer, and is refused by etcd and by release
+  /// 0.2.0. The file is durable on return, and only its owner can read it.
   ///
   /// - Parameters:
   ///   - name: The name that `borealis status` shows, of which the first 52 characters are kept.

@@ -25,7 +25,8 @@ struct Connection {
   private let dialled: (address: TCPAddress, lane: Lane)?
   private var reader = FrameReader()
   private var hasSentHello = false
-  /// Whether the other end's greeting has arrived; `isReady` is set once it has also announced its peers.
+  /// Whether the other end's greeting has arrived; `isReady` is set by its first heartbeat, which it sends after
+  /// announcing its peers.
   private var isGreeted = false
   private var isReady = false
   /// The name in the other end's certificate; nil without TLS.

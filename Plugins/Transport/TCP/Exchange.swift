@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// Each connection starts with a *greeting* (`Hello`), after which both ends announce their peers. An `Outlet` is a
 /// connection's sending half. Two processes have two connections, called *lanes*: one for bulk data and one for small
-/// messages, so that the former does not delay the latter.
+/// messages, so that the former does not delay the latter. To *dial* an address is to open outgoing connections to it.
 final class Exchange: Sendable {
   /// The outcome of the last attempt to connect to an address.
   enum Dialling: Sendable {
@@ -78,7 +78,7 @@ final class Exchange: Sendable {
   var tls: TLSContext? { bundle?.context }
   /// Delivers to the peers of this process.
   let local = InProcessTransport()
-  /// The transport that flushes the logs of local storage nodes on the calling thread, or nil without such nodes.
+  /// The transport through which `deliver` flushes the logs of this process's storage nodes, or nil without such nodes.
   let flusher = Guarded<(any Transport)?>(nil)
   private let state = Guarded(State())
   private let level = Atomic(FormatLevel.first)
@@ -172,7 +172,7 @@ final class Exchange: Sendable {
     return found
   }
   func leave(_ outlet: Outlet) { state.withLock { $0.connections.removeAll { $0.outlet === outlet } } }
-  /// Routes a peer's messages to a connection, or throws why the other end may not use that peer ID.
+  /// Routes the messages for a peer through a connection, or throws an error if the other end may not use that peer ID.
   func learn(_ peer: PeerID, at outlet: Outlet) throws(FrameError) {
     try state.withLock { state throws(FrameError) in
       guard let i = state.connections.firstIndex(where: { $0.outlet === outlet }) else { return }
@@ -244,7 +244,7 @@ final class Exchange: Sendable {
   func acceptApplications(through filter: @escaping ApplicationFilter) {
     state.withLock { if !$0.isStopped { $0.applicationFilter = filter } }
   }
-  /// Marks a connection as an application's, or throws why it is refused.
+  /// Marks a connection as an application's, or throws an error that says why it is refused.
   func admit(application name: String, at outlet: Outlet) throws(FrameError) {
     try state.withLock { state throws(FrameError) in
       guard state.applicationFilter != nil else {

@@ -22,7 +22,9 @@ struct Frame: Hashable, Sendable {
   static let headerBytes = 20
   /// The most frames of the kind `recipient` before one message.
   static let recipientsMax = 63
-  /// The maximum body sizes in bytes: for a message, and for control frames and any frame before the greeting.
+  /// The maximum body sizes in bytes of a `message` frame and of all other frames.
+  ///
+  /// Until the `hello` frame has arrived, the lower limit also applies to messages.
   static let (bodyMax, controlBodyMax) = (64 << 20, 1024)
 
   var kind: Kind
@@ -46,7 +48,10 @@ struct FrameBatch {
   /// The number of `recipient` frames that precede the last message.
   private var recipients = 0
 
-  /// Appends a message; with `mayShare`, one with the same bytes as the previous message shares that frame's body.
+  /// Appends a message.
+  ///
+  /// With `mayShare`, consecutive messages with the same bytes are sent once, with a `recipient` frame for each further
+  /// peer.
   mutating func add(_ bytes: [UInt8], for peer: PeerID, mayShare: Bool) {
     // Comparing the bodies is cheap for the copies of one batch, because arrays that share storage compare in O(1).
     if mayShare, recipients < Frame.recipientsMax, let last = frames.last, last.body == bytes {
@@ -116,8 +121,8 @@ enum Lane: UInt8, CaseIterable, Sendable {
 
   /// Selects the bulk lane for pages, page requests and data that storage nodes copy from each other.
   ///
-  /// Page requests are small, but the receiving thread of the express lane also flushes log records to disk, which
-  /// would delay them.
+  /// Page requests use the bulk lane although they are small. On the express lane, they would have to wait whenever its
+  /// receiving thread flushes log records to disk.
   init(of message: [UInt8]) {
     switch EnvelopeKind(of: message) {
     case .readPage, .pageImage, .readPages, .pageRun, .records, .baseline, .comparedBaseline: self = .bulk

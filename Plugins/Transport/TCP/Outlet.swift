@@ -37,7 +37,7 @@ final class Outlet: Sendable {
     state = Guarded(State(socket: socket))
   }
 
-  /// Adds a frame to the outbox, or returns false if a message does not fit or the connection is closed.
+  /// Adds a frame to the outbox, or returns false if the frame was dropped, as when the outbox is full or closed.
   @discardableResult
   func add(_ frame: Frame) -> Bool { add(CollectionOfOne(frame)) == 0 }
   /// Adds frames to the outbox and encrypts them together; returns how many were dropped.

@@ -113,8 +113,8 @@ public struct TCPOptions: Sendable {
   public var security: Security
   /// The address to listen on, or nil for a transport that only makes outgoing connections.
   ///
-  /// With `.mutualTLS`, a name other than `localhost` that resolves to a loopback address means all addresses, because
-  /// many systems map a machine's own name that way.
+  /// Many systems resolve a machine's own name to a loopback address, which other machines cannot reach. With
+  /// `.mutualTLS`, the transport therefore listens on all addresses if a name other than `localhost` resolves that way.
   public var listening: TCPAddress?
   /// The addresses of peers in other processes.
   ///
@@ -132,7 +132,7 @@ public struct TCPOptions: Sendable {
   /// A connection is closed after five intervals without input, or if the other end's first message has not arrived
   /// five intervals after connecting.
   package var pingMilliseconds: UInt64 = 1000
-  /// Whether this process can do its work with an application's bundle, provided that it does not listen.
+  /// Whether the transport may start with an application's bundle; a transport that listens never may.
   package var allowsApplicationBundle = true
 
   /// Creates options with no listening address and no routes.

@@ -13,7 +13,7 @@ package struct RemoteProcess: Hashable, Sendable {
     package var name: String
     package var highestFormatLevel: Int
   }
-  /// The release in its greeting.
+  /// The release of Borealis that the process announced when it connected.
   package var release: String
   /// The number of its storage protocol messages, on the open connections, whose version or kind is unknown here.
   package var unknownMessages: UInt64 = 0
@@ -106,7 +106,9 @@ public final class TCPTransport: Transport {
   package func raiseFormatLevel(to level: Int) { exchange.raiseFormatLevel(to: level) }
   /// The process behind each connected peer.
   package var remoteProcesses: [PeerID: RemoteProcess] { exchange.remoteProcesses }
-  /// Flushes log records on the receiving thread, if `nodes`, the transport of the local storage nodes, supports that.
+  /// Lets a thread that receives log records for local storage nodes also flush those records to disk.
+  ///
+  /// `nodes` is the in-process transport of those nodes. The call has no effect unless it supports such flushes.
   package func flush(through nodes: any Transport) { exchange.flusher.withLock { $0 = nodes } }
   /// Returns the peers of all connected processes, or only those of the process that was dialed at `address`.
   package func peers(at address: TCPAddress? = nil) -> [PeerID] { exchange.peers(at: address) }

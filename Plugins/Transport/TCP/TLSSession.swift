@@ -48,7 +48,8 @@ final class TLSBundle: Sendable {
 
   /// Returns the context after looking for a new file, which it does at most once a second.
   ///
-  /// A file that is incomplete, invalid or of another role leaves the context as it is, and causes a warning.
+  /// A file that is incomplete, invalid or of a role that cannot replace the current one leaves the context as it is,
+  /// and causes a warning.
   func refreshed() -> TLSContext {
     let now = SystemClock.now
     let (old, known, isDue) = state.withLock { state in

@@ -19,7 +19,7 @@
     private var lifetime: TimeInterval? { expiry?.timeIntervalSince(obtained) }
     private var age: TimeInterval { -obtained.timeIntervalSinceNow }
 
-    /// Whether it is time to renew: five minutes before the expiry, or after half of a shorter lifetime.
+    /// Whether it is time to renew: five minutes before the expiry, but not before half of the lifetime has passed.
     ///
     /// Credentials that seemed to have expired on arrival point to a wrong clock, and are renewed every minute.
     var isDue: Bool { lifetime.map { age >= ($0 > 0 ? max($0 / 2, $0 - 300) : 60) } ?? false }
@@ -75,8 +75,9 @@
     func replace(_ rejected: AWSCredentials, isExpired: Bool) async throws(BackupSinkError) -> Bool {
       let lease = state.withLock { $0.lease }
       guard lease.credentials == rejected else { return true }
-      // If the credentials lack a permission, the service rejects every request. Recent credentials are therefore not
-      // renewed, or each rejection would also cause a request to their source.
+      // If the credentials lack a permission, the service rejects every request. To keep each rejection from causing a
+      // request to the credentials' source, a cache with `isAutomatic` forces the renewal of recent credentials only if
+      // they were rejected as expired.
       let isForced = isExpired || !isAutomatic || !lease.isRecent
       return try await lookup.value(renewal(of: lease, isForced: isForced)) != rejected
     }

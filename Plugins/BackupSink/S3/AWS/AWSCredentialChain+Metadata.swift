@@ -49,7 +49,8 @@
     /// Returns the credentials of the instance's role through IMDSv2, or nil if the service is disabled.
     func fromInstance() throws(BackupSinkError) -> AWSLease? {
       guard let endpoint = settings.metadataEndpoint else { return nil }
-      // If the process environment disables the service, variables passed by the application cannot enable it.
+      // If the process environment disables the service, variables passed by the application can enable it only for an
+      // endpoint on the loopback interface.
       let isDisabled = ProcessInfo.processInfo.environment["AWS_EC2_METADATA_DISABLED"]?.lowercased() == "true"
       guard !isDisabled || HTTPOptions.isLoopback(endpoint) else { return nil }
       let service = "the instance metadata service"

@@ -6,7 +6,7 @@
 
   // Roles that are assumed through the Security Token Service.
   extension AWSCredentialChain {
-    /// Assumes a role with other credentials.
+    /// Assumes a role by means of a request that is signed with `keys`.
     func assume(_ role: String, _ profile: [String: String], with keys: AWSCredentials) throws(BackupSinkError)
       -> AWSLease
     {
@@ -42,8 +42,8 @@
         return try exchange(request, options(for: target.text), with: service)
       }
       var response = try send(at: time(nil))
-      // STS has no error code of its own for a wrong clock, so a request that fails while the clocks differ is signed
-      // again with the server's time.
+      // STS has no error code of its own for a wrong clock, so a request that fails while the clocks differ by more
+      // than four minutes is signed again with the server's time.
       if response.status != 200, keys != nil, let serverTime = response.serverTime, abs(serverTime - time(nil)) > 240 {
         response = try send(at: serverTime)
       }

@@ -85,7 +85,8 @@
 
     /// Sends a request and blocks until the response arrives.
     ///
-    /// It leaves SIGPIPE blocked, so it must run on a thread that exits afterward.
+    /// It blocks SIGPIPE on the calling thread and does not restore the signal mask, so the caller must use a temporary
+    /// thread.
     func perform(_ request: HTTPRequest, _ options: HTTPOptions) -> Result<HTTPResponse, HTTPFailure> {
       // A peer that has closed the connection must not end the process.
       var signals = sigset_t()
@@ -113,7 +114,8 @@
       borealis_curl_pointer(easy, CURLOPT_ERRORBUFFER, message)
       let code = (request.body ?? []).withUnsafeBytes { body in
         if request.body != nil {
-          // libcurl does not copy the body. With a null pointer for an empty body, it would read standard input.
+          // libcurl does not copy the body, so the transfer runs inside this closure. An empty body gets a dummy
+          // pointer, because a null pointer would make libcurl read standard input.
           borealis_curl_pointer(easy, CURLOPT_POSTFIELDS, body.baseAddress ?? UnsafeRawPointer(message))
           borealis_curl_number(easy, CURLOPT_POSTFIELDSIZE, body.count)
         }

@@ -3,7 +3,7 @@
   import BorealisSystem
   import Foundation
 
-  /// Makes small, blocking requests to a service other than S3, with or without an AWS signature.
+  /// Makes requests to a service other than S3, with or without an AWS signature.
   package final class ServiceClient: Sendable {
     private let environment: [String: String]
     private let timeout: Duration
@@ -17,7 +17,8 @@
     /// Whether a URL names this machine.
     package static func isLoopback(_ url: String) -> Bool { HTTPOptions.isLoopback(url) }
 
-    /// Sends a POST request with `body`, or a GET request without one, and returns the status and the JSON object.
+    /// Sends a POST request with `body`, or a GET request without one, and returns the status and the JSON object;
+    /// blocks.
     package func send(
       _ path: String, to endpoint: String, headers: [String: String], body: [UInt8]?, certificateAuthorities: String?
     ) throws(BackupSinkError) -> (status: Int, json: [String: Any]) {
@@ -31,7 +32,7 @@
       return (response.status, AWSCredentialChain.object(response.body))
     }
 
-    /// Calls an operation of an AWS service that uses the JSON 1.1 protocol.
+    /// Calls an operation of an AWS service that uses the JSON 1.1 protocol; blocks.
     package func call(
       _ target: String, of service: String, in region: String, body: [UInt8]
     ) throws(BackupSinkError) -> (status: Int, json: [String: Any]) {

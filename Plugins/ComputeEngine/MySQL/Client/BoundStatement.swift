@@ -3,8 +3,8 @@
 
   /// A statement in which `$1`, `$2`, … are replaced by their values.
   ///
-  /// Strings are written as hexadecimal literals. No byte of a value therefore reaches the server's parser, whatever
-  /// the SQL mode or the character set is, and a statement takes one round trip.
+  /// Binding the values in the client lets a statement take one round trip. Strings are written as hexadecimal
+  /// literals, so the server cannot parse their contents as SQL, whatever the SQL mode or the character set is.
   struct BoundStatement {
     private(set) var bytes: [UInt8] = []
     /// The first keyword, in lower case.
@@ -93,7 +93,7 @@
       var at = start + 1
       switch Unicode.Scalar(text[start]) {
       case "'", "\"", "`":
-        // The connections use ANSI_QUOTES, so that double quotes enclose a name.
+        // Backslash escapes apply only in strings. The connections use ANSI_QUOTES, so double quotes enclose a name.
         let escapes = hasEscapes && text[start] == UInt8(ascii: "'")
         while at < text.count, text[at] != text[start] { at += escapes && text[at] == UInt8(ascii: "\\") ? 2 : 1 }
         return (min(at + 1, text.count), true)

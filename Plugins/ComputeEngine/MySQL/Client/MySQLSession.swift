@@ -42,8 +42,8 @@
     private var hasBegun = false
     /// The error with which the server has rolled back the transaction of `begin`.
     ///
-    /// Statements fail with it until the caller ends the transaction, because they would otherwise run in autocommit
-    /// mode.
+    /// Statements fail with this error until the caller ends the transaction, because they would otherwise run in
+    /// autocommit mode.
     private var abort: SQLError?
     /// Whether DDL has committed the first part of the transaction that `begin` started.
     private var hasCommittedPart = false

@@ -50,8 +50,8 @@
       var output = UserResult(limit: limit)
       let cancelsExcess = !isInTransaction
       let onExcess = { if cancelsExcess { self.cancel() } }
-      // Some statements cannot be prepared. None of those has parameters, so every statement without parameters uses
-      // the text protocol.
+      // The server cannot prepare every kind of statement, so a statement is prepared only if it has parameters. All
+      // others use the text protocol.
       let failure =
         parameters.isEmpty
         ? query(sql, into: &output, onExcess: onExcess)
@@ -131,7 +131,8 @@
       if field.org_name_length > 0 { name = String(cString: field.org_name) }
       if field.org_table_length > 0 { table = String(cString: field.org_table) }
       (isNullable, isAutoIncrement) = (!has(NOT_NULL_FLAG), has(AUTO_INCREMENT_FLAG))
-      // The length of text is in bytes of utf8mb4, and that of a decimal includes its sign and its point.
+      // For text, `field.length` counts four bytes per character (utf8mb4). For a decimal, it includes the sign and the
+      // decimal point.
       scale = field.decimals < 31 ? Int(field.decimals) : 0
       precision = Int(field.length) / (isBinary ? 1 : 4)
       if type.hasPrefix("DECIMAL") { precision -= (sign.isEmpty ? 1 : 0) + (scale > 0 ? 1 : 0) }

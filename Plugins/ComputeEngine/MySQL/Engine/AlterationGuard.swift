@@ -8,8 +8,9 @@
   ///
   /// The binary log has only the text of DDL, which a reader runs again, so a default such as `UUID()` would differ. To
   /// fill in such values, the server rebuilds the table in a new, initially empty file. Whenever an empty file is about
-  /// to grow, the guard therefore checks the statements that replication is running. Refusing the write stops
-  /// replication, and the reader gets a new server.
+  /// to grow, the guard therefore checks the statements that replication is running. If one of them could give
+  /// different values, the guard refuses the write. That stops replication, and the reader gets a new server, which
+  /// starts from the writer's files.
   final class AlterationGuard: Sendable {
     private struct State: Sendable {
       var connection: KeptConnection?
@@ -79,7 +80,7 @@
       guard let first = words.first else { return true }
       return known.contains(first) || first.allSatisfy(\.isNumber) || first != "(" && words.last == "'"
     }
-    /// Splits a statement into lowercase words and punctuation; a string or a quoted name becomes its first quote.
+    /// Splits a statement into lowercase words and punctuation; a string or a quoted name becomes its opening quote.
     ///
     /// Whether a backslash escapes a quote depends on the SQL mode. In a statement that has a backslash, the contents
     /// of strings and comments therefore count as words too, so that no keyword is missed.

@@ -39,8 +39,9 @@
 
     /// Returns whether the data was restored, cloned or backtracked since the last writer ran.
     ///
-    /// The next writer then needs a new server identity, or it would reuse the GTIDs of other transactions.
-    /// `generation` is nil once the volume has copied all its pages from the backup, which does not count as a change.
+    /// The next writer then needs a new server identity, or it would reuse the GTIDs of other transactions. The
+    /// argument `generation` is nil if the volume inherits no pages from a backup, for example because it has copied
+    /// them all. Only `volume` is compared then.
     func isForked(volume: UInt64, generation: UInt64?) -> Bool {
       volume != self.volume || generation ?? self.generation != self.generation
     }

@@ -20,7 +20,9 @@
         state.own.commits.add(new - min(new, old.flatMap { UInt64($0) } ?? new), from: old, to: "\(new)", statistics)
       }
     }
-    /// Finds the number in an entry such as MySQL's `UUID:1-42` or MariaDB's `DOMAIN-SERVER-42`; 0 if there is none.
+    /// Returns the last sequence number of `source` in a set of GTIDs, or 0 if the set has no entry for `source`.
+    ///
+    /// The result is 42 for MySQL's `UUID:1-42` and for MariaDB's `DOMAIN-SERVER-42`.
     private static func lastSequenceNumber(of source: String, in position: String) -> UInt64 {
       let entry = position.utf8.split { $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "\n") }
         .first { $0.starts(with: source.utf8) }

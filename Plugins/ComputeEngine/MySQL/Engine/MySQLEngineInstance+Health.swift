@@ -10,7 +10,7 @@
   extension MySQLEngineInstance {
     /// The SQL condition that a row of `processlist` is an external client.
     ///
-    /// Only this process can use the Unix socket, whose clients have the host `localhost`.
+    /// The host `localhost` is excluded because it denotes the Unix socket, which only this process can use.
     static let isOtherClient =
       "host <> 'localhost' AND user NOT IN ('\(Accounts.clusterUser)', 'system user', 'event_scheduler')"
     private static func healthQuery(_ flavor: MySQLFlavor) -> String {
@@ -109,7 +109,9 @@
       return await onThread { (try? database.server.admin.query(query))?.first?[0] != 0 }
     }
 
-    /// Asks the writer what it has committed, which includes everything up to `lsn`, and waits until that is applied.
+    /// Waits until this instance has applied everything that the writer has committed so far.
+    ///
+    /// That includes all commits up to `lsn`, so the argument is not used.
     func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
       guard let attachment = state.attachment else { return false }
       guard let replica = attachment.database.replica else { return true }

@@ -13,7 +13,8 @@
     /// The time between one attempt at a replacement and the next.
     private static let pauseMilliseconds: UInt64 = 5000
 
-    /// Starts a replacement in the background, unless one is running in this process.
+    /// Starts a replacement in the background, unless one is running in this process, the last attempt was too recent,
+    /// or the instance is draining its connections.
     func beginReplacement(of attachment: Attachment, _ verdict: ReaderCondition.Verdict) {
       let isDue = state.withLock { state in
         guard SystemClock.now >= state.own.replaceableAt, !state.isDraining,
@@ -83,6 +84,8 @@
 
     /// Terminates a replaced server once its clients have left, `retirementTimeout` has expired, or it has fallen
     /// behind.
+    ///
+    /// With `isUrgent`, the server already shows stale data, so it is terminated without waiting for its clients.
     private func retire(_ old: ServedDatabase, isUrgent: Bool) async {
       let deadline = ContinuousClock.now + engine.options.retirementTimeout
       // This gives the endpoints on other hosts time to learn the new server's address.

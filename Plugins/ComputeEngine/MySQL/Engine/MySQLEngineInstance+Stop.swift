@@ -8,7 +8,8 @@
   extension MySQLEngineInstance {
     /// Flushes dirty pages for up to five seconds, so that the next writer has little to recover.
     ///
-    /// Errors are ignored, because these settings affect only when pages are written.
+    /// It does so by lowering InnoDB's limits on dirty pages temporarily. Errors are ignored, because those limits only
+    /// determine how soon pages are written.
     func prepareHandover() async {
       guard let server = database?.server, role == .writer else { return }
       await onThread {
@@ -29,7 +30,8 @@
 
     /// Waits for the transactions that are open now, and then makes the server refuse later commits.
     ///
-    /// Clients thus get a definite error, and no commit is in progress when the server ends.
+    /// A client that commits later gets an error, instead of losing its connection during a commit whose outcome it
+    /// cannot know.
     func drain(timeoutMilliseconds: UInt64) async -> Bool {
       let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
       let isIdle = await state.drain(until: deadline)

@@ -87,7 +87,7 @@
     func connect() async throws(SQLError) -> any SQLConnection {
       // When a reader's server is replaced, the connection opens a new session and restores its SQL mode with this
       // statement. `setMode` becomes nil once the client has set any other session state, because such state cannot be
-      // restored.
+      // restored. If the client sets only the SQL mode, its statement replaces this one.
       let setMode = Guarded<String?>("SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'ANSI_QUOTES')")
       return try await ServerConnection(to: self, state) {
         [name = engine.options.database] attachment, onCommitSent throws(SQLError) in
@@ -149,7 +149,11 @@
         [state] in !state.isTerminated
       }
     }
-    /// Directs new connections to `database`, or kills it if the instance has ended or has another attachment by now.
+    /// Directs new connections to `database`, and returns whether it did so.
+    ///
+    /// It kills `database` instead if the instance has ended, or if its attachment is no longer that of `generation`.
+    /// `isReplacement` means that a reader's former server keeps running for its remaining clients. Such a replacement
+    /// is also refused while `attach` is in progress.
     func adopt(_ database: ServedDatabase, in generation: AttachmentGeneration?, isReplacement: Bool) async -> Bool {
       // This connection is opened before clients can use up `max_connections`. If that fails, a health check opens it.
       let probe = try? await Self.openProbe(database.server)

@@ -69,7 +69,8 @@
 
   extension MySQLOptions: ServerOptions {
     package var standardPort: UInt16 { 3306 }
-    /// No instance has a fixed address, because a reader runs two servers while its server is being replaced.
+    /// No instance can be configured with a single fixed address, because a reader runs two servers while its server is
+    /// being replaced.
     package var addresses: [InstanceIdentifier: EngineAddress] { [:] }
   }
 #endif

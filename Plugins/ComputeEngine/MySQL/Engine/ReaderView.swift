@@ -77,8 +77,8 @@
           total - streamed > Self.stepBytes || now >= movedAt.advanced(byMilliseconds: Self.stepMilliseconds)
         else { continue }
         let next = ReadPointSpace(reader)
-        // Wait briefly for replication, because the pages of a table that the writer has dropped need not be copied
-        // once the reader has dropped it too.
+        // Wait briefly for the reader's server to replay the writer's commits, because the pages of a table that the
+        // writer has dropped need not be copied once the reader has dropped it too.
         while state.withLock({ $0.appliedUpTo < now }), SystemClock.now < now.advanced(byMilliseconds: 3000),
           reader.statistics.streamBytes - total < Self.stepBytes
         {

@@ -19,7 +19,7 @@
       var outstanding: [(position: SQLValue, askedAt: Instant)] = []
       /// When the writer last answered, if it does not answer now.
       var unresponsiveSince: Instant?
-      /// The time that the reader took for the last position that it has applied, in nanoseconds.
+      /// The nanoseconds that the reader took to reach the last position, or 0 once the writer reports no newer one.
       var lastDelay: UInt64 = 0
       /// The error with which replication has stopped, and when that was noticed.
       var stop: (error: String, since: Instant)?
@@ -71,7 +71,7 @@
       view.end()
     }
 
-    /// The replica lag; while the writer does not answer, it is the time since its last answer.
+    /// The replica lag; while the writer does not answer, it is at least the time since its last answer.
     var lagMilliseconds: Double {
       let now = SystemClock.now
       return state.withLock { state in
@@ -155,7 +155,8 @@
         guard let row = rows.first, row["Replica_\(thread)_Running"] ?? row["Slave_\(thread)_Running"] == "No" else {
           continue
         }
-        // The message may contain values of rows, so only the server's log has it.
+        // Only the error number is reported, because the message may contain values of rows. The message is in the
+        // server's log.
         error = "error \(row["Last_\(thread)_Errno"] ?? 0) in the \(thread) thread"
       }
       state.withLock { state in
@@ -172,7 +173,8 @@
         "session \(session) on \(context.instance) was ended, because replication of DDL had waited for a lock for "
           + "\(Self.conflictSeconds) s and this session had the oldest open transaction")
     }
-    /// Finds the oldest transaction of a client, if that is old enough and the applier is waiting for a metadata lock.
+    /// Finds the oldest transaction of a client, if it has been open for `conflictSeconds` and the applier is waiting
+    /// for a metadata lock.
     ///
     /// The applier is the replication thread that executes the writer's events. Its `time` in the process list is the
     /// age of its current event, which is an upper bound on how long it has waited for the lock.

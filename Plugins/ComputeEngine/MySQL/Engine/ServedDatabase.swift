@@ -34,7 +34,7 @@
     private let isEnded = Atomic(false)
     private let release: @Sendable () -> Void
 
-    /// Mounts the files and starts a server on them; blocks until that accepts connections.
+    /// Mounts the files and starts a server on them; blocks until the server accepts connections.
     ///
     /// If this throws, nothing runs and nothing is mounted, and the storage is still open.
     init(_ starter: ServerStarter) throws(EngineError) {
@@ -138,7 +138,8 @@
     /// Creates the database if there is none, and returns its metadata with the `server_id` to use.
     ///
     /// Every reader gets a new `server_id` and `server_uuid`. A writer gets them after a restore, a clone or a
-    /// backtrack, so that it does not reuse the GTIDs of other transactions.
+    /// backtrack, because GTIDs are derived from these IDs. With the old IDs, it would repeat the GTIDs that the
+    /// original database assigned after the commit from which this one continues.
     fileprivate func prepare(_ data: DataDirectory, in path: String, _ account: ServerAccount?) throws -> DatabaseRecord
     {
       let known = try data.record()
@@ -166,7 +167,8 @@
     {
       guard engine.directories.folder(of: start.cluster).isEncrypted else { return nil }
       let name = FileName(ServerConfiguration.encryptedTemporaryFolder)
-      // If the lookup has failed although the folder exists, `makeDirectory` throws.
+      // Any error of the lookup is taken to mean that the folder is missing. If the folder does exist, `makeDirectory`
+      // throws, so the failure is not hidden.
       if (try? files.lookup(name, in: .root)) == nil {
         let user = account?.named
         _ = try files.makeDirectory(
@@ -222,8 +224,8 @@
       var statements: [String] = []
       if record.setup == 0 {
         statements += [server.configuration.installation.dropInitialAccounts]
-        // If the master user is named root, that statement drops its socket account, which had all privileges. It is
-        // created again with only those of a master user.
+        // If the master user is named root, `dropInitialAccounts` drops the account with which it logs in through the
+        // socket. That account had all privileges, and is created again with only those of a master user.
         if engine.options.superuser == "root" { statements += server.configuration.accounts.ownStatements }
         statements += ["CREATE DATABASE IF NOT EXISTS `\(engine.options.database)`"]
       }
@@ -239,7 +241,8 @@
         guard error.code == .notInstalled else { throw error }
         start.warn("\(error)")
       }
-      // Statements that bypass the binary log are not flushed, and readers see only what is durable.
+      // The server does not flush its redo log for statements that bypass the binary log. The explicit flush is needed
+      // because readers can get these changes only from the volume.
       try server.runUnlogged(statements + ["FLUSH LOCAL ENGINE LOGS"])
       var new = record
       new.setup = max(record.setup, version)

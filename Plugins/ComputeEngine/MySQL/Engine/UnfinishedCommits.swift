@@ -15,7 +15,10 @@
     /// The number of attempts, because a busy machine can exceed `holdMilliseconds`.
     private static let attempts = 3
 
-    /// Opens the read point of a new view; on MariaDB, one at which no statement is between the two steps.
+    /// Opens the read point of a new view.
+    ///
+    /// On MariaDB, it tries to find a read point at which every statement in the binary log has also stored its effect.
+    /// If all attempts fail, it logs a warning and uses the current read point.
     func settledReadPoint(of reader: VolumeReaderHost, writer: EngineAddress?) -> ReadPointSpace {
       guard engine.options.flavor == .mariadb, let writer else { return ReadPointSpace(reader) }
       for _ in 0..<Self.attempts {
@@ -58,7 +61,9 @@
   }
 
   extension MySQLServer {
-    /// How much of the binary log is searched, which is limited because InnoDB can lack only the latest events.
+    /// The number of bytes of the binary log after which no older file is searched.
+    ///
+    /// A limited search suffices, because only the latest statements can have been logged without taking effect.
     private static let searchedBytes: Int64 = 32 << 20
 
     /// Commits or rolls back each prepared XA transaction of MariaDB whose end is in the binary log; blocks.
@@ -89,7 +94,7 @@
         }
       }
     }
-    /// Returns whether an error of `SHOW BINLOG EVENTS` is one that a crash explains, so that no event is left unread.
+    /// Returns whether an error of `SHOW BINLOG EVENTS` only means that a file left by a crash has no further events.
     ///
     /// The server reports a truncated file with error 1220 after its complete events. A file that was being purged can
     /// be listed but missing, which is error 29 with `ENOENT`.

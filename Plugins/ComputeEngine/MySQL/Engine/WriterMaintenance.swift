@@ -7,7 +7,7 @@
   final class WriterMaintenance: Sendable {
     /// The bytes of the newest binary logs that are kept if the user has set no retention time.
     ///
-    /// A reader that is starting needs the events since its view was opened.
+    /// Some logs must be kept, because a starting reader replays the events that were logged since its view was opened.
     private static let keptBytes: Int64 = 256 << 20
 
     private let server: MySQLServer
@@ -47,7 +47,7 @@
         try connection.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(logs[first][0])"))")
       }
     }
-    /// Restores the accounts with which the cluster itself logs in, if a user has dropped or changed one.
+    /// Restores the accounts with which the cluster itself logs in, if the server refuses the login of either one.
     ///
     /// The statements replicate to the readers.
     private func restoreAccounts() throws(SQLError) {

@@ -18,7 +18,8 @@
   extension MySQLFlavor {
     /// Asks a writer for the GTID position of everything that it has committed.
     var writtenPosition: String { self == .mysql ? "SELECT @@GLOBAL.gtid_executed" : "SELECT @@GLOBAL.gtid_binlog_pos" }
-    /// The prefix of the GTIDs that the server assigns, and the GTID position of everything that it has committed.
+    /// Two SQL expressions that select the prefix of the GTIDs that the server assigns, and the GTID position of
+    /// everything that it has committed.
     var commitColumns: String {
       self == .mysql
         ? "CONCAT(@@GLOBAL.server_uuid, ':'), @@GLOBAL.gtid_executed"

@@ -30,7 +30,8 @@
         settings.configured(startParameters), settings.configured(loaded), settings.configured(parameters)
       )
       var pending: [String] = []
-      // Every value that differs from the one at startup is set again. If the server refuses it, it needs a restart.
+      // Set each parameter whose new value differs from the loaded value or from the value at startup. A parameter that
+      // the server refuses to set needs a restart, unless the server was started with the new value.
       for name in Set(first.keys).union(old.keys).union(new.keys).sorted()
       where new[name] != old[name] || new[name] != first[name] {
         do throws(SQLError) {

@@ -61,7 +61,7 @@
       }
       if settings.flavor == .mysql {
         all["innodb_temp_tablespaces_dir"] = files
-        // MySQL reloads only a certificate that it can verify.
+        // MySQL needs the certificate authority, because it reloads its own certificate only if it can verify it.
         all["ssl_ca"] = certificates?.authority
       } else {
         // `serverID` is a random number that is chosen again after each restore, clone or backtrack. Using it as the

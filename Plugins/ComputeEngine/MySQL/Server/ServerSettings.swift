@@ -93,7 +93,10 @@
     private static func share(of capacity: InstanceCapacity) -> UInt64 {
       min(capacity.memory.value / 2, SystemInfo.memoryBytes / 4)
     }
-    /// Returns the size of the buffer pool: half of the instance's memory, and at most a quarter of the machine's.
+    /// Returns the size of the buffer pool, which is a multiple of `chunkBytes` and at least twice that value.
+    ///
+    /// It requests half of the instance's memory, but at most a quarter of the machine's. `granted` returns how much of
+    /// that request the server may use.
     func bufferPoolBytes(for capacity: InstanceCapacity, granted: (UInt64) -> UInt64 = { $0 }) -> UInt64 {
       max(2, granted(Self.share(of: capacity)) / chunkBytes) * chunkBytes
     }

@@ -7,7 +7,8 @@ package struct ConnectionTarget: Hashable, Sendable {
   package enum Security: Hashable, Sendable {
     /// The connection is not encrypted, as is usual for a local socket.
     case plain
-    /// The connection uses TLS, and the server's certificate must match the host name and the CA in this file.
+    /// The connection uses TLS, and the server's certificate must match the host name, and be signed by the CA in the
+    /// file `authority`.
     case verified(authority: String)
   }
   /// A name or address, or the directory of a socket.
@@ -52,8 +53,8 @@ package struct ConnectionTarget: Hashable, Sendable {
   }
   /// Returns the connection parameters for libpq.
   ///
-  /// All of them are set explicitly, so that the user's environment variables and files have no effect. The path
-  /// `/dev/null/none` cannot exist, and keeps libpq from reading default files such as `~/.pgpass`.
+  /// Even default values are passed explicitly, so that libpq does not take them from the user's environment variables.
+  /// The path `/dev/null/none` cannot exist, and keeps libpq from reading default files such as `~/.pgpass`.
   func settings(timeoutMilliseconds: UInt64) -> [(String, String)] {
     var all = [
       ("host", host), ("port", "\(port)"), ("user", user), ("dbname", database), ("application_name", application),
@@ -102,7 +103,7 @@ package struct ConnectionTarget: Hashable, Sendable {
   /// The search path is fixed because these sessions have superuser privileges, so user-defined functions and operators
   /// must not shadow built-in ones. The isolation level is fixed because a standby rejects serializable transactions.
   /// Preload libraries are disabled because a misspelled name would prevent every login. Statement logging is off
-  /// because the cluster runs about ten statements per second.
+  /// because the cluster's own statements, about ten per second, would fill the server's log.
   private var ownOptions: String {
     guard let use = OwnConnection(rawValue: application), use != .session else { return "" }
     var all = [

@@ -10,7 +10,8 @@ enum SQLState {
     switch state {
     case "25006": return .readOnly
     case "40001", "40P01", "55P03", "55006": return .busy
-    // The server uses this code for a wrong number of parameters and keeps the connection, so a retry would not help.
+    // Unlike the rest of class 08, this does not count as a lost connection, because the server also uses it for a
+    // statement with the wrong number of parameters.
     case "08P01": return .statement
     case "53300": return .tooManyConnections
     case "57P03": return .unavailable
@@ -40,7 +41,7 @@ enum SQLState {
 extension SQLError {
   /// The SQLSTATE, or nil if the server sent none.
   var state: String? { engineCode.hasPrefix("SQLSTATE ") ? String(engineCode.dropFirst(9)) : nil }
-  /// Whether this is an error response from a working server, which is neither starting nor shutting down.
+  /// Whether the server has responded with an SQLSTATE other than `cannot_connect_now`.
   var isAnswer: Bool { state.map { $0 != SQLState.cannotConnectNow } ?? false }
 }
 

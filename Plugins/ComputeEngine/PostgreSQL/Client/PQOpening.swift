@@ -53,7 +53,8 @@ struct PQOpening {
     var wants = PGRES_POLLING_WRITING
     while PQstatus(connection) != CONNECTION_BAD {
       let socket = PQsocket(connection)
-      // This is repeated because libpq opens a new socket, with the same descriptor, for each address of a host.
+      // This is repeated because libpq opens a new socket, possibly with the same descriptor number, for each address
+      // of a host.
       cutter.follow(socket)
       let now = SystemClock.now
       guard now < deadline else { return false }

@@ -167,7 +167,8 @@ final class PQSession: ServerSession {
     }
     if isLost {
       // An `admin_shutdown` error means that the current statement was rolled back. The outcome is then known, unless
-      // an earlier statement has completed or the current statement can commit part of its work before it ends.
+      // an earlier statement in `sql` has completed, and so may have committed, or the current statement can commit
+      // part of its work before it ends.
       if let failure, failure.engineCode.hasSuffix(SQLState.shutdown),
         !mayCommit || !hasCompleted && StatementKind(sql).isWhole
       {

@@ -37,7 +37,7 @@ final class PostmasterProbe: Sendable {
 
   /// Returns why the server is not accepting connections, or nil if no problem is known.
   ///
-  /// The call takes at most `milliseconds`. A later response counts for the next call.
+  /// The call takes at most `milliseconds`. If the server responds after that, the next call uses the response.
   func acceptProblem(within milliseconds: UInt64) async -> String? {
     let begin = SystemClock.now
     guard !addresses.isEmpty else { return nil }
@@ -106,7 +106,7 @@ private struct ResolvedAddress: Sendable {
     }
   }
 
-  /// Returns whether a server accepts a connection and responds, or true if this process cannot open one.
+  /// Returns whether a server accepts a connection and responds, or true if a local problem prevents the attempt.
   func answers(within milliseconds: Int) -> Bool {
     #if canImport(Darwin)
       let socket = socket(family, SOCK_STREAM, 0)

@@ -23,7 +23,8 @@ enum ClusterRole {
     let found = try session.query("select rolsuper, oid from pg_roles where rolname = '\(name)'", parameters: []).first
     var exists = found != nil
     if let found, try !found.get(0, as: Bool.self) {
-      // This is a user's role with the same name. It is renamed so that its members do not become superusers.
+      // A role that has this name but is not a superuser is assumed to belong to a user. It is renamed so that its
+      // members do not become superusers.
       let number = try found.get(1, as: Int.self)
       _ = try session.execute("ALTER ROLE \(name) RENAME TO \(name)_\(number)", parameters: [])
       exists = false

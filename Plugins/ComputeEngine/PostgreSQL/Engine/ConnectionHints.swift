@@ -16,7 +16,9 @@ final class ConnectionHints: Sendable {
 
   init(_ directories: ServerDirectories) { self.directories = directories }
 
-  /// Returns the verifier that this process has set for `ClusterRole`, or nil if it has set none for this password.
+  /// Returns the verifier that this process has set for `ClusterRole`, or nil if it has set none.
+  ///
+  /// The result is also nil if this process has generated a password for any cluster's `ClusterRole` since then.
   func verifier(of cluster: String) -> String? {
     verifiers.withLock { $0[cluster] }.flatMap { $0.passwordCount == directories.clusterPasswordCount ? $0.text : nil }
   }
@@ -31,7 +33,8 @@ final class ConnectionHints: Sendable {
   /// Returns the databases that short-lived internal connections try, in order.
   func databases(of cluster: String) -> [String] {
     let others = ["template1"] + (databases.withLock { $0[cluster] } ?? storedDatabases(cluster))
-    // The order avoids repeated refusals, each of which adds a line to the server log.
+    // `postgres` comes last if it has refused a connection recently, because each refusal adds a line to the server
+    // log.
     return prefersFallback(cluster) ? others + [PostgreSQLServer.ownDatabase] : [PostgreSQLServer.ownDatabase] + others
   }
   /// Returns whether the database `postgres` has refused an internal connection within the last minute.
@@ -47,7 +50,7 @@ final class ConnectionHints: Sendable {
   }
   /// Records the databases to use if `postgres` and `template1` refuse connections.
   ///
-  /// They are also written to a file, because after a restart they cannot be queried without a connection.
+  /// They are also written to a file, because a restarted process would need a working connection to query them.
   func note(databases names: [String], of cluster: String) {
     // The file has one name per line, so it cannot store a name that contains a line feed.
     let names = names.filter { !$0.contains("\n") }

@@ -31,7 +31,7 @@ struct DataLayout {
     }
     segments = try files.logSegments()
   }
-  /// Returns the inodes of the relations that exist in both data directories.
+  /// Returns the inodes of the relations that exist both in a reader's view (`own`) and on the volume (`base`).
   ///
   /// Equal paths identify the same relation, because PostgreSQL assigns a relfilenode only if no file has that number,
   /// and keeps the files of dropped relations until the next checkpoint.
@@ -63,8 +63,9 @@ struct DataLayout {
   ]
   /// Returns whether a file name is that of a main fork, which has no suffix such as `_fsm`.
   ///
-  /// Only the blocks of main forks can be compared by their page LSNs. Those of other files either have no LSN or can
-  /// change without getting a new one.
+  /// A reader compares the page LSNs of its private blocks with those on the volume, to find the blocks that it can
+  /// drop. That works only for main forks, because the blocks of other files have no LSN or can change without getting
+  /// a new one.
   static func isRelation(_ name: [UInt8]) -> Bool {
     let parts = name.split(separator: 46, maxSplits: 1, omittingEmptySubsequences: false)
     return parts.allSatisfy(isNumber)
@@ -79,7 +80,7 @@ struct DataLayout {
 enum LogSegment {
   /// Returns the segment number, or nil if `name` is not the name of a WAL file.
   ///
-  /// The first 8 digits are the timeline.
+  /// The first 8 digits of the name are the timeline, and are ignored.
   static func number(_ name: [UInt8], size: UInt64) -> UInt64? {
     guard name.count == 24, size > 0, let text = String(validating: name, as: UTF8.self),
       let high = UInt64(text.dropFirst(8).prefix(8), radix: 16), let low = UInt64(text.suffix(8), radix: 16)

@@ -21,7 +21,7 @@ extension PostgreSQLEngine {
     // The WAL of the empty database must not reach the user's archive.
     var omitted = ["archive_command", "archive_library"]
     // After a change of the major version, the running servers omit the parameters that their version rejects. The
-    // trial omits them too, so that they do not prevent the change of another parameter.
+    // trial omits them too unless their values are being changed, so that they do not block other changes.
     let current = self.parameters.current
     let unchanged = parameters.filter { current[$0.key] == $0.value }
     omitted += running.first?.installation.unsupported(among: unchanged, in: options.places) ?? []

@@ -65,7 +65,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     return instance
   }
 
-  /// Creates or repairs `ClusterRole` on a writer; blocks.
+  /// Creates or repairs the role `borealisadmin` on a writer; blocks.
   func makeRole(of cluster: String, on session: PQSession) throws(SQLError) {
     let password: String
     do throws(PostgreSQLError) { password = try directories.clusterPassword(of: cluster) } catch {
@@ -121,7 +121,7 @@ extension PostgreSQLEngine: DatabaseServerEngine {
       security: certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
       application: OwnConnection.role.rawValue
     ).orElse(hints.databases(of: cluster), version: hints.version(of: cluster))
-    // A server checks the password before the database, so one attempt is enough.
+    // A server checks the password before it looks for the database, so no other database needs to be tried.
     target.otherDatabases = []
     do throws(SQLError) { try PQSession(target).close() } catch {
       let isRejected = error.state == "28P01" || error.message.contains("LDAP authentication failed")

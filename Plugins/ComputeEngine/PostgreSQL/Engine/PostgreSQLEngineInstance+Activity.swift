@@ -18,7 +18,7 @@ extension PostgreSQLEngineInstance: ActivityReportingEngineInstance {
   /// The wait events of a commit, in lower case because their spelling depends on the version.
   private static let commitWaits: Set = ["walsync", "walwrite", "syncrep"]
 
-  /// Uses only the connection of the health checks, so that sampling never takes a connection from the clients.
+  /// Samples the active sessions on the connection of the health checks, so that it takes none from the clients.
   package func activity(slowQueryTime: Duration) async -> EngineActivity? {
     guard let database = attachment()?.database, let probe = state.withLock({ $0.own.probe }),
       let rows = try? await probe.perform({ try $0.query(Self.activityQuery, parameters: []) })

@@ -48,7 +48,7 @@ extension PostgreSQLEngineInstance {
       throw error
     }
     // The health check connection is opened before the address is published, because clients can take all connection
-    // slots, including the reserved ones. If this fails, the first health check opens it.
+    // slots, including the reserved ones. If connecting fails here, the first health check tries again.
     let probe = try? await connectProbe(database.server)
     // The health query is run once now, with a long timeout, to warm the cache. Its first run reads pages from storage,
     // which can take longer than the timeout of a regular health check on a busy machine.
@@ -99,7 +99,8 @@ extension PostgreSQLEngineInstance {
   /// Opens the connection for the checkpoint of the next planned failover, before clients can take all connection
   /// slots.
   ///
-  /// - Parameter anywhere: Allows databases other than `postgres`, for a connection that is needed now and closes soon.
+  /// - Parameter anywhere: Whether other databases than `postgres` may be tried. Set it only for a connection that
+  ///   closes soon, because a user cannot drop a database while it has a connection.
   func reserveSession(_ server: PostgreSQLServer, anywhere: Bool = false) async {
     var target = server.ownTarget(for: .handover)
     if anywhere {
@@ -132,7 +133,9 @@ extension PostgreSQLEngineInstance {
     onLog(LogLevel(ofServerLine: line), line)
     engine.options.onLog(instance, line)
   }
-  /// Logs a warning in the background for each ineffective `ALTER SYSTEM` setting, with the timestamp of `line`.
+  /// Logs a warning in the background for each `ALTER SYSTEM` setting that the server's command line overrides.
+  ///
+  /// The warnings reuse the timestamp and process ID of `line`, which is a line of the server's log.
   private func warnOfIgnoredSettings(after line: String) {
     guard let server = attachment()?.database.server, let end = line.firstRange(of: "] ")?.upperBound else { return }
     _ = WorkerThread { [engine, cluster, identifier, onLog] in

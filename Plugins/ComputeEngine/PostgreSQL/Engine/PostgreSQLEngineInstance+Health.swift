@@ -8,8 +8,8 @@ import BorealisVolumeHost
 extension PostgreSQLEngineInstance {
   /// Checks that the server responds to a query on an internal connection, and that the volume is not fenced.
   ///
-  /// A reader that cannot continue replay is terminated, and the method throws `.terminated`. It restarts at a new read
-  /// point.
+  /// A reader that cannot continue replay is terminated, and the method throws `.terminated`. The cluster then restarts
+  /// the reader at a new read point.
   public func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {
     let begin = SystemClock.now
     let (attachment, isTerminated, isChanging, isIsolated, staleness) = state.withLock {
@@ -85,8 +85,8 @@ extension PostgreSQLEngineInstance {
     countCommits(row, since: snapshot, on: attachment)
     return inRecovery == isReader
   }
-  /// Checks at most once per second that readers can log in, and repairs their database role (`ClusterRole`) if they
-  /// cannot.
+  /// Checks at most once per second that the readers' database role (`ClusterRole`) has the expected attributes and
+  /// password, and repairs the role otherwise.
   ///
   /// A user may have dropped the role or restored the roles of another cluster. The repair runs in the background,
   /// because its commit blocks while there is no write quorum.
@@ -114,7 +114,7 @@ extension PostgreSQLEngineInstance {
       self?.finishRoleRepair(on: server, failure: failure)
     }
   }
-  /// Allows the next repair, and logs a new kind of failure unless it is transient, as a lost connection is.
+  /// Allows the next repair, and logs a failure unless it is transient or the previous repair failed in the same way.
   private func finishRoleRepair(on server: PostgreSQLServer, failure: SQLError?) {
     // Only the message is logged, because the statement contains the password's verifier.
     let problem = failure.flatMap { $0.isRetryable || $0.code == .connectionLost ? nil : $0.message }
@@ -222,7 +222,7 @@ extension PostgreSQLEngineInstance {
     guard let attachment = attachment() else { return false }
     let database = attachment.database
     guard case .standby(let writer, let authority) = database.server.configuration.role else { return true }
-    // Most reads do not follow a new write, and need no query.
+    // No query is needed if an earlier call has already found `lsn` to be visible.
     if lsn > .zero, state.withLock({ $0.own.visible >= lsn }) { return true }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     let target = ConnectionTarget(

@@ -16,7 +16,7 @@ extension PostgreSQLEngineInstance {
     }
   }
 
-  /// Whether a client of another process is connected or logging in, or the server is doing work of its own.
+  /// Whether a client other than this process is connected or logging in, or the server is doing work of its own.
   ///
   /// The cluster does not pause an idle serverless instance while this is true. Logical replication in either direction
   /// and running background jobs always count. Autovacuum counts for at most one hour.
@@ -57,8 +57,8 @@ extension PostgreSQLEngineInstance {
     """
   /// Returns whether a backend serves a client that has not logged in yet.
   ///
-  /// Such a backend has the postmaster's title until it receives the startup packet. The scan is repeated for 100 ms,
-  /// so that internal connections, which log in quickly, do not count.
+  /// Such a backend has the postmaster's title until it receives the startup packet. The result is true only if every
+  /// scan during 100 ms finds such a backend, so that internal connections, which log in quickly, do not count.
   private static func hasPendingLogins(_ server: PostgreSQLServer) -> Bool {
     for _ in 0..<10 {
       let isAnyPending = server.meter.withLock { $0.children(of: server.pid) }.contains { pid in

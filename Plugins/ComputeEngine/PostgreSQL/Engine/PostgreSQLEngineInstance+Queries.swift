@@ -77,7 +77,11 @@ extension PostgreSQLEngineInstance {
       throw SQLError(.engine, "\(error)", instance: identifier.name)
     }
   }
-  /// Opens the persistent connection, and returns nil if its database refuses it or has not answered yet.
+  /// Opens the persistent connection, or returns nil if the caller must use a short-lived connection instead.
+  ///
+  /// The result is nil if the database `postgres` is known to refuse connections, or if the attempt fails or has not
+  /// finished within the timeout. A failure is thrown instead if the server has no free slot or refuses connections to
+  /// all databases.
   private func newProbe(_ attachment: Attachment, _ timeoutMilliseconds: UInt64) async throws(SQLError)
     -> SessionThread?
   {
@@ -93,7 +97,8 @@ extension PostgreSQLEngineInstance {
     case .success(let probe)?: return probe
     case .failure(let error)? where error.code == .tooManyConnections || error.state == SQLState.cannotConnectNow:
       throw error
-    // A connection to a database that is being dropped gets no answer until that has finished.
+    // Another database may answer even after a timeout, because connections to `postgres` hang while it is being
+    // dropped.
     default: return nil
     }
   }
@@ -118,7 +123,7 @@ extension PostgreSQLEngineInstance {
   /// Runs a query on a short-lived connection to the first database that accepts one.
   ///
   /// Only one such query runs at a time. If an overloaded machine delays the response beyond the timeout of a health
-  /// check, later checks use that response.
+  /// check, the query keeps running, and later checks wait for its response instead of opening more connections.
   private func runOneShotQuery(
     _ server: PostgreSQLServer, _ sql: String, _ timeoutMilliseconds: UInt64
   ) async throws(SQLError) -> [SQLRow] {

@@ -40,13 +40,14 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var vacuumingSince: Instant?
     /// The longest time for which autovacuum may delay a pause.
     var vacuumLimit = Duration.seconds(3600)
-    /// A connection to the writer that is reserved for the checkpoints of a planned failover.
+    /// A writer's connection to its own server, which is reserved for the checkpoints of a planned failover.
     ///
-    /// It is opened in advance, because clients may have used up `max_connections` by then.
+    /// It is opened in advance, because clients may have used up `max_connections` by then. Health checks also use it
+    /// if the server has no connection slot left for `probe`.
     var reserve: SessionThread?
     /// Whether the cluster's own database role, `borealisadmin`, is being created again or having its attributes reset.
     var isRepairingRole = false
-    /// The error of the last such repair, which is not logged again.
+    /// The error of the last repair of that role, which is kept so that the same error is not logged repeatedly.
     var roleProblem: String?
     var roleCheckableAt = Instant.zero
     /// Whether this reader is currently asking the writer to flush its WAL up to the end of a record.
@@ -218,7 +219,9 @@ public final class PostgreSQLEngineInstance: EngineInstance {
       return (state.isTerminated ? nil : state.attachment, state.own.takeOwnSessions())
     }
   }
-  /// Injects a fault; one that is triggered by the next commit considers only the connections of this process.
+  /// Injects a fault.
+  ///
+  /// If the fault is to occur at the next commit, only a commit on a connection of this process triggers it.
   public func inject(_ fault: EngineFault) { state.withLock { $0.inject(fault) } }
 
   /// Sets both capacity bounds to `capacity` if it is outside them, which indicates a change of the instance class.

@@ -12,7 +12,7 @@ public struct PostgreSQLOptions: Sendable {
     /// TLS is disabled.
     ///
     /// Data is sent in plain text, and a process that takes over the address of a former writer can obtain the password
-    /// of its readers.
+    /// with which readers log in to the writer.
     case none
   }
   /// The superuser's name.
@@ -25,11 +25,11 @@ public struct PostgreSQLOptions: Sendable {
   ///
   /// Each instance gets a free port and keeps it across restarts.
   public var host = "127.0.0.1"
-  /// The ports from which instances on `host` get theirs, so that a firewall rule can cover them; nil allows any port.
+  /// The range of ports for the instances on `host`, so that a firewall rule can cover them; nil allows any port.
   public var ports: ClosedRange<UInt16>?
   /// Whether each instance gets its own address in 127.0.0.0/8, with port 5432.
   ///
-  /// Clients then need only its DNS name (see `NameServer`). Linux provides these addresses; where they are
+  /// Clients then need only an instance's DNS name (see `NameServer`). Linux provides these addresses; where they are
   /// unavailable, `host` is used.
   public var hasAddressForEach = false
   /// The listening addresses of individual instances.
@@ -50,9 +50,9 @@ public struct PostgreSQLOptions: Sendable {
   /// The limit for one reader's private changes in memory.
   ///
   /// Further changes go to a local file of up to `temporaryLimit`, and at most half of the free disk space. A reader
-  /// that exceeds both restarts at a new read point.
+  /// that fills both the memory and the file restarts at a new read point.
   public var overlayLimit = ByteCount.gibibytes(1)
-  /// Returns the capacity of the storage nodes' disks, divided by the number of copies, and must not block.
+  /// Returns the size and the free space of the storage nodes' disks, divided by the number of copies; must not block.
   ///
   /// `df` shows this value for the mount, and `reserve` is compared with it. If it is nil, clients never get "No space
   /// left on device", and all commits wait once the disks are full. Set it when the nodes store their data in files, as
@@ -98,9 +98,9 @@ public struct PostgreSQLOptions: Sendable {
   /// The account that runs the servers if this process runs as root, because PostgreSQL refuses to run as root.
   ///
   /// Unless you assign this property, each cluster's servers run under a numeric user ID of their own, which isolates
-  /// them from all other servers on the machine, and `postgres` only runs `initdb`. Clusters to which you assign the
-  /// same account are not isolated from each other. The account needs a private group, because that group can read the
-  /// servers' keys.
+  /// them from all other servers on the machine, and the default account, `postgres`, only runs `initdb`. Clusters to
+  /// which you assign the same account are not isolated from each other. The account needs a private group, because
+  /// that group can read the servers' keys.
   public var serviceUser = "postgres" { didSet { hasServiceUser = true } }
   /// Whether `serviceUser` was assigned.
   package private(set) var hasServiceUser = false
@@ -120,8 +120,8 @@ public struct PostgreSQLOptions: Sendable {
   /// The time in milliseconds after which a starting server that makes no progress is terminated.
   ///
   /// While it makes progress, a writer may take any time, and a reader up to five times this long. On Linux, the kernel
-  /// reports progress. Elsewhere, the recovery log of PostgreSQL 15 or later does; without either, this is the timeout
-  /// for the whole start.
+  /// reports whether the server is making progress. Other systems rely on the messages that PostgreSQL 15 or later logs
+  /// during recovery. With an older version on such a system, this is the timeout for the whole start.
   public var startMilliseconds: UInt64 = 60_000
   /// Called on the engine's threads with each line of each server's log, and must return promptly.
   ///

@@ -2,7 +2,7 @@ import BorealisSystem
 
 /// Estimates replica lag from the replay positions that health checks observe.
 struct ReplayState: Sendable {
-  /// Whether the reader had replayed all WAL that the writer had sent.
+  /// Whether, at the last health check, the reader had replayed all WAL that the writer had sent.
   private(set) var showsAll = true
   /// The latest time up to which all WAL that the writer had sent is replayed, in nanoseconds since 1970.
   private(set) var showedAllAt: UInt64

@@ -30,8 +30,8 @@ final class ServedDatabase: Sendable {
   var hasLostReadPoint: Bool {
     guard case .reader(let reader, _) = storage else { return false }
     // The lowest valid read point is read before the view's read point. In the other order, both could advance between
-    // the two reads, and the view would appear to have expired. A reader that is detached because its writer was
-    // replaced does not count, because it gets new storage in any case.
+    // the two reads, and the view would appear to have expired. The result is false for a reader that is detached
+    // because its writer was replaced, as that reader gets new storage in any case.
     let kept = reader.lowestReadPoint
     return reader.isAttached && readPoint.map { $0 < kept } ?? false
   }
@@ -67,9 +67,9 @@ final class ServedDatabase: Sendable {
       let limit =
         view.overlay == nil ? GrowthLimit(starter.engine.options, promised: promised) { onWait($0 ?? "") } : nil
       if isNew { try starter.initialize(view.files, in: path, account, limit) }
-      // The writer's mount refuses symbolic links, because readers would overwrite the writer's files through the link
-      // of an external tablespace. The refusal begins only after startup, so that it cannot fail WAL replay. The
-      // mount's prefetching also begins only then, so that it does not slow down startup.
+      // The writer's mount refuses to create symbolic links. A tablespace outside the volume is such a link, and
+      // readers would follow it and overwrite the writer's files. The refusal begins only after startup, so that it
+      // cannot make WAL replay fail. Prefetching also begins only then, so that it does not slow down startup.
       let (hasStarted, isWriter) = (Flag(), view.overlay == nil)
       let mount = try starter.mount(
         view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit,
@@ -121,7 +121,7 @@ final class ServedDatabase: Sendable {
     terminate()
     server.waitForEnd(milliseconds: 10_000)
   }
-  /// Asks the server to shut down, and returns false if the database has already ended.
+  /// Asks the server to shut down, and returns false if this method or `terminate` has already been called.
   func beginStop() -> Bool {
     guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return false }
     maintenance?.end()

@@ -110,7 +110,7 @@ struct ServerStarter: Sendable {
     try engine.mount(files, of: cluster, in: directory, owners, limit) { options in
       options.wholeBlocks = DataLayout.wholeBlocks
       (options.refusesLinks, options.prefetches) = (refusesLinks, prefetches)
-      // Readers also keep temporary files on the local disk, so that they take no space in the overlay.
+      // Temporary files stay on the local disk, so that they take no space on the volume or in a reader's overlay.
       var scratch = ScratchFiles(on: directory, limit: engine.options.temporaryLimit, DataLayout.scratch)
       if let growthLimit = GrowthLimit(engine.options, promised: limit?.promised) {
         growthLimit.begin()
@@ -151,7 +151,7 @@ struct ServerStarter: Sendable {
       return (server, configuration.certificates)
     }
   }
-  /// Starts a server, and retries with a higher `max_prepared_transactions` if recovery fails for that reason.
+  /// Starts a server, and retries with a higher `max_prepared_transactions` if a writer's WAL replay exceeds it.
   ///
   /// Transactions that were prepared after the last checkpoint are only in the WAL, and cannot be counted in advance.
   private func launch(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(PostgreSQLError)
@@ -211,9 +211,10 @@ struct ServerStarter: Sendable {
   /// It includes the WAL, and the disk space that is kept free for the storage nodes' own use.
   private static let newDatabaseMebibytes: UInt64 = 128
 
-  /// Creates `ClusterRole` and sets the passwords of a new or restored database, before readers start.
+  /// Creates the role `borealisadmin` and sets the passwords of a new or restored database, before readers start.
   ///
-  /// - Parameter superuser: The password to set if the database came from elsewhere and has another one, or nil.
+  /// - Parameter superuser: The superuser's new password, which a restored database needs, or nil to leave it
+  ///   unchanged.
   private func setPasswords(_ server: PostgreSQLServer, superuser: String?) throws(PostgreSQLError) {
     let kept = try engine.directories.keptLogins(of: cluster)
     do throws(SQLError) {

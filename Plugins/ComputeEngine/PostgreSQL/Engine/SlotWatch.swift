@@ -30,7 +30,7 @@ struct SlotWatch: Sendable {
   ///
   /// A backend that waits for a user's lock has a title that ends in "waiting", and does not count.
   static func isOwnStartup(_ title: String) -> Bool {
-    // "postgres: shop-1: postgres postgres [local] startup"
+    // A title looks like "postgres: INSTANCE: USER DATABASE [local] startup".
     let words = title.prefix { $0 != "\0" }.split(separator: " ")
     guard words.count > 5, words.last == "startup" || words.last == "authentication" else { return false }
     return words[2] == ClusterRole.name || words[words.count - 2] == "[local]"
@@ -56,7 +56,8 @@ extension PostgreSQLEngineInstance {
   /// Fails a health check if the server refuses clients because of the cluster's own connections.
   func checkSlots(_ server: PostgreSQLServer) throws(EngineError) {
     if state.withLock({ $0.own.slots.beginScan(SystemClock.now) }) {
-      // The check has a timeout, so it does not wait for the scan.
+      // The scan runs on its own thread, so that it cannot make the health check time out. A later check sees its
+      // result.
       _ = WorkerThread { [self] in
         let backends = ProcessTree.children(of: server.pid, titled: SlotWatch.isOwnStartup)
         state.withLock { $0.own.slots.note(backends) }

@@ -17,7 +17,7 @@ public struct ViewStatistics: Sendable, Hashable {
   public var pagesGivenBack: UInt64 = 0
   /// The number of replayed WAL files that were emptied.
   public var logFilesEmptied: UInt64 = 0
-  /// The moves ahead of replay, for which old page versions were copied into the overlay.
+  /// The number of times that the view advanced before WAL replay had caught up, as `ViewMaintenance` describes.
   package var movesAheadOfReplay: UInt64 = 0
   /// The most recent error, if any.
   public var lastProblem: String?
@@ -26,13 +26,14 @@ public struct ViewStatistics: Sendable, Hashable {
 /// Maintains a reader's view, which is a private overlay on a read point of the volume, on a dedicated thread.
 ///
 /// Each round advances the read point, drops redundant pages from the overlay, and empties replayed WAL files. The view
-/// normally moves only after the standby has replayed all WAL that the pages at the new read point reflect, so that the
-/// standby never reads a page that is newer than its replay position. If the old read point would expire first, the
-/// view *moves ahead of replay*: it copies the old versions of the changed pages into the overlay.
+/// normally moves only after the standby (the reader's PostgreSQL server) has replayed all WAL that the pages at the
+/// new read point reflect, so that the standby never reads a page that is newer than its replay position. If the old
+/// read point would expire first, the view *moves ahead of replay*: it first copies the old versions of the changed
+/// pages into the overlay, so that the standby still reads those versions.
 ///
 /// Plugins/ComputeEngine/PostgreSQL.md explains why this is safe.
 final class ViewMaintenance: Sendable {
-  /// A read point that the view may move to when the standby has replayed up to a position of the writer's log.
+  /// A read point that the view may move to when the standby has replayed up to a position in the writer's WAL.
   private struct Candidate {
     let space: ReadPointSpace
     /// The WAL position that replay must reach, or nil if the writer has not answered.
@@ -46,7 +47,7 @@ final class ViewMaintenance: Sendable {
     /// The number of the WAL segment that is being replayed.
     var segment: UInt64 = 0
     var segmentSize: UInt64 = 0
-    /// Whether a slot, a WAL sender or the archiver uses the standby's WAL, which must then be kept.
+    /// Whether the standby's WAL must be kept for a replication slot, a WAL sender or PostgreSQL's WAL archiver.
     var isLogRead = true
     /// Whether the WAL receiver is streaming.
     var isStreaming = false
@@ -122,9 +123,10 @@ final class ViewMaintenance: Sendable {
     }
     return "the local disk is running out of space for the \(ByteCount(bytes)) by which the reader is behind"
   }
-  /// The bytes of log records after which the view moves as soon as replay allows.
+  /// The value of `bytesBehind` above which the view moves as soon as replay allows.
   ///
-  /// After three times as many bytes, the view is *overdue* and moves even if replay has not caught up.
+  /// Above three times this value, the view is *overdue* and moves even if replay has not caught up. Both thresholds
+  /// are well below `reader.readPointBytes`, at which the view's read point would expire.
   private var stepBytes: UInt64 { min(32 << 20, reader.readPointBytes / 16) }
   /// The size of the records that have been written since the view's read point.
   private var bytesBehind: UInt64 { reader.statistics.streamBytes - streamed.load(ordering: .relaxed) }
@@ -298,7 +300,10 @@ final class ViewMaintenance: Sendable {
       (select count(*) from pg_stat_wal_receiver where status = 'streaming')
     from pg_settings where name = 'wal_segment_size'
     """
-  /// Returns whether replay has reached `position`; with `waits`, polls until it has, times out or the view is overdue.
+  /// Returns the standby's progress, including whether replay has reached `position`.
+  ///
+  /// With `waits`, it polls until replay has reached `position`, `waitMilliseconds` have passed, or the view is
+  /// overdue.
   private func progress(_ position: SQLValue?, waits: Bool) throws -> Progress {
     let session = try PQSession(
       server.ownTarget(for: .view), instance: instance.name,

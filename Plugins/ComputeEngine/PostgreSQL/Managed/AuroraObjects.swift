@@ -30,7 +30,7 @@ extension AdminClient {
   /// Grants the group its privileges, and denies the master user the roles that access server files and programs.
   ///
   /// Before PostgreSQL 16, a role with CREATEROLE can grant itself any role that is not a superuser. The three
-  /// predefined roles that access server files and programs are therefore marked as superusers.
+  /// predefined roles that access server files and programs are therefore marked as superusers in those versions.
   private static let roles = """
     DO $$
     DECLARE one name; version int := current_setting('server_version_num')::int / 10000;
@@ -58,8 +58,8 @@ extension AdminClient {
     END $$
     """
 
-  /// The columns of Aurora's `aurora_replica_status()` with their SQL expressions, which are NULL where Borealis has
-  /// none.
+  /// The columns of Aurora's `aurora_replica_status()` with their SQL expressions, which are NULL for values that
+  /// Borealis does not provide.
   private static let replicaColumns: [(name: String, type: String, value: String)] = [
     ("server_id", "text", "field[2]"),
     ("session_id", "text", "CASE field[3] WHEN '1' THEN 'MASTER_SESSION_ID' ELSE md5(field[1])::uuid::text END"),
@@ -77,8 +77,8 @@ extension AdminClient {
   ]
   /// The SQL that reads `AccessRules.topologyFile` through its symbolic link beside `postgresql.conf`.
   ///
-  /// Each line has an instance's name, its identifier, 1 for the writer or 0, its lag in milliseconds and its CPU
-  /// usage.
+  /// Each line describes one instance: its internal name, its identifier in the API, its role (1 for the writer, 0 for
+  /// a reader), its lag in milliseconds and its CPU usage.
   private static let topology = """
     regexp_split_to_table(
       pg_read_file(regexp_replace(current_setting('config_file'), '[^/]*$', '\(ServerFiles.topologyLink)'), 0, 65536, true),

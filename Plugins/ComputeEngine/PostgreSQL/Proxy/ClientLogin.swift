@@ -129,8 +129,8 @@
       request(.saslContinue, exchange.challenge, of: client)
     }
     private func admit(_ client: PooledClient, _ account: ProxyAccounts.Account, _ secret: RoleSecret) {
-      // If the role may not connect to the database, a random key gives the client a pool of its own. That pool has no
-      // connection to reuse, so it must log in, and the client receives the server's own error.
+      // If the role may not connect to the database, a random value in the pool's `key` gives the client a pool of its
+      // own. That pool has no connection to reuse, so it must log in, and the client receives the server's own error.
       key.defaults = account.isAdmitted ? account.defaults : Crypto.random(16).hexDigits
       request(.complete, "", of: client)
       client.pooler.admit(client, to: key, secret, applicationName: applicationName)

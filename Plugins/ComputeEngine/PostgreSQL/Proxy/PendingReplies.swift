@@ -12,7 +12,7 @@
     /// `DISCARD ALL`, or runs `DISCARD SEQUENCES`.
     enum Purpose { case probing, restoring, discarding, forgetting }
     enum Reply {
-      /// ReadyForQuery for a client's Sync, and for its Query or FunctionCall.
+      /// The ReadyForQuery that answers a client's Sync (`sync`), or its Query or FunctionCall (`query`).
       case sync, query
       /// Everything up to the ReadyForQuery for a query of the proxy.
       case own(Purpose)
@@ -20,8 +20,10 @@
       case parse(name: [UInt8], PreparedStatement, isOwn: Bool)
       /// CloseComplete, which the client gets unless the proxy has sent the request; the name is nil for a portal.
       case close(name: [UInt8]?, isOwn: Bool)
-      /// The reply to a Describe of the proxy; with `isCheck`, its columns are compared with those that the client
-      /// knows.
+      /// The reply to a Describe that the proxy has sent.
+      ///
+      /// With `isCheck`, the proxy has prepared a client's statement again, and compares its result columns with those
+      /// that the statement had when the client prepared it.
       case description(name: [UInt8], isCheck: Bool)
       /// The error that the proxy causes deliberately if that comparison fails, so that the transaction is aborted.
       case changedResult

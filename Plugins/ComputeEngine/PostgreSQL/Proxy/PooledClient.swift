@@ -7,7 +7,7 @@
   /// A client of the proxy, and the part of its session that moves with it from one server connection to the next.
   final class PooledClient: ProxySocket, @unchecked Sendable {
     static let applicationName = "application_name"
-    /// The length above which a statement is not scanned for effects on the session.
+    /// The length in bytes above which a statement is not scanned for effects on the session.
     ///
     /// The effects of a longer statement are unknown, so its client is pinned.
     private static let statementBytesMax = 64 << 20
@@ -24,7 +24,8 @@
     var since = SystemClock.now
     var settings: [SessionProbe.Setting] = []
     var statements: [[UInt8]: PreparedStatement] = [:]
-    /// The parameter values that were reported to the client, or will be at the end of its login.
+    /// The server parameters that were reported to the client in ParameterStatus messages, or will be at the end of its
+    /// login.
     var parameters: [String: [UInt8]] = [:]
     private(set) var isGreeted = false
     /// The bytes of the current message that have yet to be passed on.

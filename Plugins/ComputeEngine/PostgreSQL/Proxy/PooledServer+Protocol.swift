@@ -8,7 +8,8 @@
   // the proxy *aligns* the statement: it closes or prepares the statement on the server, so that the server has the
   // client's definition.
   extension PooledServer {
-    /// The beginnings of the command tags of statements that leave no state, unless they call a function that does.
+    /// The beginnings of the command tags of statements that leave no session state, unless they call a function that
+    /// does.
     private static let statelessTags = [
       "SELECT", "INSERT", "UPDATE", "DELETE", "BEGIN", "COMMIT", "ROLLBACK", "START", "SAVEPOINT", "RELEASE", "MERGE",
       "SHOW", "FETCH", "MOVE", "COPY", "LOCK", "NOTIFY",
@@ -16,10 +17,11 @@
 
     // MARK: To the server
 
-    /// Whether the server waits for a Sync that the client will not send, after an error in a message of the proxy.
+    /// Whether the server waits for a Sync that the client will not send, because the message that failed was one that
+    /// the proxy had inserted.
     var needsSync: Bool { replies.isSkipping && !replies.isUnsynced }
 
-    /// Notes a message of the client.
+    /// Updates the expected replies for a client's message that is being sent to the server.
     func sent(_ type: MessageType) {
       replies.isCurrent = false
       switch type {
@@ -58,7 +60,8 @@
     func align(_ name: [UInt8]) -> Bool {
       let wanted = owner?.statements[name]
       guard wanted != statements[name], !replies.isSkipping else { return true }
-      // The client's earlier messages may redefine the statement, so their replies are awaited first.
+      // The client's earlier messages may redefine the statement. If any of them is unanswered, this call just closes
+      // the statement, and a later call prepares it.
       replace(name, with: replies.isCurrent ? wanted : nil)
       if replies.isCurrent, wanted != nil, !name.isEmpty {
         output.writeMessage("D", statement: name)
@@ -84,7 +87,8 @@
     }
     /// Aligns the statements that `PREPARE`, `EXECUTE` or `DEALLOCATE` name, and returns false if the client must wait.
     func align(for scan: StatementScan) -> Bool {
-      // Only one query with `DEALLOCATE` may be outstanding, because its command tag does not name the statement.
+      // The command tag of `DEALLOCATE` does not name the statement, so the proxy must remember the names. It does so
+      // for only one query at a time.
       (scan.deallocated.isEmpty || replies.deallocations.isEmpty || catchUp())
         && scan.namedStatements.allSatisfy(align) && scan.deallocated.allSatisfy(alignExistence)
     }
@@ -196,7 +200,8 @@
         replies.removeFirst()
         return !isOwn
       case ("3", .close(let name, let isOwn)):
-        // A later Parse message may already have replaced the unnamed statement.
+        // The reply to a client's Close of the unnamed statement changes nothing, because `sentParse` may already have
+        // recorded a newer unnamed statement.
         if let name, isOwn || !name.isEmpty {
           statements[name] = nil
           if !isOwn { owner?.statements[name] = nil }

@@ -8,7 +8,8 @@
   ///
   /// The connection stays with its last client, the owner, until another client needs it. If the owner may have left
   /// session state, the proxy first runs a probe, which is a query for that state (`SessionProbe`). Settings then move
-  /// with the client, and any other state pins the client to this connection.
+  /// with the client, and any other state pins the client to this connection. From time to time, a probe also includes
+  /// a *survey*, which scans the database's functions for effects on session state.
   final class PooledServer: ProxySocket, @unchecked Sendable {
     /// The number of prepared statements above which they are deallocated when the connection gets a new owner.
     private static let statementsMax = 500
@@ -50,7 +51,7 @@
     private(set) var isInUse = false
 
     private var settings: [SessionProbe.Setting] = []
-    /// The possible names of custom settings, such as `app.user`, in the statements since the last probe.
+    /// The words in the owner's statements that may be names of custom settings, such as `app.user`.
     ///
     /// A probe must ask for them by name, because `pg_settings` does not list them.
     private var watchedNames: Set<[UInt8]> = []
@@ -148,7 +149,7 @@
       }
       wasLent = true
       flush()
-      // The former owner's next statement may have arrived during a probe.
+      // A statement that the former owner sent during a probe is still waiting, and now needs another connection.
       former?.process()
     }
     /// Makes the connection ready for other clients after its owner has disconnected, or closes it.
@@ -176,7 +177,7 @@
     }
     private func run(_ sql: String, for purpose: PendingReplies.Purpose) {
       output.writeMessage("Q") { $0.writeTerminated(sql.utf8) }
-      // Every query destroys the unnamed statement.
+      // The server drops the unnamed prepared statement whenever it receives a Query message.
       statements[[]] = nil
       replies.append(.own(purpose))
     }
@@ -198,7 +199,7 @@
         let asked = pool.routines.settingNames
         if let survey = probe.survey, error == nil { pool.noteSurvey(survey.changed) }
         guard let owner else { return }
-        // The probe has found new names of custom settings in the database's functions, so it is repeated with them.
+        // If the survey has found other names of custom settings in the database's functions, probe again with them.
         guard pool.routines.settingNames == asked else { return startProbe() }
         let isOtherUser = parameters["session_authorization"] != user
         pin = probe.isBound || error != nil || isOtherUser ? .whileStateExists : .none

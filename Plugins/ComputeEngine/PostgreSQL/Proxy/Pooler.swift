@@ -33,7 +33,10 @@
     let loop: any EventLoop
     let saltKey = Crypto.random(32)
     var policy: Policy
-    /// Whether clients get server connections; if not, each server connection is closed as soon as no client needs it.
+    /// Whether server connections are lent to waiting clients.
+    ///
+    /// While this is false, those clients keep waiting, and each connection is closed as soon as its current client no
+    /// longer needs it.
     var isReusing = true { didSet { if isReusing != oldValue { tick() } } }
     private let engine: PostgreSQLEngine
     private let start: ProxyStart
@@ -92,7 +95,7 @@
       let needsTLS = isLocal != true || settings.requiresTLS || settings.requiresIAM || rules.requiresTLS
       return needsTLS && policy.clientTLS != nil && !isEncrypted ? "the proxy requires TLS; set sslmode=require" : nil
     }
-    /// Looks up an account, which is empty if `token` is not valid for it.
+    /// Looks up a role's account, or returns an empty account if an IAM `token` is given and is not valid for the role.
     func account(of role: String, in database: String, token: String?) -> EventLoopFuture<ProxyAccounts.Account> {
       let deadline = SystemClock.now.advanced(byMilliseconds: Self.waitMilliseconds)
       return thread.runIfActive(eventLoop: loop) { [accounts, access = engine.access] in
@@ -111,7 +114,7 @@
       (pools[key], secrets[key.role], client.pool, client.login) = (pool, secret, pool, nil)
       pool.clientCount += 1
       client.parameters[PooledClient.applicationName] = applicationName ?? []
-      // The first connection of a pool shows whether a server accepts its startup parameters.
+      // If no server is known to accept the pool's startup parameters yet, the client's login waits for a connection.
       guard let parameters = pool.parameters else { return enqueue(client) }
       client.report(parameters.merging(client.parameters) { $1 })
     }
@@ -178,7 +181,7 @@
     }
     /// Returns whether a connection has reached its maximum age.
     ///
-    /// That age is low for the reader endpoint, so that the load follows the addition and the removal of readers.
+    /// That age is low for the reader endpoint, because only new connections can go to a reader that has been added.
     private func isExpired(_ server: PooledServer) -> Bool {
       server.idleSince >= server.openedAt.advanced(byMilliseconds: start.endpoint == "reader" ? 30_000 : 600_000)
     }

@@ -5,8 +5,8 @@ import BorealisSystem
 
 /// Looks up a role's password and its right to connect, so that the connection proxy can check a login itself.
 ///
-/// The server does not check a client that is given an existing connection. All methods but `stop` block, and only one
-/// thread calls them.
+/// The proxy must do so because the server sees no login when a client is given an existing server connection. All
+/// methods but `stop` block, and only one thread calls them.
 final class ProxyAccounts: @unchecked Sendable {
   // @unchecked: `session` and `usedAt` are used only on that thread.
   struct Account: Sendable {

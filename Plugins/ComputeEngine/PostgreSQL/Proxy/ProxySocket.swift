@@ -54,7 +54,9 @@
     }
     private var hasInputSpace: Bool { input.readableBytes < max(Self.readAhead, awaitedBytes) }
 
-    /// Returns whether `input` has the first `count` bytes of its next message, and otherwise reads on until it has.
+    /// Returns whether `input` has at least `count` bytes.
+    ///
+    /// If it has fewer, later reads may fill `input` beyond its usual limit, until those bytes have arrived.
     final func hasReceived(_ count: Int) -> Bool {
       awaitedBytes = input.readableBytes < count ? count : 0
       return awaitedBytes == 0
@@ -78,7 +80,7 @@
     /// Encrypts everything after the current output.
     final func startTLS(_ settings: TLSStream.Context) {
       flush()
-      // Unread bytes from before the handshake close the connection. They arrived in plaintext, but would be treated as
+      // Close the connection if `input` still has bytes. They arrived in plaintext, but would otherwise be treated as
       // if TLS had protected them.
       guard input.readableBytes == 0, let stream = TLSStream(settings) else { return close() }
       tls = stream

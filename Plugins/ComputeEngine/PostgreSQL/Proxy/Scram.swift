@@ -2,7 +2,8 @@ import BorealisCrypto
 
 /// The server's side of SCRAM-SHA-256 without channel binding (RFC 5802), which recovers the client's key.
 ///
-/// That key is enough to log in to a server that has the same verifier, so the proxy needs no password.
+/// That key is enough to log in to a server that has the same verifier (stored password hash), so the proxy needs no
+/// password.
 struct ScramServer {
   static let mechanism = "SCRAM-SHA-256"
 

@@ -25,6 +25,9 @@
     /// The time before which no connection is opened, because the last attempt has failed.
     var retryAt = Instant.zero
     /// Whether a client has called `currval` or `lastval` in a transaction that has not advanced a sequence.
+    ///
+    /// Such a call depends on an earlier transaction of the same session. Once this is set, a connection that has
+    /// advanced a sequence stays reserved for its client for a short time.
     var readsSequences = false
     /// The connection that is running a survey, which scans the database's functions for effects on session state.
     var surveyor: PooledServer?

@@ -46,8 +46,8 @@ struct SessionProbe {
 
   /// Returns the query, which also examines the routines if it is given their last known `fingerprint`.
   static func query(customSettings: [[UInt8]], fingerprint: [UInt8]?) -> String {
-    // Settings are restored in this order. `role` comes last, because the role that it selects may lack the privilege
-    // to change the other settings.
+    // Settings are restored in the order of the rows. `role` is sorted last, because the role that it selects may lack
+    // the privilege to change the other settings.
     """
     WITH known AS MATERIALIZED (SELECT name, setting, source, context FROM pg_catalog.pg_settings) \
     SELECT kind, \(hexadecimal("name")), \(hexadecimal("value")) FROM ( \
@@ -67,7 +67,9 @@ struct SessionProbe {
     return "RESET ROLE; RESET ALL; DISCARD SEQUENCES; SELECT " + calls.joined(separator: ", ")
   }
 
-  /// The settings that are omitted: those of a transaction, and `application_name`, which ParameterStatus reports.
+  /// The settings that the query omits: those of a transaction, and `application_name`.
+  ///
+  /// The proxy already knows `application_name` from the server's ParameterStatus messages.
   private static let ownSettings =
     "'{application_name,transaction_isolation,transaction_read_only,transaction_deferrable}'"
   /// The FROM clauses that yield rows if the session has state that cannot move to another connection.

@@ -1,16 +1,16 @@
 /// A keyword-based estimate of a statement's effects on session state.
 ///
-/// The scan does not parse SQL, so it also finds words in strings and comments. A false positive only makes the proxy
-/// ask the server for the session's state (`SessionProbe`) unnecessarily. Statements such as `SET` and `LISTEN` are
-/// recognized by their command tags instead.
+/// The scan does not parse SQL, so it also finds words in strings and comments. A false positive costs only efficiency:
+/// the proxy needlessly asks the server for the session's state (`SessionProbe`), or pins the client. Statements such
+/// as `SET` and `LISTEN` are recognized by their command tags instead.
 struct StatementScan: Sendable {
   struct Traits: OptionSet, Sendable {
     let rawValue: UInt8
     /// It may create or remove session state.
     static let changesState = Traits(rawValue: 1)
-    /// It calls `set_config`, whose arguments may be parameters.
+    /// It calls `set_config`, so the name of a setting may arrive as a parameter of a Bind message.
     static let setsConfiguration = Traits(rawValue: 2)
-    /// It creates state that no catalog shows.
+    /// It creates session state that no system view shows, so the client must stay pinned to its connection.
     static let hidesState = Traits(rawValue: 4)
     static let advancesSequence = Traits(rawValue: 8)
     static let readsSequence = Traits(rawValue: 16)

@@ -65,8 +65,8 @@ extension PostgreSQLEngine {
   package static let rotationGroup = "borealis_rotating"
   /// The SQL expression for the name of the role that keeps the previous password of the `pg_authid` row `own`.
   ///
-  /// The name contains a hash of the current password. After any further change of the password, no role has the
-  /// resulting name, so the previous password is no longer accepted.
+  /// The name contains a hash of the current password of `own`. After any further change of the password, no role has
+  /// the resulting name, so the previous password is no longer accepted.
   package static let previousRoleName =
     "'borealis_previous_' || left(encode(sha256(convert_to(own.oid || own.rolpassword, 'UTF8')), 'hex'), 32)"
 

@@ -3,8 +3,8 @@ import BorealisFileSystem
 
 /// The replication slots and prepared transactions of a database, which need certain parameters for a server to start.
 ///
-/// A writer raises those parameters by itself. A failover, a backtrack or a restore therefore succeeds even if the
-/// parameters were lowered after the data was written.
+/// Those parameters are raised automatically when a writer starts. A failover, a backtrack or a restore therefore
+/// succeeds even if the parameters were lowered after the data was written.
 package struct DataRequirements: Sendable {
   private var slots = 0
   private var logicalSlots = 0

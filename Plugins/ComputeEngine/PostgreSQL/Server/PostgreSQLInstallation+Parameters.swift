@@ -20,7 +20,8 @@ extension PostgreSQLInstallation {
   private func accepts(_ name: String, _ value: String) -> Bool? {
     // A name with a dot belongs to an extension. PostgreSQL accepts any value for it until the extension is loaded.
     guard !name.contains(".") else { return true }
-    // Only keywords and numbers are checked. Other values may be secrets, and every OS user can read a command line.
+    // The value is checked only if it looks like a keyword or a number. Other values may be secrets, and the check
+    // would put them on the command line of `postgres`, which every OS user can read.
     let isWord = value.count <= 32 && value.allSatisfy { $0.isLetter || $0.isNumber || "_-.,".contains($0) }
     let arguments =
       ["-C", name, "-D", "/", "-c", "config_file=/dev/null"] + (isWord ? ["-c", "\(name)=\(value)"] : [])
@@ -38,8 +39,8 @@ extension PostgreSQLInstallation {
   }
   /// Returns the names of the parameters that this version rejects and another installed major version accepts; blocks.
   ///
-  /// A backtrack or a restore across an upgrade changes the version and keeps the parameters. A misspelled name is not
-  /// included, because no version accepts it.
+  /// Such parameters occur because a backtrack or a restore across an upgrade changes the version and keeps the
+  /// parameters. A misspelled name is not included, because no version accepts it.
   package func unsupported(among parameters: [String: String], in places: [String]) -> [String] {
     let others = parameters.isEmpty ? [] : Self.all(in: places).filter { $0.version != version }
     guard !others.isEmpty else { return [] }

@@ -24,7 +24,7 @@ extension PostgreSQLServer {
 }
 
 extension PostgreSQLInstallation {
-  /// Runs a client program such as `pgbench` or `psql` to completion, and returns its output.
+  /// Runs a client program such as `pgbench` or `psql` to completion, and returns the last 10,000 lines of its output.
   ///
   /// The program never outlives this process.
   ///

@@ -52,7 +52,8 @@ extension PostgreSQLServer {
     _ = try ChildProcess.run(
       Program(path: installation.program("initdb"), arguments: arguments, user: owner, directory: workDirectory),
       milliseconds: 300_000)
-    // The mount writes blocks of this size atomically, which is why `full_page_writes` can be off.
+    // The server must use `blockSize`, because `full_page_writes` is off, which relies on the mount writing blocks of
+    // that size atomically.
     let blockBytes = try ControlData(of: new, by: installation, owner)["Database block size"] ?? ""
     guard blockBytes == "\(blockSize)" else {
       throw PostgreSQLError(

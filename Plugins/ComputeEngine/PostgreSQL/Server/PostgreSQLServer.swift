@@ -17,7 +17,7 @@ package final class PostgreSQLServer: Sendable {
   package let installation: PostgreSQLInstallation
   /// The parameters on the command line, which override `ALTER SYSTEM`.
   let fixedParameters: [ServerParameter]
-  /// The inputs from which its parameters were derived.
+  /// The inputs from which the server's parameters were derived.
   let settings: ServerSettings
   private let files: ServerFiles
   private let process: ChildProcess
@@ -66,8 +66,8 @@ package final class PostgreSQLServer: Sendable {
       diskCapacity: configuration.diskCapacity)
     settings.least = configuration.bounds.lowerBound
     settings.grantedBuffers = configuration.resources?.reserveBuffers(UInt64(settings.bounds.sharedMebibytes) << 20)
-    // All releases of version 15 have `allow_in_place_tablespaces`. Older versions got it in a minor release, which
-    // must be installed if such a tablespace exists.
+    // This turns on `allow_in_place_tablespaces`, without which a standby exits on such a tablespace. Before version
+    // 15, only later minor releases know that parameter, so it is set there only if such a tablespace already exists.
     settings.mayHaveOwnTablespaces =
       configuration.hasOwnTablespaces || configuration.role != .primary && version >= 15
     settings.progressMilliseconds = configuration.progressMilliseconds
@@ -92,13 +92,13 @@ package final class PostgreSQLServer: Sendable {
     var program = Program(
       path: installation.program("postgres"), arguments: files.arguments(parameters), user: owner,
       directory: files.directory)
-    // The postmaster gets SIGQUIT if this process dies, and then ends its backends immediately. After SIGKILL, a
-    // backend that waits for another backend's lock would wait forever.
+    // The postmaster gets SIGQUIT if this process dies, and then ends its backends immediately. SIGKILL would leave the
+    // backends running, and a backend that waits for another backend's lock could wait forever.
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
     program.environment = MemoryScore.environmentOfServers + (try files.prepareManaged(version: version))
     if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
-    // A cluster's own user ID has no entry in /etc/passwd, from which libpq would take the default user name for dblink
-    // and for the programs that the server runs.
+    // libpq takes its default user name from /etc/passwd, which has no entry for a cluster's private user ID. `PGUSER`
+    // supplies the name for dblink and for the programs that the server runs.
     if let account = configuration.account, account.isPrivate {
       program.environment += ["PGUSER=\(account.named.name)"]
     }
@@ -153,13 +153,13 @@ package final class PostgreSQLServer: Sendable {
 
   /// The time after which the reason for a slow start is reported.
   private static let reportDelayMilliseconds: UInt64 = 3000
-  /// The reason that is reported for a subtransaction overflow on the primary.
+  /// The reason that a standby reports while a transaction on the primary has more than 64 subtransactions.
   ///
   /// The WAL does not list all subtransactions of such a transaction, so a standby refuses connections until it ends.
   private static let savepoints =
     "transactions on the writer with more than 64 subtransactions (savepoints or EXCEPTION blocks) to finish"
 
-  /// A standby's total time to start, as a multiple of the start timeout.
+  /// The maximum time that a standby may take to reach consistency, as a multiple of the start timeout.
   ///
   /// This bound is needed because a standby that receives no WAL keeps polling for it, which looks like progress.
   private static let standbyTimeoutFactor: UInt64 = 5
@@ -187,7 +187,7 @@ package final class PostgreSQLServer: Sendable {
       if let status, status.pid == pid, status.isReady {
         let found = SharedLeftovers(of: pid, segment: status.segment)
         leftovers.set(found)
-        // The next start uses this file to free the shared memory if this process is killed too.
+        // The next start uses this file to free the shared memory if this process is killed along with the server.
         try SystemFiles.write(found.text, to: files.leftovers, mode: 0o600)
         return
       }

@@ -14,7 +14,7 @@ extension ProcessTree {
 
   /// Kills the backends whose postmaster has died and whose working directory is in or below `directory`.
   ///
-  /// Some of these backends do not exit by themselves. A backend that waits for a lock of a killed backend hangs
+  /// Some of these backends do not exit by themselves. A backend that waits for a lock that a killed backend held hangs
   /// forever, as does its client.
   static func killOrphans(below directory: String) {
     for name in SystemFiles.names(in: "/proc") {
@@ -23,7 +23,8 @@ extension ProcessTree {
         let title = SystemFiles.text(of: "/proc/\(pid)/cmdline"), let parent = parent(of: pid), !isServer(parent)
       else { continue }
       if title.hasPrefix("postgres: ") { _ = signal(pid, SIGKILL) }
-      // `-b` marks a postmaster that `pg_upgrade` has started, which would outlive an interrupted upgrade.
+      // `-b` marks a postmaster that `pg_upgrade` has started, which is stopped too, because it would otherwise keep
+      // running after an interrupted upgrade.
       if title.split(separator: "\0").contains("-b") { _ = signal(pid, SIGQUIT) }
     }
   }

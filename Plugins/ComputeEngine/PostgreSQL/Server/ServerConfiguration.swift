@@ -45,11 +45,13 @@ package struct ServerConfiguration: Sendable {
   var access = AccessRules()
   /// The directory of the cluster's secrets.
   ///
-  /// If that directory is encrypted, it provides a safe location for the server's password file.
+  /// If that directory is encrypted, the server's password file, which must be plaintext, is kept in memory.
   var secrets: SecretFolder?
   /// The server parameters that the user has set.
   package var parameters: [String: String] = [:]
-  /// The lowest values with which a server starts on its data directory; they override `parameters`.
+  /// The minimum values that the data directory requires for parameters such as `max_replication_slots`.
+  ///
+  /// They override lower values in `parameters`.
   var requirements = DataRequirements()
   /// The disk capacity for one copy of the volume, which determines WAL retention, or nil if it is unknown.
   package var diskCapacity: ByteCount?

@@ -72,7 +72,7 @@ struct ServerFiles: Sendable {
 
   /// Returns a short path for a directory with a socket.
   static func temporaryPath() -> String { temporaryPrefix + String(UInt64.random(in: 0...UInt64.max), radix: 16) }
-  /// Creates the directory of `temporaryPath()`, so that `removeLeftovers` finds it.
+  /// Creates a directory at a path from `temporaryPath()`, and a link through which `removeLeftovers` finds it.
   static func makeTemporaryDirectory(_ path: String, notedIn directory: String) throws(PostgreSQLError) {
     // The link is created first, so that a crash cannot leave a directory that no link refers to.
     guard symlink(path, directory + socketLink) == 0 else {

@@ -90,8 +90,8 @@ extension ServerParameter {
         ServerParameter(name: "log_connections", value: "on", reason: "the lines of pgaudit do not name their user"))
     }
     if settings.isTransient, settings.version >= 17 {
-      // A transient server is a reader. It empties WAL files once they are replayed, without waiting for PostgreSQL's
-      // WAL summarizer to read them, so the summarizer must not run.
+      // `isTransient` is set for readers. A reader empties WAL files once they are replayed, without waiting for
+      // PostgreSQL's WAL summarizer to read them, so the summarizer must not run.
       all.removeAll { $0.name == "summarize_wal" }
       all.append(
         ServerParameter(

@@ -50,7 +50,8 @@ struct ServerSettings: Sendable {
 extension ClosedRange<InstanceCapacity> {
   /// The size of `shared_buffers` in MiB, which cannot change while a server runs.
   ///
-  /// It is a quarter of the minimum memory. For an instance that scales, it is between 128 MiB and 1 GiB.
+  /// It is a quarter of the memory at the minimum capacity, and at least 16 MiB. For an instance that scales, that
+  /// quarter is clamped to the range from 128 MiB to 1 GiB.
   var sharedMebibytes: Int {
     let quarter = Int(clamping: lowerBound.memory.value >> 22)
     return lowerBound == upperBound ? Swift.max(16, quarter) : Swift.min(1024, Swift.max(128, quarter))

@@ -33,7 +33,8 @@ struct SharedLeftovers: Hashable, Sendable {
   }
   /// Returns whether `name` is the name of a PostgreSQL segment, without any path components.
   ///
-  /// The check is needed because a database superuser can make the server map any file, and root deletes these files.
+  /// The check is needed because a database superuser can make the server map any file, and this process may run as
+  /// root when it deletes the mapped files.
   private static func isSegment(_ name: String) -> Bool { name.hasPrefix("PostgreSQL.") && !name.contains("/") }
   /// Parses the format of `text`, and returns nil if it is invalid.
   init?(_ text: String) {
@@ -65,7 +66,8 @@ struct SharedLeftovers: Hashable, Sendable {
   ///
   /// The postmaster always maps the control segment. Its layout is that of `dsm_control_header` and `dsm_control_item`
   /// in PostgreSQL's `dsm.c`: a magic number, the used and the maximum item counts, and items that start with a handle.
-  /// An item has 40 bytes, or 24 before version 14. Both sizes are tried, because a misread handle matches no file.
+  /// An item has 40 bytes, or 24 before version 14. Both sizes are tried, which is harmless because handles are random
+  /// numbers, so one that is read with the wrong size is very unlikely to name an existing file.
   private static func names(listedIn name: String) -> Set<String> {
     let (magic, header, itemSizes) = (UInt32(0x9a50_3d32), 16, [40, 24])
     let bytes = SystemFiles.bytes(of: folder + name)

@@ -3,7 +3,8 @@ import BorealisSystem
 
 /// Detects from CPU time whether a starting server is making progress.
 ///
-/// On an overloaded machine, startup can take minutes, and a server that is killed would have to repeat its work.
+/// A fixed timeout would not do, because startup can take minutes on an overloaded machine, and a server that is killed
+/// for being slow would have to repeat its work.
 struct StartProgress {
   /// The interval between samples, and the delay before the first one.
   private static let pauseMilliseconds: UInt64 = 1000

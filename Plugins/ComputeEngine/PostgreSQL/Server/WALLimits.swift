@@ -2,7 +2,7 @@ import BorealisCore
 
 /// Divides the disk space that is reserved for the WAL among checkpoints, readers and replication slots.
 struct WALLimits: Sendable {
-  /// The divisor that gives the *WAL reserve*, the disk space set aside for the WAL, from the capacity in `mebibytes`.
+  /// The disk capacity (`mebibytes`) divided by this number is the *WAL reserve*, the space set aside for the WAL.
   ///
   /// Replication slots may retain the same amount of WAL in addition to the reserve.
   private static let part = GrowthLimit.logPart
@@ -24,11 +24,13 @@ struct WALLimits: Sendable {
   /// Creates the limits for the capacity that one copy of the volume may use, which is nil if unknown.
   init(_ diskCapacity: ByteCount?) { mebibytes = diskCapacity.map { $0.value >> 20 } }
 
-  /// The value of `max_wal_size`, which is half of the WAL reserve.
+  /// The value of `max_wal_size`, which is half of the WAL reserve, within the bounds above.
   var checkpoints: String { Self.text(share(2), Self.checkpointsMin...Self.checkpointsMax) }
-  /// The value of `wal_keep_size`, which is a quarter of the WAL reserve.
+  /// The value of `wal_keep_size`, which is a quarter of the WAL reserve, within the bounds above.
   var readers: String { Self.text(share(4), Self.readersMin...Self.readersMax) }
-  /// The value of `max_slot_wal_keep_size`, which equals the WAL reserve and is in addition to it.
+  /// The value of `max_slot_wal_keep_size`, which is the size of the WAL reserve, within the bounds above.
+  ///
+  /// It is -1, for no limit, if the capacity is unknown.
   var slots: String { mebibytes == nil ? "-1" : Self.text(share(1), Self.slots) }
 
   private func share(_ divisor: UInt64) -> UInt64 { (mebibytes ?? .max) / Self.part / divisor }

@@ -6,7 +6,8 @@ import CBorealisPQ
 ///
 /// The sessions fire no triggers, and can write while the server's default is read-only.
 package final class AdminClient {
-  /// Makes the text format of values identical in all sessions, and disables the version-dependent session timeouts.
+  /// Makes the text format of values identical in all sessions, and disables the transaction and idle session timeouts
+  /// in the PostgreSQL versions that have them.
   private static let setup = """
     SET session_replication_role = replica; SET lock_timeout = '1min'; SET synchronous_commit = local;
     SET TimeZone = UTC; SET IntervalStyle = postgres; SET lc_monetary = 'C'; SET quote_all_identifiers = off; SET jit = off;

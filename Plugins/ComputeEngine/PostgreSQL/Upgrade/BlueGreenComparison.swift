@@ -12,7 +12,7 @@ package final class BlueGreenComparison {
     let name: String
     let isMaterializedView: Bool
   }
-  /// The number of tables in one transaction, which holds a lock on each.
+  /// The maximum number of tables to compare in one transaction, which holds a lock on each table that it reads.
   private static let batchSize = 100
   /// The longest time for which writes to a table are blocked.
   ///
@@ -27,7 +27,8 @@ package final class BlueGreenComparison {
   private let gate: AdminClient
   /// The sessions that own the standby's temporary replication slots.
   ///
-  /// They run no other queries, because PostgreSQL drops a session's temporary slots after any error in that session.
+  /// They run only the queries that use those slots, because PostgreSQL drops a session's temporary slots after any
+  /// error in that session.
   private let watcher: AdminClient
   private let startTimes: [String]
 
@@ -95,7 +96,7 @@ package final class BlueGreenComparison {
       let tables = try tables(in: database)
       for start in stride(from: 0, to: tables.count, by: Self.batchSize) where found.count < 20 {
         let batch = Array(tables[start...].prefix(Self.batchSize))
-        // Most tables are not being written, and match without any lock.
+        // Most tables are not being written, and match without a lock that blocks writes.
         let suspects = try takeSnapshots(in: database, within: timeout) ? unequal(batch, in: database) : batch
         for table in suspects where found.count < 20 {
           guard let problem = try problem(with: table, in: database, timeout: timeout) else { continue }
@@ -144,7 +145,8 @@ package final class BlueGreenComparison {
     let difference =
       "the standby has other rows in \(table.name) than production; make them equal, or run `borealis blue-green "
       + "finish` and create a new deployment"
-    // A materialized view cannot be locked, and cannot have changed, because a deployment refuses `REFRESH`.
+    // The caller has already tried to compare the table. A materialized view is not compared again: it cannot be
+    // locked, and it cannot have changed between the snapshots, because a deployment refuses `REFRESH`.
     guard !table.isMaterializedView else { return difference }
     let deadline = ContinuousClock.now + timeout
     repeat {
@@ -162,8 +164,8 @@ package final class BlueGreenComparison {
   /// Takes both snapshots while no transaction can begin to write to a table.
   ///
   /// A request for a lock keeps later writers waiting even before it is granted, so the snapshots can be taken even if
-  /// a long transaction keeps the lock from being granted. The server ends the request by itself if this process is
-  /// stopped.
+  /// a long transaction keeps the lock from being granted. If this process is suspended, `statement_timeout` ends the
+  /// request.
   ///
   /// - Returns: The transactions that were already writing, or nil if the attempt took too long.
   private func takeSnapshotsHoldingWriters(of table: Table, in database: String) throws(SQLError) -> [String]? {

@@ -1,9 +1,9 @@
 import BorealisComputeEngine
 import BorealisSystem
 
-// Comparing the catalogs of the two clusters of a blue/green deployment. Logical replication carries only rows, so
-// event triggers refuse DDL. Those triggers do not fire for roles, databases, settings or REASSIGN OWNED, so such
-// changes must be found by comparison.
+// Comparing the system catalogs of the two clusters of a blue/green deployment. Logical replication carries only rows,
+// so the deployment has event triggers that refuse DDL. Those triggers do not fire for roles, databases, settings or
+// REASSIGN OWNED, so such changes must be found by comparison.
 //
 // The queries return a name and a description of each object. The descriptions contain only what `pg_upgrade`
 // preserves, in a form that is the same in all major versions.
@@ -100,7 +100,7 @@ extension BlueGreenServer {
     }
     return found
   }
-  /// Describes the roles, settings, privileges and other objects that differ between this server and its standby.
+  /// Describes up to 20 roles, settings, privileges and other objects that differ between this server and its standby.
   package func differences(from standby: BlueGreenServer) throws(SQLError) -> [String] {
     let (own, other) = (try objects(), try standby.objects())
     return Set(own.keys).union(other.keys).filter { own[$0] != other[$0] }.sorted().prefix(20).map { name in

@@ -7,7 +7,7 @@ import BorealisSystem
 extension BlueGreenServer {
   /// Returns whether a stopped server's files show the slots of production or the read-only default of a standby.
   ///
-  /// A writer whose files show neither can skip the query for such remains at startup, which would delay a failover. A
+  /// If the files show neither, a starting writer skips the queries of `removeRemains`, which shortens a failover. A
   /// file that cannot be read counts as absent, because the server needs the same files to start.
   static func mayHaveRemains(on files: VolumeFileSystem) -> Bool {
     let data = "/\(ServedDatabase.folder)"

@@ -1,7 +1,9 @@
 import BorealisComputeEngine
 import BorealisSystem
 
-/// The writer of one of the two clusters of a blue/green deployment; all calls block, and all changes can be repeated.
+/// The writer of one of the two clusters of a blue/green deployment.
+///
+/// All calls block.
 ///
 /// Green is a copy of blue, so each database of both has the same publication, the event triggers that refuse DDL, and
 /// a one-row marker table, whose updates show how far replication has come. Production has a replication slot for each
@@ -22,13 +24,13 @@ package struct BlueGreenServer {
     """
 
   package let client: AdminClient
-  /// The databases that are replicated, which are all but a `template1` that holds no data.
+  /// The databases that are replicated; `template1` is included only if it contains user data.
   let databases: [String]
 
   package init(_ client: AdminClient) throws(SQLError) {
     var databases = try client.databases()
     if let index = databases.firstIndex(of: "template1") {
-      // A connection to a template prevents CREATE DATABASE.
+      // The connection is closed, because CREATE DATABASE fails while its template has a connection.
       defer { client.close("template1") }
       let data = "SELECT FROM \(Self.userRelations) AND relkind IN ('r', 'S', 'm') LIMIT 1"
       if try client.run(data, in: "template1").isEmpty { databases.remove(at: index) }
@@ -38,11 +40,12 @@ package struct BlueGreenServer {
 
   // MARK: Setup
 
-  /// Publishes all tables, and refuses DDL other than that of temporary objects, because it would not be replicated.
+  /// Publishes all tables, and installs triggers that refuse DDL, which logical replication does not copy.
   ///
-  /// Only the end of a statement shows which objects it concerns, and an error there rolls it back. A rollback cannot
-  /// undo a statement that commits several times (CONCURRENTLY) or changes another server (a subscription command), so
-  /// those are refused at their start instead.
+  /// REINDEX and DDL on temporary objects stay allowed. A trigger learns the affected objects only at the end of a
+  /// statement, so it raises its error there, which rolls the statement back. A rollback cannot undo a statement that
+  /// commits several times (CONCURRENTLY) or changes another server (a subscription command), so those are refused at
+  /// their start instead.
   package func publish() throws(SQLError) {
     let triggers = [("start", "ddl_command_start"), ("ddl", "ddl_command_end"), ("drop", "sql_drop")].map {
       """
@@ -78,7 +81,7 @@ package struct BlueGreenServer {
       """
     for database in databases { try client.run(statements, in: database) }
   }
-  /// Removes everything that the deployment has added, except the read-only default.
+  /// Removes everything that the deployment has added, except the setting that `setReadOnly` changes.
   package func tearDown() throws(SQLError) {
     try unsubscribe()
     if try !client.texts("SELECT to_regrole('\(Self.name)')::text").isEmpty {
@@ -95,7 +98,7 @@ package struct BlueGreenServer {
 
   // MARK: Slots and subscriptions
 
-  /// Creates the slots that are missing, which waits for the transactions that are writing.
+  /// Creates the missing slots; PostgreSQL makes each creation wait for the write transactions in progress.
   package func createSlots() throws(SQLError) {
     for database in databases {
       try client.run(
@@ -130,7 +133,7 @@ package struct BlueGreenServer {
     try createSubscriptions(to: address, as: ClusterRole.name, password: client.password, after: position)
     try enableSubscriptions()
   }
-  /// Follows another server in a way that gives the users of neither server the privileges of a superuser.
+  /// Subscribes to another server, without letting users of either server gain superuser privileges that way.
   ///
   /// A separate unprivileged role is used for two reasons. Members of `pg_read_all_data` can read the password of a
   /// subscription. Before version 16, a table's index expressions and constraints run as the subscription's owner.
@@ -237,7 +240,7 @@ package struct BlueGreenServer {
 
   // MARK: The switch
 
-  /// Commits a marker in each database, or in one, and returns whether `standby` has applied them within the timeout.
+  /// Updates the marker in `database` (in all if nil), and returns whether `standby` applies the updates in time.
   package func isFollowed(by standby: BlueGreenServer, in database: String? = nil, within timeout: Duration)
     throws(SQLError) -> Bool
   {

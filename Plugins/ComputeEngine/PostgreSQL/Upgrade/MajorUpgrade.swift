@@ -8,8 +8,8 @@ import BorealisVolumeHost
 /// Upgrades the database on a volume to another major version with `pg_upgrade --link`; all calls block.
 ///
 /// The new data directory is built beside the old one, whose files it shares through hard links and does not change.
-/// One atomic rename then exchanges the two. Whenever the process ends, `pgdata` therefore holds one whole version, and
-/// `cleanUp` removes the other.
+/// One atomic rename then exchanges the two. Even if the process is killed, `pgdata` therefore holds one whole version,
+/// and `cleanUp` removes the other.
 struct MajorUpgrade {
   /// The new data directory before the exchange, and the old one after it.
   private static let otherFolder: FileName = "pgdata.upgrade"
@@ -27,7 +27,8 @@ struct MajorUpgrade {
   static func cleanUp(_ files: VolumeFileSystem) throws(FileSystemError) {
     let leftovers = try files.all(of: .root).filter { $0.name.bytes.starts(with: otherFolder.bytes) }
     guard !leftovers.isEmpty else { return }
-    // pg_upgrade renames the old control file before it links, so that the old server cannot be started by mistake.
+    // pg_upgrade renames the old control file before it links, so that the old server cannot be started by mistake. If
+    // the exchange has not happened, the file must get its name back.
     let global = try files.attributes(at: "/\(ServedDatabase.folder)/global").inode
     if try !files.all(of: global).contains(where: { $0.name == "pg_control" }) {
       try files.rename("pg_control.old", in: global, to: "pg_control", in: global)
@@ -44,7 +45,7 @@ struct MajorUpgrade {
 
   func run(on volume: Volume) throws {
     let (engine, files) = (starter.engine, try VolumeFileSystem.mount(volume))
-    // An error here loses nothing, because a successful upgrade ends with `syncAll` and a failed one is undone.
+    // A failure to unmount loses nothing, because a successful upgrade ends with `syncAll` and a failed one is undone.
     defer { try? files.unmount() }
     try Self.cleanUp(files)
     // The upgrade runs in the writer's working directory, so that the writer's next start removes what is left there if
@@ -96,7 +97,7 @@ struct MajorUpgrade {
       milliseconds: 60_000)
   }
 
-  /// Returns a directory with a short path for the sockets, which has a configuration file for each version.
+  /// Creates a directory with a configuration file for each version; its path is short enough for Unix sockets.
   private func prepareWork(in directory: String, for installations: [PostgreSQLInstallation], owner: ServiceUser?)
     throws(PostgreSQLError) -> String
   {
@@ -104,7 +105,7 @@ struct MajorUpgrade {
     ServerFiles.removeLeftovers(notedIn: directory + "/server")
     try SystemFiles.makeOwnDirectory(directory + "/server")
     try ServerFiles.makeTemporaryDirectory(work, notedIn: directory + "/server")
-    // pg_upgrade turns TCP off, and only its own user can enter this directory.
+    // `trust` is safe here, because pg_upgrade turns TCP off, and only its own user can enter this directory.
     try SystemFiles.write("local all all trust\n", to: work + "/pg_hba.conf", mode: 0o600, owner: owner)
     for installation in installations {
       let settings = ServerSettings(version: installation.version, capacity: InstanceClass.localLarge.capacity)
@@ -156,7 +157,8 @@ struct MajorUpgrade {
 extension PostgreSQLEngine {
   /// Upgrades the database on a volume whose servers have all been shut down; blocks.
   ///
-  /// After an error, the next writer starts with the old version.
+  /// After an error, the next writer starts with the old version. The exception is an error in the final sync, after
+  /// which it may find either version.
   package func upgrade(
     _ volume: Volume, of cluster: String, on writer: InstanceIdentifier, to version: Int,
     onProgress: @escaping @Sendable (String) -> Void

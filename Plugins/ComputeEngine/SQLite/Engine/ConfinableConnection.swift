@@ -20,7 +20,7 @@ extension SQLiteSession {
       handle,
       { _, action, first, _, _, _ in
         guard action == SQLITE_ATTACH || action == SQLITE_PRAGMA else { return SQLITE_OK }
-        // SQLite passes no file name if it is computed by an expression.
+        // SQLite passes no file name for an ATTACH that computes the name, so that statement cannot be checked.
         guard let first else { return SQLITE_DENY }
         // A plain name is a file on the volume, but a URI can select another VFS. This check also covers VACUUM INTO,
         // which attaches its target file.

@@ -36,7 +36,8 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
         $0.enable(features, counts: counts, isInterrupted: $1)
       }
     } catch { throw SQLError(error, instance, isEnded: owner.isTerminated) }
-    // A new session is opened whenever the instance's attachment is replaced, so an earlier `confine` is repeated.
+    // A new session is opened whenever the instance's attachment is replaced, so the restrictions of an earlier call of
+    // `confine` must be applied to it again.
     if isConfined.load(ordering: .acquiring) { try await confine(thread) }
     return thread
   }
@@ -75,7 +76,8 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     }
     do { return try outcome.get().0 } catch let error as SQLiteError {
       let isEnded = owner.isTerminated
-      // A reader's connections stay open, because the reader will be attached to the new writer's stream.
+      // After fencing, a reader's connections stay open, because the reader will be attached to the new writer's
+      // stream.
       if isEnded || error.isFenced && owner.role == .writer { close() }
       throw SQLError(error, instance, isEnded: isEnded)
     }
@@ -90,7 +92,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
       return try await run(nil, isQuery: false) { session in
         for (done, sql) in batch.enumerated() {
           do throws(SQLiteError) {
-            // Cache the prepared statement only if it repeats.
+            // Cache the prepared statement only if it is the same as the one before it.
             if done > 0, batch[done - 1] == sql { try session.execute(sql) } else { try session.executeOnce(sql) }
           } catch {
             return (done, SQLError(error, name, isEnded: owner.isTerminated))

@@ -135,7 +135,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     old?.storage.close()
   }
 
-  /// Sets the capacity.
+  /// Adapts the capacity bounds to a new capacity, and does nothing if they already contain it.
   ///
   /// A capacity outside the current bounds means that the instance class has changed. Both bounds are then set to that
   /// capacity. The connection limit depends on the bounds, so it changes immediately.
@@ -196,7 +196,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     return connection
   }
 
-  /// How long a statement waits for a reader that does not follow its new writer yet.
+  /// How long a statement waits for this reader to be attached to the new writer after a failover.
   private static let followMilliseconds: UInt64 = 10_000
   /// Waits while this reader is fenced and not yet attached to the new writer, because its storage reads would fail.
   func waitWhileFenced() async {

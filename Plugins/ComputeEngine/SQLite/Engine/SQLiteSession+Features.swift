@@ -22,8 +22,8 @@ extension SQLiteSession {
     let (replay, rowid) = (try TransactionRecord.Replay(request), sqlite3_last_insert_rowid(handle))
     do {
       try transaction {
-        // The hooks refuse commits and detect rollbacks during the replay. If a statement ended the transaction, the
-        // following ones would otherwise commit in autocommit mode, whatever their results.
+        // The hooks refuse commits and detect rollbacks during the replay. Without them, a replayed statement could end
+        // the transaction, and the following ones would then commit regardless of their results.
         let hasEnded = Guarded(false)
         sqlite3_commit_hook(handle, { _ in 1 }, nil)
         sqlite3_rollback_hook(

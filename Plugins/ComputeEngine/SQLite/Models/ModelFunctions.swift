@@ -5,9 +5,9 @@ import CBorealisSQLite
 
 /// The SQL functions of one connection that call models, in batches although SQLite calls them row by row.
 ///
-/// A statement first runs in *gathering passes*, in which the functions collect arguments and return placeholders,
-/// and whose changes are rolled back. The models are called between the passes, without any lock. The last pass then
-/// finds the answers in memory.
+/// A statement first runs in *gathering passes*, in which the functions collect arguments and return placeholders, and
+/// whose changes are rolled back. The models are called between the passes, when the connection holds no lock unless
+/// its client has an open transaction. The last pass then normally finds all answers in memory.
 final class ModelFunctions {
   /// The names of the SQL functions, with the task that each gives to its model.
   static let names: [(name: String, task: ModelTask)] = [
@@ -35,7 +35,7 @@ final class ModelFunctions {
     /// This avoids calling a model while the statement holds the write lock.
     case refusing
   }
-  /// The memory for the inputs and the answers of one statement.
+  /// The maximum number of bytes for the inputs and the answers of one statement.
   private static let bytesMax = 512 << 20
 
   /// Whether the client is a remote application, which may call only the models that set `allowsApplications`.
@@ -78,8 +78,9 @@ final class ModelFunctions {
     guard statement.callsModels, !statement.isPragma, !(statement.isReadOnly && statement.mayCommit) else {
       return try run(body)
     }
-    // Other clients may change the rows between the passes, so the last pass can need answers that were not gathered.
-    // After three attempts, the statement runs in `.calling` mode, which fetches such answers directly.
+    // Other clients may change the rows between the passes, so the last pass can need answers that were not gathered. A
+    // write outside an explicit transaction gets three attempts in `.refusing` mode before it runs in `.calling` mode,
+    // which fetches such answers directly. Any other statement runs in `.calling` mode after gathering once.
     for _ in 0..<3 {
       try gather(statement, run)
       guard !statement.isReadOnly, sqlite3_get_autocommit(connection) != 0 else { break }

@@ -66,7 +66,9 @@ package struct ColumnTest: Hashable, Sendable {
       return holds(order, order, 0, 0)
     }
   }
-  /// Returns whether the relation holds between all numbers of two intervals, which is false for NaN.
+  /// Returns whether the relation holds between every number of the first interval and every number of the second.
+  ///
+  /// The result is false if an interval's bounds are NaN.
   private func holds(_ ownLow: Double, _ ownHigh: Double, _ low: Double, _ high: Double) -> Bool {
     switch relation {
     case .less: ownHigh < low

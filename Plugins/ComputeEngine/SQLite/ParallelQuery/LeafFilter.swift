@@ -4,7 +4,8 @@ import BorealisWire
 /// Removes the rows that a scan certainly rejects from a leaf of a SQLite table, and sets its unused columns to NULL.
 ///
 /// It runs on the storage nodes and does not use the SQLite library. SQLite tests the remaining rows again, so a row is
-/// kept in every case of doubt. The result is a leaf whose cells follow its cell pointers, without trailing zeros.
+/// kept in every case of doubt. In the resulting leaf, the cells directly follow the cell pointers, so that the free
+/// space is at the end of the page and can be left out.
 ///
 /// Source: SQLite's document "Database File Format" (1.6, b-tree pages).
 package struct LeafFilter: PageFilter, Hashable {
@@ -18,7 +19,7 @@ package struct LeafFilter: PageFilter, Hashable {
   /// The tests, in the order of their columns.
   package let tests: [ColumnTest]
 
-  /// Creates a filter that keeps `columns` and the tested columns, or returns nil if any column is beyond `columnsMax`.
+  /// Creates a filter that keeps `columns` and the tested columns, or returns nil if any column is out of range.
   package init?(columns: Set<Int>, tests: [ColumnTest]) {
     let all = columns.union(tests.map(\.column))
     guard all.allSatisfy({ (0..<Self.columnsMax).contains($0) }) else { return nil }
@@ -54,7 +55,9 @@ package struct LeafFilter: PageFilter, Hashable {
     }
     return value
   }
-  /// Returns the size of a value with a serial type, which may exceed any page.
+  /// Returns the size in bytes of a value from its serial type, SQLite's code for the value's data type and length.
+  ///
+  /// The size may exceed that of the page, so the caller must check it.
   @inline(__always) private static func size(of type: UInt64) -> Int {
     type >= 12 ? Int(min(type - 12, 1 << 32) / 2) : type <= 4 ? Int(type) : type == 5 ? 6 : type < 8 ? 8 : 0
   }
@@ -71,7 +74,7 @@ package struct LeafFilter: PageFilter, Hashable {
         return false
       }
       if cells.count > before { starts.append(before) }
-      // The cells of a damaged page can overlap.
+      // The cells of a damaged page can overlap, in which case their copies may not fit in one page.
       guard Self.headerBytes + 2 * starts.count + cells.count <= page.count else { return false }
     }
     Self.appendLeaf(cells, starts, to: &output)

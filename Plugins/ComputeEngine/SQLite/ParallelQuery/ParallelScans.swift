@@ -42,8 +42,8 @@ final class ParallelScans {
       mode == .force || mode == .on && handle.layout.size >= TableScan.bytesMin,
       sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
     else { return try run(statement, body) }
-    // A statement that finishes quickly needs no listing. One run in 256 still gets a listing, because if that shows no
-    // table scan, `mayScan` becomes false and later runs skip `rowsIfShort` too.
+    // A statement that finishes quickly needs no listing. One run in 256 still gets one, because a listing without a
+    // table scan makes `mayScan` false, which saves later runs the cost of `rowsIfShort`.
     if mode == .on, statement.runCount % 256 != 8, let rows = rowsIfShort(statement, with: run) {
       for row in rows { _ = body { row } }
       return

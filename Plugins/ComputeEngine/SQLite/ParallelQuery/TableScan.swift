@@ -16,7 +16,7 @@ final class TableScan {
     /// The reply and the bytes of each page in it, once the first leaf has been read.
     var reply: (bytes: [UInt8], images: [Range<Int>])?
   }
-  /// The minimum estimated size of a table that is filtered.
+  /// The minimum estimated size of a table that is filtered, unless the scan is forced.
   static let bytesMin: UInt64 = 32 << 20
   /// The most requests in flight, and the most pages of other tables that a request spans between two leaves.
   private static let (windowMax, gapMax): (Int, UInt64) = (32, 8)
@@ -28,7 +28,7 @@ final class TableScan {
   private var levels: [ArraySlice<UInt64>] = []
   private var upcoming: [(page: UInt64, id: PageID)] = []
   private var runs: [Run] = []
-  /// The number of requests in flight, which begins small because a statement with LIMIT may end early.
+  /// The current limit on requests in flight, which begins small because a statement with LIMIT may end early.
   private var window = 2
   private(set) var counts = ParallelQueryCounts()
 

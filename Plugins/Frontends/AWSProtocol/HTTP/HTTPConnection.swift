@@ -14,7 +14,8 @@
       case responding
       /// The last response is being sent.
       ///
-      /// Input is discarded, because an immediate close could make the client lose the response.
+      /// Input is still read and discarded for a short time. Closing a socket with unread input resets the connection,
+      /// which could make the client lose the response.
       case closing
     }
 
@@ -103,7 +104,7 @@
       reservedBytes += buffer.readableBytes
       let total = shared.bodyBytes.add(buffer.readableBytes, ordering: .relaxed).newValue
       guard reservedBytes <= shared.limits.bodyBytes else { return refuse(bodyTooLarge) }
-      // Small requests still get through while large ones use up the limit.
+      // A body of at most `headBytes` is exempt from the total limit, so that large requests cannot block small ones.
       guard total <= shared.limits.totalBodyBytes || reservedBytes <= shared.limits.headBytes else {
         return refuse(Self.busy("\(shared.limits.totalBodyBytes >> 20) MiB of requests in progress"))
       }

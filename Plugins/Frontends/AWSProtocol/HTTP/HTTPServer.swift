@@ -78,7 +78,8 @@
     private static func configure(_ channel: any Channel, _ shared: Shared, _ tls: (() -> (any TLSFilter)?)?) throws {
       let count = shared.connections.add(1, ordering: .relaxed).newValue
       channel.closeFuture.whenComplete { _ in shared.connections.subtract(1, ordering: .relaxed) }
-      // A few connections beyond the limit get an error message. All others are closed at once.
+      // Up to 64 connections beyond the limit are accepted to receive an error message. Further ones are closed at
+      // once.
       guard count <= shared.limits.connections + 64 else { throw ChannelError.operationUnsupported }
       let session = tls?()
       guard tls == nil || session != nil else { throw ChannelError.operationUnsupported }

@@ -23,7 +23,7 @@
 
   /// Checks a parsed request against a shape of AWS's service model, and converts its values to the model's types.
   ///
-  /// Messages name members but never repeat their values, which may be passwords.
+  /// Error messages name members but never repeat their values, which may be passwords.
   struct InputReader {
     private let model: ServiceModel
     /// Whether the request uses AWS's Query protocol, in which scalars are text and list elements are numbered members.

@@ -10,9 +10,10 @@
   /// A pooler in front of one endpoint, and the private route through which it reaches the endpoint's instances.
   ///
   /// The pooler has one *pool* of server connections for each pair of a database and a role. The route makes new server
-  /// connections wait while there is no instance, at the connection limit, and during a *hold*, which drains the server
-  /// connections before a planned change such as a failover. The pooler itself is never told to pause. A pause could
-  /// abort one of its logins to a server, after which the pooler would reject its clients until another login succeeds.
+  /// connections wait in three cases: while the endpoint has no instance, while the connection limit is reached, and
+  /// during a *hold*, which drains the server connections before a planned change such as a failover. The pooler itself
+  /// is never told to pause. A pause could abort one of its logins to a server, after which the pooler would reject its
+  /// clients until another login succeeds.
   final class PooledEndpoint: Sendable {
     /// The server connections that no pool gets, so that logins and cancellations never wait.
     private static let spareConnections = 3
@@ -43,7 +44,7 @@
     private let limitQuery: String
     private let state: Guarded<State>
 
-    /// Starts the route and the pooler, which has one server connection until the first `review`.
+    /// Starts the route and the pooler, whose connection limit is first computed by `review`.
     init(_ endpoint: ClusterEndpoint, of cluster: Cluster, _ proxy: any ConnectionProxy, _ settings: ProxySettings)
       async throws(ProxyError)
     {
@@ -131,7 +132,8 @@
     func update(isHeld: () -> Bool) async {
       let isChanged = state.withLock { state in
         guard state.isHeld != isHeld() else { return false }
-        // The next instance may have another limit.
+        // After the hold, the endpoint may route to an instance with another connection limit, so query the limit
+        // again.
         (state.isHeld, state.offered.until) = (!state.isHeld, .zero)
         return true
       }

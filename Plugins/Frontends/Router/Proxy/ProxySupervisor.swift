@@ -27,7 +27,7 @@
       var discarded: [String: (state: String, at: Instant)] = [:]
       var problem: String?
       var tasks: [Task<Void, Never>] = []
-      /// The last change that was begun; the next one waits for it.
+      /// The change that was queued last, for which the next change waits.
       var lastChange: Task<Void, Never>?
 
       /// The roles whose session state a pooler has discarded in the last hour, and that still lack session pooling.
@@ -61,7 +61,7 @@
 
     /// Starts, changes or removes the proxy.
     ///
-    /// Clients are disconnected only if it is removed, or if an address, the mode or `requiresIAM` changes.
+    /// Clients are disconnected only if the proxy is removed, or if an address, the mode or `requiresIAM` changes.
     ///
     /// If the new settings fail and `isRequired` is true, the call restores the earlier settings and throws. If
     /// `isRequired` is false, the status shows the failure, and the supervisor tries the new settings again every
@@ -78,9 +78,10 @@
       if let failure { throw failure }
     }
     package func stop() async { try? await apply(nil, isRequired: false) }
-    /// Returns when each pooler that runs has the current settings, access rules and certificates.
+    /// Gives each running pooler the current settings, access rules and certificates, and waits until it uses them.
     ///
-    /// A pooler that has exited admits no client, and is restarted with the current settings, rules and certificates.
+    /// A pooler that has exited causes no error, because it admits no client until it is restarted with the current
+    /// settings, rules and certificates.
     package func reload() async throws(ProxyError) {
       let outcome = await withTimeout(milliseconds: 10_000) { [self] in
         await serialized { [self] in await configure() }
@@ -163,7 +164,7 @@
     private func review(_ endpoint: ClusterEndpoint, _ settings: ProxySettings) async throws(ProxyError) {
       let pooled = try await running(endpoint, settings)
       await applyHolds()
-      // Without a reader, both pools connect to the writer.
+      // Without a reader, the poolers of both endpoints connect to the writer, so each gets half of this host's share.
       let isShared = settings.readerPort != nil && cluster.reader.targets.contains { $0.role == .writer }
       let share = Double(settings.maxConnectionsPercent) / 100 / Double(max(1, peers.count())) / (isShared ? 2 : 1)
       let outcome = await withTimeout(milliseconds: 3000) { () -> Result<Void, ProxyError> in
