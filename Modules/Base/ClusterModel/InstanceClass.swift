@@ -27,9 +27,9 @@ public struct InstanceClass: Hashable, Sendable, CustomStringConvertible {
 extension InstanceClass {
   /// One processor, 256 MiB; for tests and for many clusters on one machine.
   public static let localSmall = InstanceClass("local.small", processors: 1, memory: .mebibytes(256))
-  /// One GiB.
+  /// Two processors, 1 GiB.
   public static let localMedium = InstanceClass("local.medium", processors: 2, memory: .gibibytes(1))
-  /// Four GiB.
+  /// Four processors, 4 GiB.
   public static let localLarge = InstanceClass("local.large", processors: 4, memory: .gibibytes(4))
   /// Two processors, 4 GiB.
   public static let t4gMedium = InstanceClass("db.t4g.medium", processors: 2, memory: .gibibytes(4))
@@ -79,8 +79,8 @@ public struct InstanceCapacity: Hashable, Comparable, Sendable, CustomStringConv
   }
   /// Creates a capacity from Aurora capacity units, rounded down to a multiple of 0.5 between 0 (paused) and 256.
   ///
-  /// Source: Aurora user guide, "Using Aurora Serverless v2": one ACU is about 2 GiB of memory with the processor that
-  /// goes with it; the r6g classes have 8 GiB for each processor.
+  /// Source: Aurora user guide, "Using Aurora Serverless v2": one ACU is about 2 GiB of memory with a corresponding
+  /// share of CPU. Borealis uses the ratio of the r6g classes, which have one processor for every 8 GiB.
   public init(acu: Double) {
     let halves = UInt64(max(0, min(256, acu)) * 2)
     self.init(memory: .gibibytes(halves), processors: Double(halves) / 8)

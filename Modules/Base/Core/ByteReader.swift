@@ -4,7 +4,7 @@
 public struct ByteReader {
   /// All the bytes of the structure.
   public let bytes: UnsafeRawBufferPointer
-  /// The next byte to read.
+  /// The position of the next byte to read.
   public private(set) var offset: Int
   /// The name of the structure in error messages.
   public let structure: StaticString
@@ -49,7 +49,7 @@ public struct ByteReader {
     guard n <= remaining / max(1, itemSize) else { throw DecodeError(.invalidField, structure, offset: at) }
     return n
   }
-  /// Refuses bytes after the end of the structure.
+  /// Throws if any bytes remain unread; call it after reading the last field of the structure.
   public func finish() throws(DecodeError) {
     guard remaining == 0 else { throw DecodeError(.trailingBytes, structure, offset: offset) }
   }

@@ -10,7 +10,7 @@ public struct LSN: Hashable, Comparable, Sendable, CustomStringConvertible {
   @inlinable public static var zero: LSN { LSN(0) }
   /// Above every record that can exist.
   @inlinable public static var max: LSN { LSN(.max) }
-  /// The LSN `count` records later; saturates.
+  /// Returns the LSN that is higher by `count`, or `.max` if the sum overflows.
   @inlinable public func advanced(by count: UInt64) -> LSN {
     let (sum, overflow) = value.addingReportingOverflow(count)
     return LSN(overflow ? .max : sum)
@@ -88,7 +88,7 @@ public struct ObjectID: Hashable, Comparable, Sendable, CustomStringConvertible 
   public let value: UInt64
   /// Creates an object identity from its number.
   @inlinable public init(_ value: UInt64) { self.value = value }
-  /// The volume's own catalog of extents and protection groups; callers never write to it.
+  /// The volume's own catalog of extents and protection groups; the volume's users never write to it.
   @inlinable public static var catalog: ObjectID { ObjectID(0) }
   /// Orders by number.
   @inlinable public static func < (lhs: ObjectID, rhs: ObjectID) -> Bool { lhs.value < rhs.value }
@@ -131,7 +131,7 @@ public struct ProtectionGroupID: Hashable, Comparable, Sendable, CustomStringCon
 ///
 /// A segment is therefore named by its group and its node.
 public struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
-  /// The number; fits 31 bits.
+  /// The number, which is below 2^31.
   public let value: UInt32
   /// Creates a node identity from its number.
   @inlinable public init(_ value: UInt32) { self.value = value }

@@ -12,7 +12,7 @@ package struct LZ4: Sendable {
   private static let (matchMargin, literalMargin) = (12, 5)
   private static let hashBits: UInt32 = 12
 
-  /// The last position of each hash of four bytes.
+  /// For each hash value, the latest input offset at which four bytes with that hash were seen.
   private var positions = [UInt16](repeating: 0, count: 1 << hashBits)
 
   package init() {}
@@ -102,11 +102,11 @@ package struct LZ4: Sendable {
     }
   }
 
-  /// Returns the size of a block's contents, or nil if the block is malformed or they exceed `limit`.
+  /// Returns the decompressed size of a block, or nil if the block is malformed or that size exceeds `limit`.
   package static func size(of block: UnsafeRawBufferPointer, limit: Int) -> Int? {
     walk(block, limit: limit, literals: { _, _, _ in }, match: { _, _, _ in })
   }
-  /// Decompresses a block, and returns the size of its contents, or nil if it is malformed or they do not fit.
+  /// Decompresses a block, and returns the size of its contents, or nil for a malformed block or too small an `output`.
   ///
   /// The bytes of `output` after the contents are undefined.
   package static func decompress(_ block: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer) -> Int? {

@@ -63,8 +63,9 @@ package struct TimeZoneRules: Hashable, Sendable {
 
   /// Returns the moments at which the zone's clocks show `clock`, in ascending order.
   ///
-  /// The result is empty if the clocks skip that time, as when daylight saving time begins. It has two moments if the
-  /// clocks show that time twice, as when daylight saving time ends.
+  /// `clock` is a local date and time, converted to seconds as if it were UTC. The result is empty if the clocks skip
+  /// that time, as when daylight saving time begins. It has two moments if the clocks show that time twice, as when
+  /// daylight saving time ends.
   func moments(showing clock: Int) -> [Int] {
     let offsets = Set([-86_400, 0, 86_400].map { offset(clock + $0).seconds })
     return offsets.filter { offset(clock - $0).seconds == $0 }.map { clock - $0 }.sorted()

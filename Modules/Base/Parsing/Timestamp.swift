@@ -71,7 +71,9 @@ package struct Timestamp: Sendable {
     return written.signedSeconds.flatMap { abs($0) <= 18 * 3600 ? .fixed($0) : nil }
   }
 
-  /// Resolves a time with an abbreviation, whose meaning in the local zone takes precedence.
+  /// Returns the moment for a clock time that is given with a zone abbreviation such as CET.
+  ///
+  /// If the local zone uses the abbreviation, its offset there takes precedence over the one in `abbreviations`.
   private static func moment(showing clock: Int, _ abbreviation: Substring, _ local: TimeZoneRules)
     throws(TimestampError) -> Int
   {

@@ -19,7 +19,8 @@ package struct Program: Sendable {
   package var group: ResourceGroup?
   /// The descriptors of its standard input, output and error.
   ///
-  /// For nil, it reads `/dev/null`, and its output goes to the `onLine` callback of `ChildProcess`.
+  /// Without an `input`, the program reads `/dev/null`. If `files` is nil, its output goes to the `onLine` callback of
+  /// `ChildProcess`.
   package var files: (input: Int32?, output: Int32, error: Int32)?
   /// Whether it keeps the terminal of this process, instead of leading a session of its own.
   package var keepsTerminal = false
@@ -121,7 +122,7 @@ package final class ChildProcess: Sendable {
     guard code == 0 else { return }
     _ = borealis_await_end(pid)
     state.withLock { $0.isStarted = false }
-    // Reaping allows the PID to be reused, so `signal` must be disabled first.
+    // Reaping allows the PID to be reused, so `isStarted` was cleared first, which keeps `signal` from using the PID.
     let status = borealis_reap(pid)
     let ending: Ending = status >= 256 ? .killed(status - 256) : .exited(status)
     onEnd(pid, ending)
@@ -196,8 +197,8 @@ package final class ChildProcess: Sendable {
       }
       if rest.count > lineMax {
         onLine(String(decoding: rest, as: UTF8.self))
-        // In a server's log, a leading tab marks a continuation line. The next part gets a tab, because a database
-        // client could otherwise have a long statement logged whose next part looks like a new log entry.
+        // The next part begins with a tab, which marks a continuation line in a database server's log. Without the tab,
+        // a client could forge a log entry by placing its text at this point of a long statement that is logged.
         rest = [9]
       }
     }

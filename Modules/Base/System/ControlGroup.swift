@@ -15,7 +15,8 @@ package struct ControlGroup: Sendable {
       guard path.utf8.count > mountPoint.utf8.count else { return [self] }
       return [self] + Directory(path: Files.parent(of: path), mountPoint: mountPoint, isUnified: isUnified).ancestry
     }
-    /// Returns the numbers in a file, or an empty array if the file begins with `max` or `-1` or does not exist.
+    /// Returns the numbers in a file, or none if the file is missing or begins with `max` or `-1`, which mean
+    /// unlimited.
     fileprivate func numbers(in file: String) -> [UInt64] {
       let words = Files.text(of: "\(path)/\(file)")?.split(whereSeparator: \.isWhitespace) ?? []
       return words.first.flatMap { UInt64($0) } == nil ? [] : words.compactMap { UInt64($0) }
@@ -41,6 +42,7 @@ package struct ControlGroup: Sendable {
   package init(membership: String, mounts: String) {
     cpu = Self.directory(of: "cpu", membership, mounts)
     memory = Self.directory(of: "memory", membership, mounts)
+    // cgroup v1 shows the absence of a memory limit as a number close to 2^63, which the filter removes.
     memoryBound = memory?.ancestry.flatMap { group in
       (group.isUnified ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"]).flatMap(group.numbers)
         .filter { $0 < 1 << 60 }.map { (bytes: $0, group: group) }
@@ -76,7 +78,9 @@ package struct ControlGroup: Sendable {
   package var memoryLimit: UInt64? { memoryBound?.bytes }
   /// The CPU limit as a number of processors, or nil if there is none.
   package var processorLimit: Double? { cpuBound?.processors }
-  /// Returns the bytes below the memory limit that are free or hold inactive file pages, or nil without a limit.
+  /// Returns how many more bytes can be used before the memory limit is reached, or nil without a limit.
+  ///
+  /// Inactive pages of the file cache count as available, because the kernel can drop them.
   package func availableMemoryBytes() -> UInt64? {
     guard let (limit, group) = memoryBound,
       let used = group.numbers(in: group.isUnified ? "memory.current" : "memory.usage_in_bytes").first

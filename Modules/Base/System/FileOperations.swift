@@ -6,7 +6,7 @@ package typealias Files = FileOperations<SystemError>
 
 /// Operations that replace small files durably, and that control the owners and modes of directories.
 ///
-/// All calls block.
+/// All calls block. The functions that read a file stop without an error once they have at least `bytesMax` bytes.
 package enum FileOperations<Failure: SystemFailure> {
   /// Returns the message for an `errno` value.
   package static func reason(_ code: Int32 = errno) -> String { String(cString: strerror(code)) }
@@ -144,8 +144,9 @@ package enum FileOperations<Failure: SystemFailure> {
   ///
   /// If the directory belonged to another user, its files are removed.
   ///
-  /// Root writes a server's files in such a directory. If the server's OS user could place a link there, it could make
-  /// root overwrite any file. So could a database superuser, who can run programs as that OS user.
+  /// A process that runs as root writes a database server's files in such a directory. If the server's OS user could
+  /// place a link there, that user could make root overwrite any file. So could a database superuser, who can run
+  /// programs as that OS user.
   package static func makeOwnDirectory(_ path: String) throws(Failure) {
     var status = stat()
     if lstat(path, &status) == 0, status.st_uid != geteuid() {
@@ -219,8 +220,8 @@ package enum FileOperations<Failure: SystemFailure> {
   }
   /// Appends a line to a log that only its owner can read.
   ///
-  /// A full log is first renamed to `PATH.1`, which replaces the previous one. After an error the line is dropped,
-  /// because logging must not stop the caller.
+  /// If the line would make the log exceed `bytesMax`, the log is first renamed to `PATH.1`, replacing any file of that
+  /// name. After an error the line is dropped, because logging must not stop the caller.
   package static func append(_ line: String, to path: String, bytesMax: Int) {
     let bytes = Array((line + "\n").utf8)
     var status = stat()
@@ -282,7 +283,7 @@ package enum FileOperations<Failure: SystemFailure> {
   /// Root removes trees that a server's user can modify. Each entry is therefore removed through the descriptor of its
   /// directory, so that replacing a directory with a symbolic link cannot redirect the removal.
   package static func removeAll(_ path: String) { remove(path, in: AT_FDCWD, levelsLeft: 512) }
-  /// `levelsLeft` bounds the stack and the number of open descriptors.
+  /// Removes an entry of `parent` recursively; `levelsLeft` bounds the stack and the number of open descriptors.
   private static func remove(_ name: String, in parent: Int32, levelsLeft: Int) {
     var status = stat()
     guard fstatat(parent, name, &status, AT_SYMLINK_NOFOLLOW) == 0, levelsLeft > 0 else { return }

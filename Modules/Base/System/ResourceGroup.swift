@@ -1,7 +1,7 @@
 /// A control group that limits the CPU and the memory of one database server.
 ///
-/// Groups exist only below the group in which this process has started, shown as `OWN` here. That group must be
-/// *delegated*, which means that this process may manage it.
+/// This type creates groups only below the group in which this process (or its API service) has started, shown as `OWN`
+/// here. That group must be *delegated*, which means that this process may manage it.
 ///
 ///     OWN/main/                       this process, with the storage nodes and the page caches
 ///     OWN/server-CLUSTER.INSTANCE/    the processes of one server
@@ -50,8 +50,9 @@ package struct ResourceGroup: Equatable, Sendable {
       guard mkdir("\(path)/\(mainName)", 0o755) == 0 || errno == EEXIST else {
         throw SystemError(.file, path, "cannot create a control group: \(Files.reason())")
       }
-      // With cgroup v2, a group that distributes resources must have no process of its own. The error of a move is
-      // ignored, because the process may have exited. If a process does remain, enabling the controllers below fails.
+      // With cgroup v2, a group that distributes resources must have no process of its own, so all processes are moved
+      // to `main`. The error of a move is ignored, because the process may have exited. If a process does remain,
+      // enabling the controllers below fails.
       for pid in Files.text(of: path + "/cgroup.procs")?.split(separator: "\n") ?? [] {
         try? write(String(pid), to: "\(path)/\(mainName)/cgroup.procs")
       }
@@ -72,7 +73,7 @@ package struct ResourceGroup: Equatable, Sendable {
   /// Returns the group for a server without creating it (see `prepare()`), or nil if nothing has been delegated.
   package static func named(_ name: String) -> ResourceGroup? {
     guard var group = delegation.withLock({ $0.root }) else { return nil }
-    // The prefix keeps a name such as `cpu.max` apart from the files of the kernel.
+    // Without the prefix, the group of an instance `max` in a cluster `cpu` would collide with the kernel's `cpu.max`.
     group.cpu.path += "/server-" + name
     group.memory.path += "/server-" + name
     return group

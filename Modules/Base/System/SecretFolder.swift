@@ -17,10 +17,12 @@ package struct SecretFolder: Equatable, Sendable {
 
   /// Whether the folder has a data key.
   package var isEncrypted: Bool { isMaintained || Files.exists(keyPath) }
-  /// Whether this process keeps the data key in memory.
+  /// Whether this process keeps the wrapped data key in memory.
   package var isMaintained: Bool { Self.maintained.withLock { $0[path] != nil } }
 
-  /// Returns the wrapped data key, and writes it again if the folder is maintained and the file was changed.
+  /// Returns the wrapped data key, or nil if the folder has none.
+  ///
+  /// If the folder is maintained and the key file differs from the key in memory, the file is written again.
   package func envelope() throws(SystemError) -> [UInt8]? {
     let found = Files.text(of: keyPath).flatMap { [UInt8](hexDigits: $0.prefix { !$0.isNewline }) }
     if let known = Self.maintained.withLock({ $0[path] }) {
@@ -62,7 +64,7 @@ package struct SecretFolder: Equatable, Sendable {
   package func sealed(_ text: String) throws(SystemError) -> String {
     try cipher().map { Self.seal(text[...], with: $0) + "\n" } ?? text
   }
-  /// Returns the plaintext of what is stored in `file`.
+  /// Returns the plaintext of `stored`, which was read from `file`; the path is used only in errors.
   package func opened(_ stored: String, from file: String) throws(SystemError) -> String {
     guard stored.hasPrefix(Self.mark) else { return stored }
     guard let text = try cipher().flatMap({ Self.open(stored.prefix { !$0.isNewline }, with: $0) }) else {

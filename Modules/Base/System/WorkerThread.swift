@@ -50,17 +50,18 @@ package final class WorkerThread: @unchecked Sendable {
   /// Prevents the calling thread from preempting the thread that wakes it, on Linux only.
   ///
   /// If six storage nodes run in the writer's process, the thread that sends a batch wakes the flush thread of each. If
-  /// the first flush threads preempt the sender, the remaining flush threads are woken late. On two cores, this setting
-  /// reduces the sender's time from 90 to 44 us, and a single client's commit latency from 1.29-1.43 to 1.14-1.34 times
-  /// the lowest possible latency.
+  /// the first flush threads preempt the sender, the remaining flush threads are woken late. In a measurement on two
+  /// cores, this setting reduced the time to send a batch from 90 to 44 us, and a single client's commit latency by
+  /// about a tenth.
   package static func useBatchScheduling() {
-    // A failure costs speed only.
+    // A failure is ignored, because the setting only affects speed.
     _ = borealis_schedule_as_batch()
   }
 
   /// Detaches a thread that was not joined, so that its stack is freed when it exits.
   ///
-  /// Otherwise each thread would leak 8 MiB of address space and about 100 KiB of memory, until none can be created.
+  /// Otherwise each thread would leak 8 MiB of address space and about 100 KiB of memory, until no further thread can
+  /// be created.
   deinit {
     if isJoined { return }
     #if canImport(Darwin)

@@ -60,7 +60,7 @@ public struct Threshold: Hashable, Sendable, CustomStringConvertible {
   }
   /// Whether `set` holds enough of the members.
   @inlinable public func isMet(by set: MemberSet) -> Bool { set.intersection(members).count >= count }
-  /// `4/ABCDEF`.
+  /// A text such as `4/ABCDEF`, which means any four of the members A to F.
   public var description: String { "\(count)/\(members)" }
 }
 
@@ -107,9 +107,10 @@ public struct QuorumRule: Hashable, Sendable, CustomStringConvertible {
 
 /// The members and quorum rules of one protection group at one membership epoch.
 ///
-/// In a transition, `pending` is the rule that will replace `rule`. Commits and recoveries need only `rule` until the
-/// new members have caught up. In the next membership epoch, the *handover*, `rule` is the new rule, `pending` is the
-/// old rule, and commits need both. The epoch after the handover removes the old rule (protocol §8).
+/// In a transition, `pending` is the rule that will replace `rule`, and commits and recoveries need only `rule`. When
+/// the new members have caught up, the next membership epoch begins, the *handover*. In it, `rule` is the new rule,
+/// `pending` is the old rule, and commits and recoveries need both. The epoch after the handover removes the old rule
+/// (protocol §8).
 public struct GroupConfiguration: Hashable, Sendable {
   /// The most members a configuration can name (old and new ones during a transition).
   public static let membersMax = 16
@@ -129,7 +130,7 @@ public struct GroupConfiguration: Hashable, Sendable {
   /// The LSN that each new member must reach before the handover.
   ///
   /// It is the PGCL at the start of the transition. A recovery during the transition replaces it with the group's last
-  /// recovered LSN. During a handover, it is `.max`.
+  /// recovered LSN. The special value `.max` marks the configuration as a handover.
   public var hydrationTarget: LSN
   /// The number of protection groups in the volume.
   ///
@@ -163,7 +164,7 @@ public struct GroupConfiguration: Hashable, Sendable {
   public func isWriteQuorum(_ set: MemberSet) -> Bool {
     rule.isWriteQuorum(set) && (pending?.isWriteQuorum(set) ?? true)
   }
-  /// Whether `set` is a read quorum now: of the rule in force only.
+  /// Whether `set` is a read quorum of `rule`; `pending` is not considered, even in a handover.
   public func isReadQuorum(_ set: MemberSet) -> Bool { rule.isReadQuorum(set) }
   /// Returns whether this configuration supersedes `other`, comparing `proposedBy` first and then `epoch`.
   ///

@@ -42,9 +42,9 @@ public struct TruncationList: Hashable, Sendable {
 
 /// Specifies which records a segment applies to pages, and which old page versions it must keep.
 ///
-/// Reads apply a record only if its LSN lies in one of the `visible` intervals. The version visible at each pin, and
-/// every version at or above `floor`, must be kept. A retention replaces any retention with a lower `epoch`, or with
-/// the same `epoch` and a lower `sequence`.
+/// Reads apply a record only if its LSN lies in one of the `visible` intervals, which by default cover all LSNs. The
+/// version visible at each pin, and every version at or above `floor`, must be kept. A retention replaces any retention
+/// with a lower `epoch`, or with the same `epoch` and a lower `sequence`.
 public struct Retention: Hashable, Sendable {
   /// The volume epoch; a retention with a higher one replaces this one completely.
   public var epoch: VolumeEpoch

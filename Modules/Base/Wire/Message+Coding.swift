@@ -1,6 +1,6 @@
 public import BorealisCore
 
-// The envelope's fields, each preceded by its byte offset:
+// Every message begins with a header, the *envelope*. These are its fields, each preceded by its byte offset:
 // 0 magic "BRL1" | 4 version | 5 kind | 6 zero u16 | 8 length | 12 crc32c(0..<12, 16..<length) | 16 volume
 // | 24 sender | 32 volume epoch | 36 group | 40 membership epoch | 44 opening | 48 body.
 
@@ -213,7 +213,8 @@ extension Message {
   ///
   /// Records inside a batch are checked by `RecordBatch.forEach`.
   ///
-  /// - Parameter verifying: false only where the bytes never left this process: skips the checksum of the envelope.
+  /// - Parameter verifying: Whether to verify the message's checksum. Pass false only if the bytes never left this
+  ///   process.
   public static func decode(
     _ bytes: [UInt8], verifying: Bool = true
   ) throws(DecodeError) -> (header: MessageHeader, message: Message) {
@@ -226,7 +227,7 @@ extension Message {
     }
   }
 
-  /// Reads and checks the envelope of the message that fills the reader.
+  /// Reads and checks the envelope; `r` must contain exactly one whole message.
   static func decodeEnvelope(
     from r: inout ByteReader, verifying: Bool
   ) throws(DecodeError) -> (header: MessageHeader, kind: UInt8) {

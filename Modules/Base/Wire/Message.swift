@@ -16,7 +16,9 @@ public struct MessageHeader: Hashable, Sendable {
   public var group: ProtectionGroupID
   /// The sender's membership epoch of the group (0 where it knows none).
   public var membershipEpoch: MembershipEpoch
-  /// The ID of the recovery that owns the volume epoch, as known to the sender.
+  /// The random ID of the attempt that opened the volume at `volumeEpoch`, as known to the sender.
+  ///
+  /// It distinguishes two recoveries that have chosen the same epoch.
   public var opening: OpeningID
   /// Creates an envelope.
   public init(
@@ -133,7 +135,7 @@ public struct SegmentStatus: Hashable, Sendable {
   }
 }
 
-/// A page image that is copied to a new segment.
+/// A page image that a page copy transfers to another segment.
 public struct PageVersion: Hashable, Sendable {
   /// The page.
   public var page: PageID
@@ -170,7 +172,9 @@ public enum RejectReason: UInt8, Hashable, Sendable {
   case staleMembershipEpoch = 2
   /// The node holds no such segment (or is not, or no longer, a member).
   case noSuchSegment = 3
-  /// The node's log is at its limit; try again later.
+  /// The node cannot serve the request yet, for example because its log is at its limit; try again later.
+  ///
+  /// It is also the reply to a retransmitted page read on which the node is still working.
   case busy = 4
   /// The node's disk is full.
   case diskFull = 5
@@ -244,7 +248,7 @@ public enum Message: Hashable, Sendable {
   case configured(GroupConfiguration)
   /// Asks a node to adopt a `Retention`, which lists the page versions to keep, if that supersedes its own.
   case retain(Retention)
-  /// Node to writer: a retention at least as new is durable here.
+  /// Confirms that the node has durably stored the requested `Retention` or a newer one.
   case retained(Retention)
 
   // MARK: Node to node
@@ -275,20 +279,20 @@ public enum Message: Hashable, Sendable {
   case attach
   /// Confirms that the stream starts above `vdl`, with the groups and their tails at that LSN.
   ///
-  /// The writer retains the read points from `lowest` on for as long as the reader keeps reporting.
+  /// The writer retains the read points from `lowest` on until the subscription ends or expires.
   case attached(vdl: LSN, lowest: LSN, tails: [GroupTail], configurations: [GroupConfiguration])
   /// Writer to reader: records of one or more groups in LSN order, as they are sent to storage, and the VDL.
   case stream(vdl: LSN, RecordBatch)
   /// Writer to reader: VDL has advanced.
   case vdlAdvanced(vdl: LSN)
-  /// Reports a reader's lowest open read point and its applied LSN to the writer.
+  /// Reports a reader's lowest open read point and its applied VDL to the writer.
   ///
   /// If `applied` is 0 and `lowest` is not, `lowest` is a read point that has expired but is still in use. It no longer
   /// holds back the PGMRPL. The report only lets the writer postpone freeing pages that the reader may need.
   case readPoint(lowest: LSN, applied: LSN)
   /// Ends a reader's subscription.
   ///
-  /// From the writer, it means that the registration has expired or the stream is lost, so the reader must attach
+  /// From the writer, it means that the subscription has expired or the stream is lost, so the reader must attach
   /// again. From a reader, it means that the reader is stopping and its read points can be released.
   case detached
   /// Writer to reader: these configurations are new.

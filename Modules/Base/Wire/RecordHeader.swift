@@ -17,8 +17,9 @@ public enum RecordKind: UInt8, Sendable, Hashable {
 public struct RecordHeader: Hashable, Sendable {
   /// Bytes of the header on the wire and in the log; the payload follows.
   public static let encodedSize = 80
-  /// The size of the largest record: a header and twice the largest page (64 KiB), to allow for a delta's range
-  /// headers.
+  /// The size of the largest record, which is a header plus twice the largest page size of 64 KiB.
+  ///
+  /// A delta can be larger than its page, because it also stores the offset and length of each changed byte range.
   public static let encodedSizeMax = 80 + 2 * 65536
 
   /// Position in the volume's order.
@@ -45,7 +46,10 @@ public struct RecordHeader: Hashable, Sendable {
   public var timestamp: UInt64
   /// Bytes of payload after the header.
   public var payloadSize: Int
-  /// Whether the payload is a `CompressedImage`; the kind is `delta` then.
+  /// Whether the payload is a `CompressedImage`.
+  ///
+  /// Such a record replaces the whole page, although its kind is `delta`. Its payload begins with a marker that
+  /// distinguishes it from an ordinary delta.
   package var isCompressed = false
 
   /// Creates a header.
