@@ -22,7 +22,7 @@ final class Activities: Sendable {
     get { state.withLock { $0.change?.text } }
     set { state.withLock { $0.change = newValue.map { Entry(text: $0, since: SystemClock.now) } } }
   }
-  /// The current step of an operation that consists of several changes.
+  /// The current step of an operation that consists of several changes, such as patching the instances one by one.
   var step: String? {
     get { state.withLock { $0.step?.text } }
     set { state.withLock { $0.step = newValue.map { Entry(text: $0, since: SystemClock.now) } } }

@@ -27,7 +27,8 @@ public struct Backup: ClusterPart {
   public var window: Duration
   /// The longest time that a commit waits before it is sent to the destination.
   ///
-  /// While the destination keeps up, this is the recovery point objective for the loss of all copies of the volume.
+  /// If all copies of the volume are lost, the backup lacks the commits of about this much time, provided that the
+  /// destination has kept up.
   public var interval = Duration.seconds(5)
   /// The destinations of backups from which the volume was cloned or restored.
   ///
@@ -36,9 +37,10 @@ public struct Backup: ClusterPart {
   public var sources: [BackupDestination] = []
   /// Whether the backup is turned on.
   public var isOn = true
-  /// Called when a writer starts and when the cluster stops; it may block.
+  /// Receives the identifier of the backup history, if that is known, and after a stop the volume's last LSN.
   ///
-  /// It receives the identifier of the backup history, if that is known, and after a stop the volume's last LSN.
+  /// It is called when a writer starts and when the cluster stops, and may block. A cluster directory saves these
+  /// values for commands that use the backup while the cluster is not running.
   package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
   /// Lets tests change settings of the archiver that have no public option.
   package var adjust: @Sendable (inout ArchiverSettings) -> Void = { _ in }

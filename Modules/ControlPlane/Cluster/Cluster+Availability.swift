@@ -10,13 +10,14 @@ import BorealisWire
 package struct WriterProgress: Hashable, Sendable {
   package var epoch: UInt64
   package var vdl: UInt64
-  /// Whether a write quorum of storage nodes runs, which is assumed while a paused cluster has no open volume.
+  /// Whether a write quorum of storage nodes runs, which is assumed until a paused cluster has reopened its volume.
   package var isReady: Bool
   /// Whether any commit waits for the storage nodes.
   package var hasWaitingCommits: Bool
   /// Whether the cluster is pausing, paused or resuming.
   ///
-  /// A pause reopens the volume, so a new `epoch` in this state does not indicate a failover.
+  /// Pausing closes the volume and opens it again, which raises the volume epoch, so a new `epoch` in this state does
+  /// not indicate a failover.
   package var isPaused = false
 
   package init(epoch: UInt64, vdl: UInt64, isReady: Bool, hasWaitingCommits: Bool) {
@@ -41,6 +42,9 @@ extension Cluster {
   }
 
   /// Returns each machine whose loss would leave some protection group without a quorum; nil if all nodes are local.
+  ///
+  /// Each group needs a quorum both for commits and for recovery. If a group already lacks one, all machines are
+  /// returned.
   func criticalMachines(_ reports: [NodeReport], _ groups: [GroupConfiguration], now: Instant) -> [String]? {
     var usable: [NodeID: (machine: String, report: NodeReport)] = [:]
     var all: Set<String> = []

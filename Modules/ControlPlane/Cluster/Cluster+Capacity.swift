@@ -65,8 +65,8 @@ extension Cluster {
   }
   /// The time until the next measurement, in nanoseconds.
   ///
-  /// An idle cluster is measured only once per second, unless an instance could still grow and so has to notice new
-  /// load quickly.
+  /// An idle cluster is measured once per second. If a running instance could still grow, new load has to be noticed
+  /// sooner, so the cluster is measured twice per second, or at the usual interval while clients are connected.
   private var nextMeasuringInterval: UInt64 {
     guard idleness.isIdle, members.allSatisfy({ $0.state == .paused || $0.meter.processors() < 0.02 }) else {
       return Self.measuringInterval
@@ -113,7 +113,7 @@ extension Cluster {
     let writer = ordered.first.map { report(of: $0).statistics }
     if let bytes = writer?.dataBytes { meter.dataBytes = bytes - min(bytes, writer?.freeDataBytes ?? 0) }
     meter.storageBytes = max(pages, meter.dataBytes)
-    // Aurora does not charge for a backup with a retention period of one day.
+    // The usage follows Aurora's pricing, in which a backup with a retention period of one day is free.
     meter.backupBytes = host.backup.map { $0.windowSeconds > 86_400 ? $0.bytes : 0 } ?? 0
     sampleDisks()
   }
@@ -179,14 +179,15 @@ extension Cluster {
     var answers: [InstanceCapacity] = []
     for instance in load.instances {
       change(instance.instance) { member in
-        // A starting instance keeps the capacity with which it was started.
+        // An instance that is neither available nor paused, such as one that is starting, keeps its capacity.
         let isAsked = member.state == .available || member.state == .paused
         answers.append(isAsked ? member.scaler.capacity(for: instance, in: load, now: now) : member.capacity)
       }
     }
     let sizing = Sizing(answers: answers)
     if sizing.isPause != isPaused, !isChanging {
-      // Pausing throws only if the cluster has stopped, and a failure to resume is posted as an event.
+      // Errors can be ignored: pausing throws only if the cluster has stopped, and a failure to resume is posted as an
+      // event.
       Task { try? await sizing.isPause ? pause(unusedSince: now) : resume() }
     }
     guard !isPaused, !sizing.isPause else { return }

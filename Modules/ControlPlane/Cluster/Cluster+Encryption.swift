@@ -45,7 +45,9 @@ extension Storage {
 extension Cluster {
   /// The backup destination with the cluster's keys, or nil if the backup is turned off.
   package nonisolated var backupDestination: BackupDestination? { archiving.isOn ? archiving.place : nil }
-  /// The format level that `raiseFormatLevel()` has stored, which the open volume's metadata does not show yet.
+  /// The format level that `raiseFormatLevel()` has stored, or the first level if it has not been called.
+  ///
+  /// It is kept separately, because an open volume still shows the metadata that it read when it was opened.
   nonisolated var raisedFormatLevel: Int { archiving.raisedFormatLevel.withLock { $0 } }
 
   /// Raises the format level of a volume whose storage nodes run in this process; blocks.

@@ -27,8 +27,9 @@ extension Cluster {
     let old = members.first { $0.role == .writer }
     if old?.state == .available {
       try checkSuccessor(target)
-      // The checkpoint can take long, so it runs outside `serialized`, which admits one change of the cluster at a
-      // time. Other changes can therefore run meanwhile, including the replacement of a failed writer.
+      // `prepareHandover` may write a checkpoint, which can take long, so it runs outside `serialized`, which admits
+      // one change of the cluster at a time. Other changes can therefore run meanwhile, including the replacement of a
+      // failed writer.
       if let old {
         _ = activities.begin(old.identifier, "its last changes to be written before the failover")
         await perform(.prepareHandover, on: old)
@@ -37,6 +38,7 @@ extension Cluster {
     }
     return try await serialized("a planned failover") { () async throws(ClusterError) in
       let now = members.first { $0.role == .writer }?.identifier
+      // If another failover has replaced the writer meanwhile and satisfies this request, return its report.
       if now != old?.identifier, target == nil || target == now, let report = failovers.last { return report }
       try checkSuccessor(target)
       return try await holdingClients { () async throws(ClusterError) in
@@ -106,7 +108,8 @@ extension Cluster {
     if cause == .planned {
       await handOver(old)
     } else if old.failureScore > 0, let run = old.run {
-      // The unreachable writer may still be running. Only the new volume epoch prevents it from committing.
+      // The writer has missed health checks, but may still be running. It is terminated later; until then, only the new
+      // volume epoch prevents it from committing.
       abandoned.append((run, 0))
     } else {
       terminate(old)
@@ -192,8 +195,8 @@ extension Cluster {
     } catch {
       hasVolume = false
       if case .engine(let failure) = error, failure.code == .terminated, !isRestart, !member.needsStart, !isStopped {
-        // The reader had terminated before a health check noticed, and the failed promotion closed the volume. It is
-        // still a valid candidate, so retry with a new engine.
+        // The reader's engine had terminated before a health check noticed. The reader is still a valid candidate, so
+        // retry with a new engine. The retry starts from the beginning, because the failed promotion closed the volume.
         change(name) { $0.needsStart = true }
         return try await promote(name, isRestart: false)
       }
@@ -209,7 +212,7 @@ extension Cluster {
     // Without a write quorum, recovery can wait indefinitely, so in that case the readers stay in the endpoints and
     // keep serving from their caches.
     let withdrawn = host.volume?.hasWriteQuorum == true ? withdrawReaders() : []
-    // The first host that is assigned the writer creates the volume.
+    // In a multi-host cluster, the volume may not exist yet: the first host that is assigned the writer creates it.
     let mode: VolumeOpenMode = hosts == nil ? .open : .openOrCreate
     do throws(ClusterError) { return try await openVolume(for: next.capacity, mode).epoch } catch {
       // The readers keep their role and return to the endpoints.

@@ -11,7 +11,7 @@ extension Cluster {
   package nonisolated func extendLease(until instant: Instant) {
     directory.servesUntil.store(instant.nanoseconds, ordering: .releasing)
   }
-  /// Whether this host cannot tell where the writer is, so that clients should connect to another host.
+  /// Whether this host's writer lease has expired, so that clients should connect to another host.
   package nonisolated var isCutOff: Bool { directory.isCutOff.load(ordering: .acquiring) }
   /// Sets `isCutOff`; the caller must then post a cluster event, which makes the routers read the new value.
   package nonisolated func setCutOff(_ isCutOff: Bool) { directory.isCutOff.store(isCutOff, ordering: .releasing) }
@@ -20,7 +20,7 @@ extension Cluster {
   package nonisolated func isHeld(_ instance: InstanceIdentifier) -> Bool { directory.isHeld(instance) }
   /// Waits until a statement may start on an open connection to an instance.
   ///
-  /// - Throws: `.connectionLost` if the instance has stopped being the writer, or the lease is not extended in time.
+  /// - Throws: `.connectionLost` if the instance is no longer the writer, or the lease is not extended within 30 s.
   package nonisolated func awaitLease(for instance: InstanceIdentifier) async throws(SQLError) {
     guard isHeld(instance) else { return }
     let deadline = SystemClock.now.advanced(byMilliseconds: 30_000)
@@ -34,6 +34,7 @@ extension Cluster {
 }
 
 extension EndpointDirectory {
+  /// Whether the writer's deadline has passed; `servesUntil` is `.max` in a cluster without other hosts.
   var hasLapsed: Bool {
     let until = servesUntil.load(ordering: .acquiring)
     return until != .max && SystemClock.now.nanoseconds >= until

@@ -58,8 +58,8 @@ extension Cluster {
     }
     switch failure.code {
     case .fenced:
-      // Another process has fenced the writer. If this cluster had done so, it would have changed the writer's state
-      // first, and the guard above would have returned.
+      // Another process has fenced the writer. A failover in this process would have changed the writer's state from
+      // `.available` before fencing it, and the guard above would have returned.
       isFenced = true
       directory.setAvailable(name, false)
       fail(name, failure.detail)
@@ -90,9 +90,10 @@ extension Cluster {
   /// and its recovery adds load, so failovers would repeat until the overload ends. These signs of overload therefore
   /// reduce the weight:
   ///
-  /// - There are n runnable threads per processor, so that a response takes n times as long.
-  /// - Other instances are missing checks too. If there is no other instance to compare with or to promote, the weight
-  ///   is halved twice.
+  /// - The machine has n runnable threads per processor, so that a response takes n times as long. The weight is
+  ///   divided by about n.
+  /// - Other instances are missing checks too. If no other instance is available, this sign cannot be observed and no
+  ///   reader could take over, so the weight is halved at least twice.
   /// - Writers were recently replaced, or this instance was recently restarted, for being unresponsive.
   private func weightHalvings(with name: InstanceIdentifier) -> Int {
     let others = members.filter { $0.identifier != name && $0.state == .available }

@@ -42,13 +42,15 @@ package struct OfferedInstance: Sendable {
 struct OtherHosts: Sendable {
   /// The writer of another host, which the readers here follow.
   var writer: FollowedWriter?
-  /// The writer to which the readers were last attached.
+  /// The writer to which the readers were last attached, which `follow` keeps even while `writer` is nil.
   var followed: FollowedWriter?
   /// Whether this host is assigned the writer.
   var isAssigned = false
   /// Whether this host's last attempt to start a writer failed.
   var hasFailed = false
-  /// Returns why the volume must not be opened or, if `isOpen`, why no writer may start; nil means no objection.
+  /// Returns the reason why this host must not continue to start a writer, or nil if it may continue.
+  ///
+  /// It is called with `isOpen` false before the volume is opened, and with `isOpen` true afterwards.
   var objection: @Sendable (_ isOpen: Bool) async -> String? = { _ in "this host is not assigned the writer role" }
 }
 

@@ -4,14 +4,18 @@ import BorealisInstanceHost
 import BorealisSystem
 import BorealisVolumeHost
 
-/// Whether a cluster has been without commits, changes and failed health checks for a while.
+/// Whether a cluster has been inactive for a while.
+///
+/// Activity includes commits, failed health checks, and operations such as a failover.
 struct Idleness: Sendable {
   /// The number of consecutive rounds of health checks without activity after which a cluster is idle.
   private static let idleRoundsMin = 20
 
   fileprivate var idleRounds = 0
   fileprivate var vdl: LSN?
-  /// Whether a health check was pending or had failed when the idle period ended, and none has succeeded since.
+  /// Whether a health check was pending or had failed when the idle period ended.
+  ///
+  /// It is reset by the first round that finds no instance with a pending or failed check.
   fileprivate var hasFailedCheck = false
 
   var isIdle: Bool { idleRounds >= Self.idleRoundsMin }
@@ -19,9 +23,9 @@ struct Idleness: Sendable {
 
 // An idle cluster checks its instances less often, without taking longer to detect a failure.
 //
-// An instance that terminates triggers a callback. A hung instance is declared failed after several missed checks. In
-// an idle cluster, the first missed check starts later. The following checks make up for that delay by running without
-// the usual wait between them.
+// An instance that terminates is noticed at once, through a callback. A hung instance is declared failed after several
+// missed checks. In an idle cluster, the longer interval delays the first of those checks. The following checks make up
+// for that delay by running without the usual wait between them.
 extension Cluster {
   /// Runs one round of health checks, and returns the time of the next one, or nil if the cluster has stopped.
   func checkAndSchedule() -> Instant? {
@@ -59,7 +63,7 @@ extension Cluster {
     }
   }
 
-  /// Returns to the configured intervals at once.
+  /// Ends the idle period, so that health checks and load measurements return to their usual intervals at once.
   func endIdleness() {
     if idleness.isIdle { checkAlarm.ring() }
     leaveIdleness()

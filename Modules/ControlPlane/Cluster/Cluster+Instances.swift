@@ -11,10 +11,10 @@ public import BorealisEndpointResolver
 extension Cluster {
   /// Adds a reader and returns its name once it accepts connections.
   ///
-  /// The reader shares the volume, so no data is copied. Other changes can run in the meantime; after a failover the
-  /// reader starts again with the new writer. A PostgreSQL reader cannot take its first snapshot while a transaction on
-  /// the writer has more than 64 subtransactions, so this call then waits, and `ClusterStatus.underWay` reports the
-  /// wait.
+  /// The reader shares the volume, so no data is copied. Other changes to the cluster can run while the reader starts.
+  /// If one of them is a failover, the reader starts again with the new writer. A PostgreSQL reader cannot take its
+  /// first snapshot while a transaction on the writer has more than 64 subtransactions, so this call then waits, and
+  /// `ClusterStatus.underWay` reports the wait.
   ///
   /// - Parameters:
   ///   - capacity: The instance class, or the scaler of a serverless instance.
@@ -106,6 +106,8 @@ extension Cluster {
   }
 
   /// Returns the custom endpoints with an instance removed from their lists.
+  ///
+  /// - Throws: `.refused` if an endpoint lists only this instance, unless `allowsEmptyEndpoints` is set.
   func customEndpoints(without name: InstanceIdentifier) throws(ClusterError) -> [CustomEndpoint] {
     var endpoints = directory.customEndpoints
     for i in endpoints.indices {
@@ -122,8 +124,9 @@ extension Cluster {
 
   /// Changes the promotion tier or the capacity of an instance; a nil argument keeps the current value.
   ///
-  /// The instance keeps its current size as far as the new scaler allows. Its page cache and the limit on in-process
-  /// connections change immediately. A server engine applies its own memory and connection limits at its next start.
+  /// The instance keeps its current size if that is within the bounds of the new scaler, and otherwise takes the
+  /// nearest bound. Its page cache and the limit on in-process connections change immediately. A server engine applies
+  /// its own memory and connection limits at its next start.
   ///
   /// - Throws: `.notFound` if the instance does not exist, `.refused` if the tier is outside 0 to 15, and
   ///   `.configuration` if the capacity is invalid.

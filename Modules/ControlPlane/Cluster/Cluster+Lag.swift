@@ -34,7 +34,9 @@ extension Cluster {
   /// Restarts a reader whose engine has requested a restart in order to move to a newer read point.
   ///
   /// To keep the reader endpoint available, the readers take turns in time slots, and restart only while all are
-  /// available. The slots are derived from the wall clock, so that hosts agree on them without communicating.
+  /// available. The slots are derived from the wall clock, so that hosts agree on them without communicating. With
+  /// several readers, a restart begins only in the first half of a slot, which leaves time for other hosts to learn of
+  /// it before the next slot.
   func restartReadersInTurn() {
     for member in members where member.role == .reader && member.state == .available {
       guard let reason = report(of: member).restartReason, writerToFollow != nil else { continue }

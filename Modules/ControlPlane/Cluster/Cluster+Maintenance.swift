@@ -7,7 +7,8 @@ import BorealisVolumeHost
 
 // The steps of a patch (a restart with a new minor version) and of a major upgrade of a server engine.
 extension Cluster {
-  /// The name of the reader that `tryReader` starts; no other instance can have it, because it contains a dot.
+  /// The name of the reader that `tryReader` starts; no other instance can have it, because the names that users choose
+  /// cannot contain a dot.
   private static let trialName: InstanceIdentifier = "patch.trial"
   /// The time that the temporary reader may take to start.
   private static let trialTimeout = Duration.seconds(300)
@@ -15,7 +16,8 @@ extension Cluster {
   /// Tests that the installed server binaries and the current parameters work, by starting and querying a temporary
   /// reader.
   ///
-  /// The reader is not listed among the cluster's instances, so no endpoint routes to it and it is not saved.
+  /// The reader is not listed among the cluster's instances, so no endpoint routes to it and it is not saved in the
+  /// cluster file.
   package func tryReader() async throws(ClusterError) {
     guard let writer = writerToFollow, let model = ordered.first else {
       throw .refused("the cluster currently has no writer; try again after the failover")

@@ -36,7 +36,8 @@ extension Cluster {
   }
   /// Opens the volume for the first writer, and retries timeouts for five minutes as long as all nodes are reachable.
   ///
-  /// After a crash during gigabytes of writes, a disk can stay slow for longer than the timeout of one recovery.
+  /// If the previous process crashed while it was writing gigabytes, the disks can stay busy for longer than the
+  /// timeout of one recovery.
   func openVolumeWithRetries(for capacity: InstanceCapacity, _ mode: VolumeOpenMode) async throws(ClusterError)
     -> VolumeOpenResult
   {
@@ -99,6 +100,7 @@ extension Cluster {
       switch notice {
       case .starting(let name, let role): beginning.enterInstance("starting \(role) \(name)")
       case .log(let name, let level, let line): servers.add(ServerLogEntry(name, level, line))
+      // An empty reason means that the wait has ended.
       case .waits(let name, ""):
         guard let reason = activities.reason(of: name) else { return }
         activities.end(name)

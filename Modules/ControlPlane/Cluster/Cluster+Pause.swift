@@ -21,13 +21,14 @@ extension Cluster {
   public func resume() async throws(ClusterError) {
     directory.noteWanted()
     guard directory.isDormant else { return }
+    // The body is empty, because `serialized` itself resumes a paused cluster before it runs a change.
     try await serialized("the resumption of the cluster") {}
   }
   /// Records a use of the cluster, which delays a pause.
   ///
   /// A router calls this for connections that the kernel forwards directly to a server, which the cluster cannot see.
   package nonisolated func noteClient() { directory.noteWanted() }
-  /// Registers a callback that runs when instances leave the endpoints, for example before an idle instance is stopped.
+  /// Registers a router's callback, which runs when instances leave the endpoints, for example before a pause.
   ///
   /// The callback must not return until its router sends clients only to the current targets of the endpoints.
   package nonisolated func whenTargetsAreRemoved(_ follow: @escaping @Sendable () async -> Void) {
@@ -60,6 +61,8 @@ extension Cluster {
     return false
   }
   /// Makes the engines run a checkpoint while clients can still connect, so that the shutdown itself is short.
+  ///
+  /// It returns false if a checkpoint has not finished, in which case the pause must be postponed.
   private func prepareEngines() async -> Bool {
     for member in members {
       guard let engine = member.run.flatMap(host.engine)?.pausable, await !engine.preparePause() else { continue }

@@ -5,6 +5,8 @@ import BorealisSystem
 package protocol ProxyFrontend: AnyObject, Sendable {
   /// Makes new transactions wait, and returns when the pools have closed their server connections or a timeout expires.
   ///
+  /// With `readersOnly`, this affects only the clients of the address that routes to the readers.
+  ///
   /// - Returns: The identifier to pass to `release`, which lets the waiting transactions continue.
   func hold(readersOnly: Bool) async -> String
   func release(_ hold: String) async
@@ -33,8 +35,10 @@ extension ClusterStatus {
   public struct Proxy: Sendable, Codable, Hashable {
     /// The name and the version of the pooler; nil if it has not started.
     public var pooler: String?
-    /// The pooling mode, which decides when a client gives up its server connection: `transaction`, `shared` or
-    /// `session`.
+    /// The pooling mode, which decides when a client gives up its server connection.
+    ///
+    /// With `session`, it does so when it disconnects, and with `transaction`, after each transaction unless it is
+    /// pinned. `shared` is like `transaction`, but allows a pooler plugin not to pin clients.
     public var mode: String
     /// The database roles whose clients keep one server connection for their whole session.
     public var sessionRoles: [String] = []
@@ -68,7 +72,9 @@ extension Cluster {
   public nonisolated var proxyAddress: EngineAddress? { directory.address(of: Self.proxyName(for: "cluster")) }
   /// The address of the connection proxy that routes to the readers, or nil if there is none.
   public nonisolated var readerProxyAddress: EngineAddress? { directory.address(of: Self.proxyName(for: "reader")) }
-  /// Returns the name under which `setAddress` records the proxy of an endpoint; no endpoint can have that name.
+  /// Returns the name under which the address of an endpoint's proxy is stored among the addresses of endpoints.
+  ///
+  /// The name contains spaces, so no endpoint can have it.
   package static func proxyName(for endpoint: String) -> String { "proxy of " + endpoint }
   package nonisolated var computeEngine: any ComputeEngine { engine }
   package nonisolated func setProxy(_ new: (any ProxyFrontend)?) { proxy.withLock { $0 = new } }

@@ -104,6 +104,8 @@ extension Cluster {
     readerScaling.settings?.capacity ?? ordered.first?.scaler ?? .provisioned(.localSmall)
   }
   /// Adds an auto-scaled reader, whose name has the lowest unused number.
+  ///
+  /// If its engine cannot start, the reader is retried if `isKept` is true, and is otherwise removed.
   func enterScaledReader(isKept: Bool) -> ReaderArrival {
     let stem = identifier.prefix(IdentifierRules.charactersMax - 8).split(separator: "-").joined(separator: "-")
     let taken = Set(members.map(\.identifier.name) + directory.customEndpoints.map(\.name))
@@ -115,6 +117,8 @@ extension Cluster {
   }
 
   /// Takes the newest removable auto-scaled reader out of the endpoints, without closing its connections.
+  ///
+  /// A reader is not removable if it is the only member of a custom endpoint that must not become empty.
   private func scaleIn(from count: Int, _ now: Instant) {
     let newest = members.last { member in
       member.isScaled && member.role == .reader && member.leavingSince == nil

@@ -11,10 +11,11 @@ import Synchronization
 // Attaches readers to the current writer. Attaching one reader is called a *join*, and runs concurrently with other
 // joins and with all other changes to the cluster.
 //
-// A joining reader is `.changing`, or `.failed` if it had terminated, and no endpoint routes to it. A failover cancels
-// all joins, which start again when the new writer is available.
+// A joining reader has the state `.changing`, or `.failed` if it is being restarted after a failure, and no endpoint
+// routes to it. A failover cancels all joins, which start again when the new writer is available.
 extension Cluster {
-  /// The maximum number of concurrent joins, excluding those whose reader has reported a reason for a delay.
+  /// The maximum number of concurrent joins, not counting those whose reader has reported in `activities` that it is
+  /// waiting for something.
   ///
   /// It exceeds the number of processors, because a join mostly waits for a checkpoint, for storage or for its server.
   static let joinsMax = max(4, 2 * SystemInfo.processors)
@@ -43,8 +44,8 @@ extension Cluster {
       return
     }
     let isStart = member.state == .failed || member.needsStart
-    // A failure score above zero means that the engine has missed health checks. It may still be running, and is
-    // terminated only after its replacement has started.
+    // The old engine is normally terminated before a new one starts. The exception is an engine that has missed health
+    // checks (a failure score above zero), which `hasJoined` terminates after its replacement has started.
     if isStart, member.failureScore == 0 { terminate(member) }
     do throws(ClusterError) {
       guard let writer = writerToFollow, joins[name]?.isCancelled == false else {
@@ -150,7 +151,9 @@ extension Cluster {
     cancelJoin(name)
     await joins[name]?.task.value
   }
-  /// Removes the readers of the outgoing writer from the endpoints, because storage will reject their page reads.
+  /// Removes the readers from the endpoints when the writer is replaced.
+  ///
+  /// After the new writer's recovery, storage rejects their page reads until they have joined that writer.
   ///
   /// - Returns: The readers that were available until now.
   func withdrawReaders() -> [InstanceIdentifier] {

@@ -21,7 +21,9 @@ struct NodeMonitor: Sendable {
   private var caughtUp: Set<NodeID> = []
   fileprivate var disks: (space: [NodeID: DiskSpace], measuredAt: Instant) = ([:], .zero)
   fileprivate var isMeasuringDisks = false
-  /// The storage nodes' current alerts, such as a rolled-back disk; `postedAlerts` has those already posted as events.
+  /// The storage nodes' current alerts, for example that a disk was rolled back to an older copy of itself.
+  ///
+  /// `postedAlerts` has the alerts that were already posted as events.
   fileprivate(set) var alerts: [StorageAlert] = []
   fileprivate var postedAlerts: Set<StorageAlert> = []
 
@@ -47,6 +49,8 @@ struct NodeMonitor: Sendable {
       }
     }
     let running = groups.isEmpty ? [] : reports.filter { $0.statistics != nil }.map(\.place.node)
+    // A running node has caught up once its lag is negligible, or once it has the records that it lacked when its lag
+    // began.
     caughtUp = Set(
       running.filter {
         caughtUp.contains($0) || !farBehind.contains($0) || lags[$0] != nil && !stillBehind.contains($0)

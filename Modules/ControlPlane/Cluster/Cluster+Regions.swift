@@ -67,6 +67,7 @@ extension Cluster {
     var settings = archiving
     (settings.place, settings.isOn) = (place.using(configuration.encryption), true)
     let archiver = LogArchiverHost(volume, settings) { _ in }
+    // The archiver makes the storage nodes retain unarchived log. They must stop doing so once the copy has ended.
     defer { volume.holdLog(after: nil) }
     await archiver.start()
     do throws(BackupError) {
@@ -86,7 +87,7 @@ extension Cluster {
 
 /// A writer endpoint that belongs to no cluster, and routes to the instances that its owner sets.
 ///
-/// `GlobalDatabase` uses it for the endpoint that follows the primary Region.
+/// `GlobalDatabase` uses it for the endpoint that routes to whichever Region is currently the primary.
 package struct FloatingEndpoint: Sendable {
   package let endpoint: ClusterEndpoint
 

@@ -54,7 +54,10 @@ extension Cluster {
   public nonisolated func backups() async throws(BackupError) -> BackupHistory {
     BackupHistory(try await archive().history, in: archiving.place)
   }
-  /// Finds a commit in the backup, without waiting for a stalled backup if that commit is already stored.
+  /// Finds a commit in the backup, after archiving all acknowledged commits.
+  ///
+  /// If archiving fails or takes more than three seconds, a point other than `.latest` is first looked up in what the
+  /// destination already holds, so that a stalled backup does not block access to older commits.
   private nonisolated func resolve(_ given: PointInTime) async throws(BackupError) -> (BackupHistory, ArchivedPoint) {
     let (point, retention) = (given.absolute, archiving.window)
     var prompt: BackupEnd?
@@ -185,7 +188,8 @@ extension Cluster {
       }
       return cluster
     } catch {
-      // If only an engine has failed, the volume exists. On persistent storage, it needs the hold at its next start.
+      // An engine error occurs after the new volume was created. A persistent volume outlives this call and reads its
+      // inherited pages at the next start, so the hold is kept.
       if case .engine = error, !isEphemeral { throw BackupError(.cluster, "\(error)") }
       if let problem = await release() { throw BackupError(.cluster, "\(error); \(problem)") }
       throw BackupError(.cluster, "\(error)")
@@ -222,6 +226,7 @@ extension Cluster {
     }
     var origin = try await history.origin(
       at: found, for: "a backtrack of \(identifier)", isCopied: true, archiving.places)
+    // An empty address means the volume's own backup destination, and stays valid if the cluster directory moves.
     origin.address = ""
     let step = await backtrackPreparation.current?()
     let isApplied = Guarded(false)
@@ -252,7 +257,7 @@ extension Cluster {
   /// It sets `isApplied` once the volume inherits from `origin`. The call can still throw `.refused` after that, if
   /// this host loses the writer assignment.
   ///
-  /// - Returns: The position in the backup at which the volume was before.
+  /// - Returns: The archive position of the last commit before the backtrack.
   private func restart(on origin: VolumeOrigin, after step: BacktrackStep?, isApplied: Guarded<Bool>)
     async throws(ClusterError) -> ArchivePosition?
   {

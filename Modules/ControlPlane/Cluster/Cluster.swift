@@ -48,13 +48,15 @@ public actor Cluster {
   nonisolated let host: any InstanceHost
   nonisolated let archiving: ArchiverSettings
   nonisolated let proxy = Guarded<(any ProxyFrontend)?>(nil)
-  /// Is called before a backtrack is queued, and returns a step that runs just before the instances are stopped.
+  /// Lets another component prepare for a backtrack, before the backtrack waits for earlier changes of the cluster.
+  ///
+  /// The closure that it returns runs just before the instances are stopped, and can throw to prevent the backtrack.
   package nonisolated let backtrackPreparation = Callback<@Sendable () async -> BacktrackStep>()
   /// Runs after the cluster has stopped, for example to release the hold of an in-memory clone.
   var atEnd: (@Sendable () async -> Void)?
 
   var members: [Member] = []
-  /// Whether the volume that was opened last has a writer, or is about to get one.
+  /// Whether the volume is open for a writer that is running or starting.
   var hasVolume = false
   /// The number of the last *order* (`InstanceOrder`), a request to `host` to run an instance as writer or reader.
   var lastOrder: UInt64 = 0
@@ -76,17 +78,18 @@ public actor Cluster {
   var isFenced = false
   /// Unresponsive former writers that may still be running.
   ///
-  /// `ticks` counts the rounds of health checks since the writer was replaced.
+  /// `ticks` counts the rounds of health checks since the writer was replaced. The former writer is terminated when the
+  /// count exceeds `abandonedTicksMax`.
   var abandoned: [(run: InstanceRun, ticks: Int)] = []
   var failovers: [FailoverReport] = []
-  /// The earliest time at which a stalled failover is retried.
+  /// The earliest time at which a failover is tried again after a failed attempt.
   var nextFailover = Instant.zero
   var nextNumber = 0
   /// The readers that are being started or attached to a new writer.
   var joins: [InstanceIdentifier: ReaderJoin] = [:]
   /// The number of the order that makes an instance the writer, while that order is in progress.
   var writerOrder: UInt64?
-  /// Nil unless the cluster is one of several hosts, or a Region.
+  /// The additional state of one host of a multi-host deployment or of a Region; nil for any other cluster.
   var hosts: OtherHosts?
   var nodeMonitor = NodeMonitor()
   private var isBusy = false
@@ -264,10 +267,11 @@ public actor Cluster {
     monitor?.cancel()
     measuring?.cancel()
     directory.close()
-    // Cancel the change in progress. If it is waiting for storage, it can take up to 30 seconds to end.
+    // Cancel the start of a writer and of readers, so that the change in progress ends sooner. A change that is waiting
+    // for storage can still take up to 30 seconds to end.
     if let writerOrder { host.withdraw(order: writerOrder) }
     cancelJoins()
-    // The start of the cluster may be waiting for these readers.
+    // The start of the cluster may be waiting for a reader's `arrival`, the result of its first start. End that wait.
     for member in members { member.arrival?.finish(.failure(.stopped)) }
     if isBusy { await withCheckedContinuation { queue.append($0) } }
     isBusy = true
@@ -347,14 +351,15 @@ public actor Cluster {
   }
   /// The kind of deployment, which determines the features that are available.
   ///
-  /// A cluster whose instances all run here counts as `.machine`, even if its storage nodes are on other machines.
+  /// A cluster whose instances all run here counts as `.machine`, even if its storage nodes are on other machines. A
+  /// Region is recognized by its commit gate, which enforces the RPO.
   var layout: Feature.Layout { configuration.storage.volume.gate != nil ? .regions : hosts != nil ? .hosts : .machine }
 
   // MARK: One change at a time
 
   /// Runs `body` after all earlier changes to the cluster, and before any later one.
   ///
-  /// Health checks, statements and the attachment of readers continue meanwhile.
+  /// Meanwhile, health checks and statements continue, and readers can attach to the writer.
   ///
   /// - Parameters:
   ///   - what: A description of the change, shown in the status and when one change waits for another.

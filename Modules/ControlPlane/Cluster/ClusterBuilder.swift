@@ -148,7 +148,9 @@ public struct Readers: ClusterPart {
     scaling = ReaderScaling(
       TargetTrackingScaler(range, target: .cpu(targetCPU), schedule: schedule), capacity: capacity)
   }
-  /// Describes readers that are added and removed so that each has `targetConnections` connections, at least 1.
+  /// Describes readers that are added and removed to keep their mean number of connections near a target.
+  ///
+  /// `targetConnections` must be at least 1.
   public init(
     scaling range: ClosedRange<Int>, targetConnections: Int, _ capacity: (any CapacityScaler)? = nil,
     schedule: Schedule<Int> = [:]

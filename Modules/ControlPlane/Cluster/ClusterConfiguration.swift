@@ -77,7 +77,7 @@ public struct ClusterConfiguration: Sendable {
   package var features = EngineFeatures()
   /// The settings with which write transactions run tentatively on a local reader; nil if they all run on the writer.
   package var multipleWriters: MultipleWriters?
-  /// The parts that only `Deployment.start` can apply.
+  /// The parts of the configuration that only `Deployment.start` can apply, such as the options of a host or a Region.
   package var deploymentParts: [any ClusterPart] = []
   /// The prefix of generated instance names.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
@@ -163,7 +163,9 @@ public struct Storage: Sendable {
   public var volume: VolumeOptions
   /// The limits of each storage node.
   public var nodes: StorageNodeConfiguration
-  /// The cluster that owns the volume, for locations that serve several clusters; it is set when the cluster starts.
+  /// The name, engine and zones of the volume's cluster, which are set when the cluster starts.
+  ///
+  /// A location on storage machines needs them to connect to the machines and to create or check the roster.
   package var owner: (cluster: String, engine: String, zones: [String])?
   /// The cluster's encryption keys, which are set when the cluster starts.
   package var encryption: (any DataEncryption)?
@@ -209,7 +211,7 @@ public struct StorageLocation: Sendable {
   /// The name of the location in messages, such as `memory` or a path.
   public let name: String
   package let open: Open
-  /// Creates the default backup destination; if it is nil, the backup is kept in memory.
+  /// A function that creates the default backup destination, or nil if the backup is kept in memory by default.
   package var backupBeside: (@Sendable () -> BackupDestination)?
   /// Whether the volume is discarded when its cluster stops.
   package private(set) var isEphemeral = false

@@ -47,17 +47,20 @@ public final class ClusterEndpoint: Sendable {
   /// The writer endpoint that is asked for its current LSN before each statement; set only for global consistency.
   private let latest: ClusterEndpoint?
   private let statementTimeout: Duration?
-  /// A pooled connection and its engine, which distinguishes a restarted instance from its predecessor of the same
-  /// name.
+  /// A connection of the pool.
+  ///
+  /// It is reused only for the same `engine` object, because a restarted instance keeps its name but has a new engine.
   struct PooledConnection {
     let connection: any SQLConnection
     let engine: any EngineInstance
+    /// The engine's count of idle pooled connections, which do not prevent a pause.
     let kept: IdleConnectionCount
   }
   private let idle = Mutex<[PooledConnection]>([])
   /// Runs the write transactions if the cluster has `MultipleWriters`.
   private let optimistic: OptimisticWriter?
 
+  /// Creates an endpoint; with `isPlain`, it runs statements directly even if the cluster has `MultipleWriters`.
   init(
     _ endpoint: Endpoint, _ directory: EndpointDirectory, from zone: ZoneID? = nil, timeout: UInt64 = 10_000,
     _ consistency: Consistency = .session, latest: ClusterEndpoint? = nil, statementTimeout: Duration? = nil,
@@ -109,7 +112,8 @@ public final class ClusterEndpoint: Sendable {
       endpoint, directory, from: zone, timeout: timeout, consistency, latest: latest(within: timeout),
       statementTimeout: statementTimeout)
   }
-  /// Returns `latest` with a connect timeout, and reuses its connection pool if the timeout is unchanged.
+  /// Returns `latest` with `timeout` as its connect timeout, and reuses its connection pool if the timeout is
+  /// unchanged.
   private func latest(within timeout: UInt64) -> ClusterEndpoint? {
     latest.map { $0.connectTimeoutMilliseconds == timeout ? $0 : $0.with(connectTimeoutMilliseconds: timeout) }
   }
@@ -160,6 +164,7 @@ public final class ClusterEndpoint: Sendable {
   }
   func rows(_ sql: String, values: [SQLValue]) async throws(SQLError) -> [SQLRow] {
     if let rows = try await exactlyOnce(sql, { try $0.query(sql, parameters: values) }) { return rows }
+    // With `MultipleWriters`, a SELECT is repeated if its connection is lost, because it changes nothing.
     guard optimistic != nil, StatementKind.firstWord(of: sql) == "select", StatementKind(sql).isWhole else {
       return try await rowsOnce(sql, values: values)
     }
@@ -254,6 +259,7 @@ public final class ClusterEndpoint: Sendable {
     var last: SQLError?
     while true {
       if directory.isOver { throw SQLError(.unavailable, "the cluster was stopped", isFinal: true) }
+      // `isHeld` is true for this host's writer while the writer lease has expired.
       if let entry = directory.choose(endpoint, from: zone), !directory.isHeld(entry.instance) {
         if await isFresh(entry, reuse) {
           if reuse, let pooled = takeIdle(to: entry.engine) { return pooled }
@@ -302,9 +308,13 @@ public final class ClusterEndpoint: Sendable {
     }
   }
   /// Returns whether an instance has the commits that the consistency level requires, after waiting briefly for them.
+  ///
+  /// `reuse` is false for `connect()`, which has no such requirement.
   private func isFresh(_ entry: EndpointDirectory.Entry, _ reuse: Bool) async -> Bool {
     guard reuse, consistency == .session, entry.role == .reader else { return true }
     var lsn = directory.acknowledged
+    // In a global database, commits may have gone to the primary Region by write forwarding. `forwarded` waits until
+    // this Region has them, and returns an LSN of this Region's volume that includes them.
     if let forwarded = directory.forwarded {
       guard let here = await forwarded(Self.visibleMilliseconds) else { return false }
       lsn = max(lsn, here)

@@ -5,7 +5,7 @@ extension ClusterEvent {
   /// The name of a type of event, such as `failoverCompleted`.
   ///
   /// The set of names is open: a later release, a plugin or an application can add one. A name is in lower camel case
-  /// and does not change after its release.
+  /// and does not change once a release has used it.
   public struct Name: RawRepresentable, Hashable, Sendable, ExpressibleByStringLiteral, CustomStringConvertible {
     /// The name as it appears in the `event` metadata of a log entry.
     public let rawValue: String
@@ -22,8 +22,9 @@ extension Cluster {
   /// Adds an event to the events of this cluster.
   ///
   /// The event reaches `events`, `recentEvents`, `borealis events` and `log(to:)`. Its `kind` is
-  /// `.hosts(message, level)`, the general case for any message, so a program that does not know the name can still
-  /// display it. This method does not block. In a multi-host deployment, the event is visible on this host only.
+  /// `.hosts(message, level)`. Despite its name, that case carries any message, so a program that does not know the
+  /// event's name can still display the event. This method does not block. In a multi-host deployment, the event is
+  /// visible on this host only.
   ///
   /// - Parameters:
   ///   - name: The type of the event, by which subscribers recognize it.

@@ -46,13 +46,18 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case resumed(milliseconds: UInt64)
     /// A failover has begun.
     case failoverBegan(FailoverReport.Cause, from: InstanceIdentifier)
-    /// The time for a replaced instance's transactions to finish is over; if `isEmpty` is false, some are aborted.
+    /// A failover has stopped waiting for the old writer's transactions to finish.
+    ///
+    /// If `isEmpty` is false, some were still open at the timeout, and are aborted.
     case instanceDrained(InstanceIdentifier, isEmpty: Bool)
     /// A failover has completed.
     case failoverCompleted(FailoverReport)
     /// A failover could not be completed; the cluster keeps retrying.
     case failoverStalled(reason: String)
-    /// Instances or a change of the cluster are waiting; the texts tell an operator what is waiting, and for what.
+    /// Instances or an operation are waiting; the texts tell an operator what is waiting, and for what.
+    ///
+    /// Instances wait for a new writer, or for a resource such as free space. Operations that change the cluster, such
+    /// as a failover, run one at a time, and cause this event when they have waited a second for an earlier operation.
     case waiting(String, for: String)
     /// A running instance is no longer waiting for a resource, such as free space.
     case waitEnded(InstanceIdentifier, for: String)

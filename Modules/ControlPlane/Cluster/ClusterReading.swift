@@ -12,7 +12,7 @@ import BorealisVolume
 import BorealisVolumeHost
 import BorealisWire
 
-/// The gauges and counters of a cluster, which unlike a status are read without asking the storage nodes.
+/// The gauges and counters of a cluster, which, unlike a `ClusterStatus`, are read without asking the storage nodes.
 package struct ClusterReading: Sendable {
   /// An instance that is available or paused.
   package struct Instance: Sendable {
@@ -78,7 +78,7 @@ extension Cluster {
       capacityMax: member.scaler.bounds.upperBound, usage: usage,
       engine: member.run.flatMap(host.engine) as? any ActivityReportingEngineInstance)
   }
-  /// For each storage node by name, the totals of its acknowledgements to the writer and of its disk flushes.
+  /// For each storage node by name, the count and total duration of its acknowledgements and of its disk flushes.
   package var nodeTimings: [String: (acknowledgements: Timing, flushes: Timing)] {
     var all: [String: (acknowledgements: Timing, flushes: Timing)] = [:]
     for report in fleet.reports(on: []) {

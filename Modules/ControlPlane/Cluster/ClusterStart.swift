@@ -8,8 +8,8 @@ import Synchronization
 ///     async let cluster = Cluster.start(configuration, observedBy: start)
 ///     for await event in start.events { print(event) }
 ///
-/// Use one object for one cluster. If `Cluster.start` threw because the storage was `.locked`, the object can be reused
-/// for the next attempt.
+/// Use one object for one cluster. If `Cluster.start` threw because another process had the storage open (`.locked`),
+/// the object can be reused for the next attempt.
 public final class ClusterStart: Sendable {
   private struct State: Sendable {
     var step = "opening the storage nodes"

@@ -6,7 +6,7 @@ import BorealisWire
 extension ClusterStatus {
   private typealias Reason = FleetStatus.Reason
 
-  /// Returns whether the other machines could commit and replace the writer if this one were lost now.
+  /// Returns whether the other machines could commit and replace the writer if `machine` were lost now.
   ///
   /// They need a write quorum and a read quorum of complete, current copies in every protection group. A multi-host
   /// cluster also needs a host, a failover controller and a majority of etcd. The answer does not depend on which host
@@ -24,8 +24,10 @@ extension ClusterStatus {
     return FleetStatus.Verdict(reasons.compactMap(\.self))
   }
 
-  /// Sets `fleet` to these hosts, controllers and etcd members, and derives its machines and whether the loss of each
-  /// would be survived.
+  /// Sets `fleet` to the hosts, failover controllers and etcd members in `probed`.
+  ///
+  /// It also adds every machine that runs a host, an etcd member or a storage node, and whether the cluster would
+  /// survive the loss of that machine.
   package mutating func describeFleet(_ probed: FleetStatus, localHost: String? = nil) {
     var described = probed
     fleet = probed
@@ -33,6 +35,7 @@ extension ClusterStatus {
     let addresses = Set(nodes.compactMap(\.machine) + hosts.map(\.machine) + etcd.map(\.machine))
     described.machines = addresses.map { address in
       let (ownNodes, ownHosts) = (nodes.filter { $0.machine == address }, hosts.filter { $0.machine == address })
+      // A machine can be named after its zone if it holds all nodes of that zone and no others.
       let zone = ownNodes.first.flatMap { own in
         nodes.allSatisfy { ($0.zone == own.zone) == ($0.machine == address) } ? own.zone : nil
       }

@@ -3,11 +3,11 @@ extension ClusterStatus {
   public struct Security: Sendable, Codable, Hashable {
     /// The name of the key that encrypts the cluster at rest; nil if it is not encrypted.
     public var key: String?
-    /// The time of the last successful check of the key, in nanoseconds since 1970.
+    /// The time at which a check last found the key to be usable, in nanoseconds since 1970.
     public var keyCheckedAt: UInt64?
     /// Why the last check of the key failed; nil if it succeeded.
     public var keyProblem: String?
-    /// The networks that are admitted besides the cluster's own machines; nil if all are.
+    /// The networks from which clients may connect, besides the cluster's own machines; nil if there is no restriction.
     public var allowedNetworks: [String]?
     /// Whether the endpoints listen beyond the loopback interface and admit all networks.
     public var isOpenToAllNetworks = false

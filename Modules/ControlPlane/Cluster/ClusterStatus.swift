@@ -203,9 +203,11 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var certificateAuthority: String?
   /// Failovers since the cluster was started.
   public var failovers: [FailoverReport]
-  /// The operations in progress and the instances that are waiting, with their durations so far; nil if there are none.
+  /// Descriptions of the operation in progress and of what instances are waiting for; nil if there are none.
+  ///
+  /// An example of an operation is a failover. Each description ends with its duration so far.
   public var underWay: [String]?
-  /// The backup; nil before the first writer.
+  /// The status of the backup; nil until a writer has opened the volume.
   public var backup: BackupStatus?
   /// The size in bytes of the databases that the writer has open; nil if the engine does not report it.
   public var dataBytes: UInt64?
@@ -219,7 +221,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var readerScaling: String?
   /// The billable usage since the cluster was started.
   public var usage: Usage?
-  /// Problems with other hosts, the failover controllers or the cluster store, and dropped messages; nil if none.
+  /// Warnings about other hosts, the failover controllers, the cluster store or dropped messages; nil if none.
   public var hostTroubles: [String]?
   /// The release of the process that produced this status; nil from release 0.2.0.
   public var release: String?
@@ -250,7 +252,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
 extension Cluster {
   /// Sets the address that `status()` shows for an endpoint (`cluster`, `reader`, or a name).
   ///
-  /// A router calls this.
+  /// A router calls this with the address on which it accepts the endpoint's clients.
   public nonisolated func setAddress(_ address: EngineAddress?, ofEndpoint name: String) {
     directory.setAddress(address, of: name)
   }
@@ -356,6 +358,9 @@ extension Cluster {
     let lacking = groups.count { group in
       let counted = group.members.indices.filter { group.rule.members.contains(MemberSet(member: $0)) }
         .map { group.members[$0] }.filter { $0.zone == place.zone }.map(\.node)
+      // `counted` has the group's nodes in this zone that count toward quorums. If this node is not among them, it
+      // lacks a segment in three cases: it has joined the group but does not count yet, no node of its zone counts, or
+      // a counted node no longer belongs to the cluster.
       return !counted.contains(place.node)
         && (group.index(of: place.node) != nil || counted.isEmpty || !present.isSuperset(of: counted))
     }

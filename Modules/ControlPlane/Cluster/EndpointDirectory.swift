@@ -46,7 +46,7 @@ final class EndpointDirectory: Sendable {
     var wakingSince: Instant?
     /// After a resume, the time until which the reader endpoint waits for a reader instead of routing to the writer.
     var readersDueAt = Instant.zero
-    /// A terminated writer, and the time until which the endpoints of single instances wait for its replacement.
+    /// The writer that `awaitsFailover` has found terminated, and the time at which the wait for its replacement ends.
     var failoverDue: (run: InstanceRun?, at: Instant)?
     var wake: (@Sendable () -> Void)?
     var routers: [@Sendable () async -> Void] = []
@@ -65,7 +65,9 @@ final class EndpointDirectory: Sendable {
       return own.contains { $0.role == .reader && $0.isAvailable } ? own : own + others
     }
   }
-  /// The time from the first connection attempt on a paused cluster during which clients wait beyond their timeouts.
+  /// The longest time for which clients wait for a resume even if their own timeouts have expired.
+  ///
+  /// It is counted from the first connection attempt on the paused cluster.
   private static let wakingNanoseconds: UInt64 = 60_000_000_000
   /// The time that the reader endpoint waits for a reader after a resume.
   ///
@@ -74,7 +76,10 @@ final class EndpointDirectory: Sendable {
   private static let readersDueMilliseconds: UInt64 = 5000
   /// The number of callers in this process that may have chosen an instance but have not connected to it yet.
   let connecting = Atomic(0)
-  /// The monotonic time until which this host's writer may start statements; the maximum if there are no other hosts.
+  /// The monotonic time in nanoseconds until which this host's writer may start statements.
+  ///
+  /// The host keeps extending this time while its writer lease is valid. Outside a multi-host cluster, it is
+  /// `UInt64.max`.
   let servesUntil = Atomic(UInt64.max)
   let isCutOff = Atomic(false)
   let multipleWriters: MultipleWriters?
@@ -259,7 +264,7 @@ final class EndpointDirectory: Sendable {
     }
     wake?()
     if case .instance = endpoint, awaitsFailover(among: entries, at: now) { return nil }
-    // Counting connections calls into the engines, so it must happen outside the lock.
+    // `member` calls into an engine to count its connections, so it must be evaluated outside the lock.
     let eligible = endpoint.eligible(entries.map(\.member))
     return state.withLock { state in
       let i: Int

@@ -8,7 +8,7 @@ public struct EndpointTarget: Sendable {
   public let instance: InstanceIdentifier
   /// The instance's role when it was chosen.
   public let role: InstanceRole
-  /// The instance's listening address, or nil for an embedded engine.
+  /// The instance's listening address, or nil for an engine without a server, such as SQLite.
   public let address: EngineAddress?
   let engine: any EngineInstance
 }

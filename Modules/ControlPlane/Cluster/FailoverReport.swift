@@ -45,8 +45,8 @@ public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertib
 
   /// The time without a writer, in milliseconds.
   ///
-  /// It runs from `failedAt`, or from `detectedAt` for a planned failover, to `endpointMovedAt`. It is zero if the
-  /// clock was set back by more than that time.
+  /// It runs from `failedAt`, or from `detectedAt` for a planned failover, to `endpointMovedAt`. It is zero if the end
+  /// appears to precede the start, because the clock was set back.
   public var milliseconds: Double {
     Double(endpointMovedAt - min(endpointMovedAt, cause == .planned ? detectedAt : failedAt)) / 1_000_000
   }

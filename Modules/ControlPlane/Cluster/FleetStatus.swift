@@ -6,9 +6,9 @@ import BorealisMetadataStore
 public struct FleetStatus: Sendable, Codable, Hashable {
   /// A machine that runs storage nodes, a host or an etcd member.
   public struct Machine: Sendable, Codable, Hashable {
-    /// The name of its host, or else its zone, or else its address.
+    /// The name of the `Host` that it runs, or else its zone, or else its address.
     public var name: String
-    /// Its host name or IP address without a port, by which the other entries refer to it.
+    /// Its DNS name or IP address without a port, by which the other entries refer to it.
     public var address: String
     /// The names of its storage nodes.
     public var storageNodes: [String]

@@ -28,7 +28,7 @@ struct Member: Sendable {
   var run: InstanceRun?
   /// Increases with each call of `become`, so that the results of earlier health checks can be ignored.
   var generation: UInt64 = 0
-  /// The time of the start or the last successful health check, in nanoseconds since 1970.
+  /// The time of the engine's start or the last successful health check, in nanoseconds since 1970.
   var lastSeen: UInt64
   /// A measure of the health checks missed since the last successful one, which decides when the instance has failed.
   ///
@@ -44,7 +44,7 @@ struct Member: Sendable {
   /// The last time at which the reader was seen to have applied the log up to the writer's VDL, in nanoseconds since
   /// 1970.
   var caughtUpAt: UInt64
-  /// Whether its lag has exceeded `maxReaderLag`, and has not fallen to half of that since.
+  /// Whether the reader's lag has exceeded `maxReaderLag`, and has not fallen to half of that limit since.
   var isStale = false
   /// Whether the instance must not be started, because its zone is down or it is being stopped for a reboot.
   var isHeld = false
@@ -55,7 +55,7 @@ struct Member: Sendable {
   var meter = LoadMeter()
   /// The last time at which the instance had a client or became available.
   var usedAt = Instant.zero
-  /// Whether the reader scaler has added it, and may remove it.
+  /// Whether the reader scaler has added this instance, and may therefore remove it.
   var isScaled = false
   /// The time at which the reader scaler removed the reader from the endpoints.
   ///
@@ -81,7 +81,8 @@ struct Member: Sendable {
 
   /// The instance as a failover candidate.
   ///
-  /// It has the maximum capacity instead of the current one, so that scaling does not change the ranking of candidates.
+  /// Candidates are ranked partly by capacity. The maximum capacity is used instead of the current one, so that scaling
+  /// does not change the ranking.
   var candidate: FailoverChoice.Candidate {
     FailoverChoice.Candidate(identifier, tier: tier, capacity: scaler.bounds.upperBound)
   }

@@ -26,7 +26,7 @@ public struct ProcessStatus: Sendable, Codable, Hashable {
   public static let currentRelease = String(cString: borealis_release())
 }
 
-/// Storage nodes on other machines, which report the processes that run them.
+/// A connection to storage nodes on other machines that can also list the cluster's processes.
 package protocol ProcessReporting {
   /// The active format level, the reachable processes, and one sentence for each problem, such as unreadable messages.
   var processSummary: (formatLevel: Int, processes: [ProcessStatus], problems: [String]) { get }

@@ -10,7 +10,7 @@ import BorealisCapacityScaler
 ///     }
 ///     let deployment = try await Deployment.start(orders)    // import BorealisMachines
 ///
-/// The first Region is the primary of a new database, which has at most 11 Regions. Configuration parts that are listed
+/// A global database has at most 11 Regions, and the first is its initial primary. Configuration parts that are listed
 /// outside the `Region` blocks apply to every Region, except that the storage location, instances, reader scaling, load
 /// history and custom endpoints apply only to the first. If instances are listed outside the Regions, or only one
 /// Region is listed, the outer parts form an additional first Region named `primary`.
@@ -54,10 +54,11 @@ public struct Link: ClusterPart, Hashable {
   public func add(to configuration: inout ClusterConfiguration) { configuration.link = self }
 }
 
-/// The recovery point objective (RPO), which limits the data that is lost with the primary Region.
+/// The recovery point objective (RPO), which limits the commits that are lost if the primary Region fails.
 ///
-/// The primary delays new commits while an acknowledged commit that is older than the bound has not reached any
-/// secondary. The bound applies once a secondary has copied all pages. With zero, every commit waits for a secondary.
+/// The primary delays new commits while an acknowledged commit that is older than `bound` has not reached any
+/// secondary. This rule takes effect once a secondary has copied all pages. With a bound of zero, every commit waits
+/// for a secondary.
 public struct RecoveryPoint: ClusterPart, Hashable {
   /// The maximum replication lag, which is zero or more.
   public var bound: Duration

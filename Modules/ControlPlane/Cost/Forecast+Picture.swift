@@ -1,7 +1,7 @@
 import BorealisCapacityScaler
 
 extension Forecast {
-  /// Returns a text plot of the cluster's capacity and load over time, in which each column shows its peak.
+  /// Returns a text plot of the cluster's capacity and load, in which each column shows the peaks of one time interval.
   ///
   /// - Parameters:
   ///   - width: The number of columns, from 20 to 400.

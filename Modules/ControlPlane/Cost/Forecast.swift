@@ -18,7 +18,7 @@ public struct Forecast: Sendable {
     public let seconds: UInt64
     /// The total capacity of the instances at the end of the moment, in ACU.
     public let acu: Double
-    /// The capacity that the load would fully use, in ACU.
+    /// The capacity that would just suffice for the load's CPU and memory needs, in ACU.
     public let demand: Double
     /// The number of readers at the end of the moment.
     public let readers: Int
@@ -36,7 +36,7 @@ public struct Forecast: Sendable {
   public private(set) var changes = 0
   /// The number of seconds in which the load of any instance exceeded its capacity.
   public private(set) var shortSeconds: UInt64 = 0
-  /// How often the load rose above the capacity that an instance had at that moment, before its scaler could react.
+  /// How often the load rose above the capacity that an instance had, before its scaler could react.
   public private(set) var overloads = 0
   /// How often clients arrived while the cluster was paused, and had to wait for it to resume.
   public private(set) var coldStarts = 0
@@ -57,7 +57,8 @@ public struct Forecast: Sendable {
   /// Runs the scalers over a trace; the computation time is proportional to the period that the trace covers.
   ///
   /// - Parameters:
-  ///   - trace: The load. Its I/O is used unchanged, although a smaller cache would cause more reads.
+  ///   - trace: The load. Its I/O rates are used unchanged, although an instance with less capacity would have a
+  ///     smaller cache and read more.
   ///   - capacity: The scaler of which each instance gets a copy.
   ///   - readers: The scaler that decides how many readers share the readers' load, or nil to keep the trace's readers.
   public init(_ trace: LoadTrace, capacity: any CapacityScaler, readers: (any ReaderScaler)? = nil) {
@@ -66,6 +67,8 @@ public struct Forecast: Sendable {
     for (i, moment) in trace.moments.enumerated() {
       let next = i + 1 < trace.moments.count ? trace.moments[i + 1].time : .max
       let gap = next - min(next, moment.time)
+      // A gap above `gapSecondsMax` means that the cluster was stopped or the trace has ended. The moment before such a
+      // gap is assumed to last as long as the previous moment.
       if gap <= LoadTrace.gapSecondsMax { seconds = gap }
       var load = ClusterLoad(instances: [])
       for passed in stride(from: 0, to: seconds, by: Int(Self.stepSeconds)) {

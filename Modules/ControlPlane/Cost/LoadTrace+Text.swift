@@ -29,8 +29,10 @@ extension LoadTrace {
   ///
   /// The columns `time` and `processors` are required. Columns and lines may be in any order. Columns are separated by
   /// commas, semicolons or tabs, and unknown columns are ignored. A time is a date and time, or the seconds,
-  /// milliseconds, microseconds or nanoseconds since 1970. A gap of more than `gapSecondsMax` normally means that the
-  /// cluster was stopped. If most samples are that far apart, each one is instead repeated until the next.
+  /// milliseconds, microseconds or nanoseconds since 1970.
+  ///
+  /// Each moment lasts until the next. The cluster is taken to have been stopped if the gap between two moments exceeds
+  /// both `gapSecondsMax` (one hour) and 1.5 times the trace's usual interval.
   public init(text: String) throws(LoadTraceError) {
     var notes: [String] = []
     try self.init(text: text, notes: &notes)

@@ -43,7 +43,7 @@ public struct LoadTrace: Hashable, Sendable {
     public var samples: [Sample]
     /// The size of one copy of the volume's pages.
     public var storage: ByteCount
-    /// The size of the backup, or 0 if the backup is free because its retention period is one day.
+    /// The size of the backup, or 0 if its retention period is one day, for which Aurora charges nothing.
     public var backup: ByteCount
 
     /// Creates a moment.

@@ -52,8 +52,8 @@ public struct PriceBook: Hashable, Sendable, Codable {
 
   /// Aurora's on-demand prices in us-east-1.
   ///
-  /// It lists no instance classes, because published prices disagree: those of db.r6g.large range from 0.22 to 0.30 an
-  /// hour. The price of a class is estimated from its size and the middle of that range.
+  /// It lists no instance classes, because the published sources disagree: for db.r6g.large, they give 0.22 to 0.30 USD
+  /// an hour. The Standard tier's `provisionedACUHour` is the middle of that range, divided by the 8 ACU of that class.
   public static let auroraUSEast1 = PriceBook(
     name: "Aurora in us-east-1", date: "2026-12-22", currency: "USD",
     source: "AWS's FAQ and blog on Aurora I/O, and published copies of the AWS Price List for ACU-hours; "

@@ -60,6 +60,7 @@ struct TraceReader {
         line: max(1, number), reason: "the trace is empty; it needs a header line and one line for each measurement")
     }
     var moments = byTime.values.sorted { $0.time < $1.time }
+    // Spreadsheets store a time as a number of days since 1900. This range covers the years 2000 to 2099.
     if let line = table.firstFractionalTime, moments.allSatisfy({ (36_526..<73_051).contains($0.time) }) {
       throw LoadTraceError(
         line: line, reason: "the times look like a spreadsheet's day numbers; format the column as date and time")
@@ -99,8 +100,9 @@ struct TraceReader {
 
   /// Repeats each moment of a sparse trace until the next one.
   ///
-  /// A forecast treats an interval above `LoadTrace.gapSecondsMax` as a stop of the cluster. After this call, only the
-  /// intervals above `longest` are treated so.
+  /// A forecast treats an interval above `LoadTrace.gapSecondsMax` as a stop of the cluster. The repetitions divide
+  /// each interval of up to `longest` into shorter ones, so that it does not count as a stop. Before a longer interval
+  /// and at the end of the trace, a moment is repeated only for `usual`, the median interval.
   private static func filled(_ moments: [LoadTrace.Moment], usual: UInt64, longest: UInt64) -> [LoadTrace.Moment] {
     moments.indices.flatMap { index -> [LoadTrace.Moment] in
       let gap = index + 1 < moments.count ? moments[index + 1].time - moments[index].time : .max

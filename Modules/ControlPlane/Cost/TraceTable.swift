@@ -16,7 +16,8 @@ struct TraceTable {
   private var localOffset: Int?
   /// The first line whose time is a number with a fraction.
   ///
-  /// Spreadsheets store times as fractional days, so the caller uses this line to detect and reject such a trace.
+  /// Spreadsheets store times as fractional days, which would be misread as seconds. If there is such a line and all
+  /// times are plausible as day numbers, the caller rejects the trace and names the line in its error.
   private(set) var firstFractionalTime: Int?
 
   /// Reads a header line, and fails if it lacks a required column.

@@ -20,7 +20,7 @@ public struct Usage: Hashable, Sendable, Codable {
   public var provisioned: [String: Provisioned] = [:]
   /// The size of one copy of the pages, integrated over time.
   public var storageByteSeconds = 0.0
-  /// The amount by which the backup is larger than the volume, integrated over time.
+  /// The billed part of the backup, which is the amount by which it is larger than the volume, integrated over time.
   ///
   /// Nothing is counted while the retention period is one day, because such a backup is not billed.
   public var backupByteSeconds = 0.0

@@ -10,8 +10,8 @@ import BorealisVolumeHost
 /// The cluster makes the decisions, but owns neither the volume nor the engines. It sends *orders* (`InstanceOrder`) to
 /// run an instance as the writer or as a reader, and refers to a started engine as a *run* (`InstanceRun`). In this
 /// file, "host" means an implementation of this protocol. Orders and results are plain values, so that an
-/// implementation could forward them to another process. Only `engine(of:)` and `openedVolume` are limited to this
-/// process.
+/// implementation could forward them to another process. The exceptions are `engine(of:)` and `openedVolume`, which
+/// return objects of this process.
 ///
 /// Contract:
 /// 1. A call that is not `async` never blocks. It returns the latest information that the host has.
@@ -34,19 +34,20 @@ package protocol InstanceHost: Sendable {
   func detach() async throws(BackupError) -> Bool
   /// Starts an engine, and returns when it accepts connections.
   func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun
-  /// Promotes a running engine, or attaches it to a new writer.
+  /// Promotes a running engine to the writer, or makes it a reader of a new writer.
   func reassign(_ run: InstanceRun, _ order: InstanceOrder) async throws(InstanceError)
   /// Cancels an order if it is in progress.
   func withdraw(order number: UInt64)
-  /// Performs an operation, such as a resize or a stop, on an engine, and returns false if the step timed out.
+  /// Performs an operation, such as a resize or a stop, on an engine, and returns whether it finished in time.
+  ///
+  /// Only `.drain`, which waits for open transactions, can return false.
   @discardableResult
   func perform(_ step: InstanceStep, on run: InstanceRun) async -> Bool
   /// Checks an engine's health, and returns the error, or nil if it is healthy.
   func checkHealth(of run: InstanceRun, timeoutMilliseconds: UInt64) async -> EngineError?
   /// Measures an instance, or returns nil if the run is unknown.
   func measure(_ run: InstanceRun) async -> InstanceMeasurement?
-  /// Returns whether stopping an engine would disconnect clients that are not counted in the statistics of
-  /// `report(of:)`.
+  /// Returns whether an engine has clients in other processes, or background work, that a pause would interrupt.
   func hasOtherClients(_ run: InstanceRun) async -> Bool
   /// Terminates an engine as `kill -9` would.
   func terminate(_ run: InstanceRun)

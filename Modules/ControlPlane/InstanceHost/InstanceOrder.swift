@@ -7,7 +7,7 @@ import BorealisVolume
 
 /// A command from the cluster to its `InstanceHost` to run an instance with a given role and capacity.
 ///
-/// The `InstanceHost` is the object that opens the volume and runs the engines.
+/// The `InstanceHost` is the object that opens the volume and runs the engines. In this file, "host" means that object.
 package struct InstanceOrder: Hashable, Sendable {
   /// How the instance uses the volume.
   package enum Duty: Hashable, Sendable {
@@ -23,6 +23,7 @@ package struct InstanceOrder: Hashable, Sendable {
   package let instance: InstanceIdentifier
   package let zone: ZoneID
   package let capacity: InstanceCapacity
+  /// The range within which the capacity may later be scaled.
   package let bounds: ClosedRange<InstanceCapacity>
   package let duty: Duty
 

@@ -59,7 +59,9 @@ package struct ReaderPosition: Sendable {
   package let lowestReadPoint: LSN
   /// The commit time of the last applied mini-transaction, in nanoseconds since 1970.
   package let timestamp: UInt64
-  /// The bytes of pages that the reader has read from storage, which may be slightly overcounted.
+  /// The bytes of pages that the reader has read from storage.
+  ///
+  /// A page counts twice if it is requested while it is being prefetched.
   package let bytesRead: UInt64
 }
 

@@ -98,8 +98,8 @@ package final class LocalInstanceHost: InstanceHost {
     async throws(InstanceError) -> ArchivePosition?
   {
     var origin = target
-    // The previous origin is needed only to release its hold. If the origin cannot be decoded, the hold stays, which
-    // only keeps backup data for longer than necessary.
+    // The previous origin is needed only to let its hold in the backup expire. If the origin cannot be decoded, the
+    // hold stays, which only keeps backup data for longer than necessary.
     let former = volume.inheritedReader.flatMap { try? VolumeOrigin(decoding: $0.inheritance.origin) }
     do throws(InstanceError) {
       do throws(BackupError) { origin.left = try await archiver.flush().head } catch { throw .backup(error) }

@@ -62,8 +62,8 @@ public struct FailoverPolicy: Sendable {
   private var wasNeverReached = false
   /// The number of recent assignments to hosts that this controller could not reach.
   ///
-  /// Each such assignment quadruples the time that the controller waits before it replaces such a host. The count stops
-  /// at 3, and the wait at `unreachableMax`.
+  /// Each of them quadruples the time that the controller waits before it replaces an assigned host for which
+  /// `wasNeverReached` is true. The count is at most 3, and the wait is at most `unreachableMax`.
   private var unreachedAssignments = 0
   /// The number of assignments in a row under which the engine did not start, and the last of them.
   private var engineFailures: (count: Int, last: WriterAssignment?) = (0, nil)
@@ -88,6 +88,7 @@ public struct FailoverPolicy: Sendable {
     guard let stored else { return nil }
     let current = roll.appointment
     guard let reason, let next = successor(among: hosts, reason) else {
+      // The writer stays where it is. If the store has lost the latest known assignment, propose to store it again.
       guard let current, current != stored, roll.plantedBug != .leaveForgotten else { return nil }
       return Proposal(expected: stored, appointment: current, reason: .forgotten)
     }

@@ -1,6 +1,6 @@
 public import BorealisCore
 
-/// Uses heartbeats to track which hosts are reachable, and remembers the highest known writer assignment.
+/// Uses heartbeats to track which hosts are reachable, and remembers the writer assignment with the highest term.
 public struct FailureDetector: Sendable {
   /// The time without a heartbeat after which a host counts as unreachable, in nanoseconds.
   public static let silence: UInt64 = 1_200_000_000
@@ -20,6 +20,8 @@ public struct FailureDetector: Sendable {
   /// The time at which that assignment became known.
   public private(set) var appointedAt: Instant
   /// The time since which this process has run without being suspended.
+  ///
+  /// A suspended process receives no heartbeats, so a host's silence is counted from this time at the earliest.
   public private(set) var listeningSince: Instant
   private var tickedAt: Instant
   /// The known hosts, sorted by name.
@@ -49,11 +51,12 @@ public struct FailureDetector: Sendable {
   }
   /// Records that a host's process has terminated, as shown by its machine refusing connections.
   ///
-  /// This evidence is valid for `silence` nanoseconds from the last tick, because the process may restart.
+  /// The host counts as unreachable until its next heartbeat. `silence(of:now:)` reports the termination only for
+  /// `silence` nanoseconds from the last tick, because the process may have restarted after that.
   public mutating func noteEnd(of name: String) {
     for i in entries.indices where entries[i].state.name == name { entries[i].endedAt = tickedAt }
   }
-  /// Forgets a host, unless it is assigned the writer.
+  /// Forgets a host, unless the writer assignment names it.
   public mutating func forget(_ name: String) {
     if name != appointment?.host { entries.removeAll { $0.state.name == name } }
   }

@@ -43,7 +43,9 @@ package struct RoleController: Sendable {
     package enum Role: Sendable { case unknown, secondary, primary }
     package enum Reach: Sendable { case noRegion, someRegions, allRegions }
 
-    /// The role as read from the volume in the current epoch; a Region that has not joined counts as a secondary.
+    /// The Region's role, which is unknown until this process has opened the volume and read the role from it.
+    ///
+    /// A Region that has not joined the global database yet counts as a secondary.
     package var role = Role.unknown
     /// Identifies the term of the global database, if it is known.
     package var term: UInt64?
@@ -53,7 +55,7 @@ package struct RoleController: Sendable {
     package var (isChanging, isSwitchingOver) = (false, false)
     /// Which of the other Regions are reachable.
     package var reach = Reach.allRegions
-    /// Whether a primary that starts needs another Region to confirm its role.
+    /// Whether a starting primary must reach another Region before it writes, instead of waiting only for `listening`.
     package var waitsForSecondary = false
 
     package init() {}
@@ -63,9 +65,11 @@ package struct RoleController: Sendable {
     package var assignment: WriterAssignment?
     /// Whether the old writer of a planned failover has stopped, or is no longer waited for.
     package var mayBegin = true
-    /// Whether the host must not hold the volume: its lease has expired, or an older process uses the same host name.
+    /// Whether the host must not hold the volume, even if the writer assignment names it.
+    ///
+    /// For example, its writer lease has expired, or an older process uses the same host name.
     package var isExcluded = false
-    /// Whether the writer accepts connections on this host, or on another host of the cluster.
+    /// Whether a writer accepts connections on this host, and whether one does so on another host of the cluster.
     package var (hasWriter, hasWriterElsewhere) = (false, false)
     /// Whether another process has opened the volume, or no instance of this host could replace a failed writer.
     package var hasFailed = false
@@ -87,15 +91,16 @@ package struct RoleController: Sendable {
   package var plantedBug: LeadershipBug?
   private let host: String
   private var inputs = Inputs(nil)
-  /// Whether the process has begun to give the volume up, which it completes even if it is assigned again.
+  /// Whether the process has begun to give the volume up; it finishes doing so even if a new assignment names its host.
   private var isCanceled = false
   private var failure: (kind: Failure, assignment: WriterAssignment?, wasPromoting: Bool, at: Instant)?
   private var engineFailures = 0
   /// The current term of the global database, and the time at which this process learned of it.
   ///
   /// `isConfirmed` means that another Region was reachable during the term, and `isWitnessed` that this process has
-  /// seen a writer run in it. Both are also true if the process saw the term begin. A primary whose term is not
-  /// witnessed may have been replaced while it was down, so it waits for the other Regions before it writes.
+  /// seen a writer run in the term. Both are also true if the process saw the term begin. A primary whose term is not
+  /// witnessed may have been replaced while it was down, so `mayPromote` first gives the other Regions time to report a
+  /// later term.
   private var term: (value: UInt64, since: Instant, isConfirmed: Bool, isWitnessed: Bool)?
 
   package init(host: String) { self.host = host }
@@ -108,7 +113,8 @@ package struct RoleController: Sendable {
     self.inputs = inputs
     observe(now)
     if state != .following, state != .demoting {
-      // If this host is assigned again, a healthy writer continues, and a failed one is demoted so that it restarts.
+      // If a new assignment names this host again, a healthy writer continues, and a failed one is demoted so that it
+      // restarts.
       if mayHold(under: inputs.assignment), !inputs.isExcluded, served == inputs.assignment || !inputs.hasFailed {
         served = inputs.assignment
       } else {
@@ -138,7 +144,7 @@ package struct RoleController: Sendable {
     case .demoting: return nil
     }
   }
-  /// Records the end of an action; after a failure, the caller has closed the volume.
+  /// Records the end of an action; if the action has failed, the caller must close the volume before this call.
   package mutating func finish(failing kind: Failure? = nil, now: Instant) {
     precondition([.opening, .promoting, .demoting].contains(state), "only an action in progress can finish")
     defer { assertInvariants() }
@@ -195,7 +201,7 @@ package struct RoleController: Sendable {
   // MARK: Queries
 
   private var isAssigned: Bool { inputs.assignment?.host == host && !inputs.isExcluded }
-  /// Whether the process may open the volume or keep it open, given that `assignment` is the latest one.
+  /// Whether the process may go on opening or holding the volume, given that `assignment` is the latest one.
   package func mayHold(under assignment: WriterAssignment?) -> Bool {
     guard let served, let assignment, !isCanceled, state != .demoting else { return false }
     // If the assignment's term has advanced by more than one, this host has missed an assignment. That assignment may
@@ -203,6 +209,8 @@ package struct RoleController: Sendable {
     return assignment.host == host && assignment.term <= served.term + 1
   }
   /// What the host reports to the failover controllers.
+  ///
+  /// The host that holds a secondary Region's volume reports `.writes`, because replication writes to that volume.
   package var duty: HostState.Duty {
     // Keep reporting the failure during retries, or it would never last long enough for a controller to act.
     let isHidden = failure?.kind == .store && plantedBug == .waitSilently
@@ -217,7 +225,9 @@ package struct RoleController: Sendable {
   }
   /// Whether the last attempt opened the volume but could not start the engine.
   package var hasEngineFailed: Bool { failure?.kind == .engine }
-  /// Whether the process runs a primary Region that has reached no other Region, and so may have been replaced.
+  /// Whether the process runs a primary Region that may have been replaced without knowing it.
+  ///
+  /// This is the case if the term is still not confirmed `listening` milliseconds after the process learned of it.
   package func isUnconfirmed(now: Instant) -> Bool {
     guard let term, inputs.region?.role == .primary || state == .promoting || state == .writing else { return false }
     return !term.isConfirmed && now >= term.since.advanced(byMilliseconds: listening)

@@ -34,7 +34,7 @@ public struct HostState: Hashable, Sendable, Codable {
     case changes
     /// The host's writer accepts connections, or the host replicates into the volume of a secondary Region.
     case writes
-    /// The host is assigned the writer but could not start it, or another process has opened the volume since.
+    /// The host is assigned the writer but could not start it, or another process has fenced its writer.
     case failed
   }
   /// The host's name, which is unique in the cluster.
@@ -47,11 +47,13 @@ public struct HostState: Hashable, Sendable, Codable {
   public var isCandidate = true
   /// Whether the host has recently received reports from a write quorum of storage nodes.
   public var reachesQuorum = false
-  /// Whether the assigned host is reachable from this one and reports a write quorum.
+  /// Whether the host that `appointment` names is reachable from this host, and reports `reachesQuorum` as true.
   public var hearsWriter = false
   /// The lowest promotion tier of the host's instances; hosts with lower tiers are preferred.
   public var tier = 1
-  /// True if the host has opened the volume but its engine did not start, which is likely to happen on other hosts too.
+  /// True if the host has opened the volume but its engine did not start.
+  ///
+  /// Another failover is then unlikely to help, because every host would start its engine on the same data.
   package var engineFailed: Bool?
 
   /// Creates the state of a host that has just started.

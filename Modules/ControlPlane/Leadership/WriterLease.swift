@@ -3,10 +3,12 @@ import BorealisCore
 /// Decides whether a host may still route clients to the writer that it knows.
 ///
 /// The volume epoch keeps a replaced writer from committing, but not from answering reads from its cache. So a host
-/// needs recent evidence that its writer has not been replaced. For the assigned host, each of these is sufficient:
+/// needs recent evidence that its writer has not been replaced. For the *assigned host*, which the writer assignment
+/// names, each of these is sufficient:
 ///
-/// - The cluster store still has the host's assignment. Every successor is recorded there first.
-/// - A write quorum of storage nodes has promised no later epoch. Every successor needs a write quorum.
+/// - The cluster store still has the host's assignment. A new writer is assigned there before it starts.
+/// - The storage nodes of a write quorum have not promised an epoch above the writer's. A new writer needs a write
+///   quorum at a higher epoch, which would include at least one of those nodes.
 /// - All other hosts that could run the writer report the same assignment.
 ///
 /// For a host that is not assigned the writer, the evidence is a recent report from the assigned host that it runs the
@@ -14,9 +16,9 @@ import BorealisCore
 package struct WriterLease: Sendable {
   /// The time without evidence after which the host is cut off, in nanoseconds.
   package static let duration: UInt64 = 4_000_000_000
-  /// The longest gap between two calls of `tick` that is too short to have caused a failover, in nanoseconds.
+  /// The longest gap between two calls of `tick` that is ignored, in nanoseconds.
   ///
-  /// After a longer gap, the process counts as having been suspended.
+  /// After a longer gap, the process counts as having been suspended, possibly for long enough to cause a failover.
   package static let pauseMax: UInt64 = 1_000_000_000
   /// The age that is assumed for evidence from reports, in nanoseconds.
   ///
@@ -28,8 +30,8 @@ package struct WriterLease: Sendable {
   /// The time until which a writer on this host may start statements.
   ///
   /// Callers compare it with the clock for each statement, so that the limit applies even if the process was suspended
-  /// and `tick` has not run since. Such a process delays statements until it has new evidence, and the time of the
-  /// suspension does not expire the lease.
+  /// and `tick` has not run since. After a suspension, statements wait until the host has new evidence. The suspension
+  /// itself does not set `isExpired`, because `duration` is counted again from its end.
   package private(set) var servesUntil = Instant.zero
   private let host: String
   private var confirmedAt: Instant
@@ -50,7 +52,7 @@ package struct WriterLease: Sendable {
   /// Updates the lease; call it at least ten times a second, and after each `read`.
   ///
   /// - Parameters:
-  ///   - detector: What this host knows of the others.
+  ///   - detector: What this host knows of the other hosts and of the writer assignment (`appointment`).
   ///   - nodesAgree: Whether a write quorum has reported recently, without an epoch above that of this host's writer.
   ///   - now: The current time.
   package mutating func tick(_ detector: FailureDetector, nodesAgree: Bool, now: Instant) {
@@ -74,6 +76,7 @@ package struct WriterLease: Sendable {
     }
     let since = max(confirmedAt, detector.appointedAt, isExpired ? .zero : resumedAt)
     isExpired = now.nanoseconds(since: since) >= Self.duration && detector.plantedBug != .neverFence
+    // In a planned failover, the previous host (`predecessor`) may serve until the assigned host runs the writer.
     let hasRole = assignment.host == host || assignment.predecessor == host && assigned?.duty != .writes
     let serves = hasRole && !isExpired && !awaitsEvidence
     servesUntil = serves ? now.advanced(byNanoseconds: Self.pauseMax) : .zero

@@ -4,14 +4,16 @@ public enum GlobalRequest: Hashable, Sendable, Codable {
   case status
   /// Promotes a secondary without data loss.
   ///
-  /// Without a name, the receiving Region is promoted if it is a secondary, and otherwise the most up-to-date
-  /// secondary.
+  /// If `to` is nil, the Region that receives the request is promoted. If that Region is already the primary, the most
+  /// up-to-date secondary is promoted instead.
   case switchover(to: String?)
   /// Promotes a secondary, by default the most up-to-date one, without waiting for the old primary.
   ///
   /// Unless `allowsLoss` is set, the request is refused with a description of what would be lost.
   case failover(to: String?, allowsLoss: Bool)
-  /// Makes a secondary a standalone database, or removes an unreachable one; the default is the receiving Region.
+  /// Makes the named secondary, by default the Region that receives the request, a standalone database.
+  ///
+  /// An unreachable secondary is only removed from the list of Regions.
   case detach(String?)
   /// Sets the recovery point objective in milliseconds, or removes it for nil.
   case recoveryPoint(milliseconds: UInt64?)

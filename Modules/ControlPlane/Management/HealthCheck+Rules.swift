@@ -5,7 +5,10 @@ import BorealisCost
 
 // Documentation/Operating/Monitoring.md describes each rule. The name of a released rule never changes.
 extension HealthCheck {
-  /// The rules for a cluster whose status cannot be obtained; they have no condition, and the caller reports them.
+  /// The three rules for a cluster whose status cannot be obtained.
+  ///
+  /// There is then no status to evaluate, so they have no condition. The code that failed to get the status reports
+  /// them directly.
   package static let notRunning = Rule("cluster-not-running", .critical)
   package static let notResponding = Rule("cluster-not-responding", .critical)
   package static let checkFailed = Rule("check-failed", .unknown)
@@ -15,8 +18,7 @@ extension HealthCheck {
     [notRunning, notResponding, checkFailed] + instanceRules + storageRules + backupRules + hostRules + fleetRules
     + regionRules
 
-  /// The free space at which a storage node is about to reject writes, because it cannot allocate more files for its
-  /// log.
+  /// The free disk space below which a storage node is about to reject writes, because its log cannot grow.
   private static let fullDiskBytes: UInt64 = 64 << 20
   /// The lag in records at which the writer begins to replace a copy.
   private static let lagRecordsMax: UInt64 = 1_000_000

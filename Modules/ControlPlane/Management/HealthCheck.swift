@@ -24,7 +24,7 @@ package struct HealthCheck: Sendable {
   }
   /// One reason why a cluster is not healthy.
   package struct Finding: Hashable, Sendable, Codable {
-    /// The stable name of the rule.
+    /// The stable name of the `Rule` that has produced the finding.
     package let reason: String
     package let severity: Severity
     /// The node, instance, host, Region or etcd member that is affected, or nil for the whole cluster.
@@ -54,7 +54,7 @@ package struct HealthCheck: Sendable {
   /// Everything that is known about a cluster at one moment.
   package struct Observation: Sendable {
     package var status: ClusterStatus
-    /// The status of the global database, or nil if the cluster is not a Region.
+    /// The status of the global database, or nil if the cluster is not part of one.
     package var global: GlobalStatus?
     /// The reason why `cluster.json`, the configuration file in the cluster directory, cannot be read, or nil if it
     /// can.
@@ -77,7 +77,7 @@ package struct HealthCheck: Sendable {
   /// The longest acceptable lag of a reader, a storage node or a secondary Region.
   package var maxLag = Duration.seconds(30)
   package var minFreeSpace = FreeSpace.percent(10)
-  /// The number of hosts that a multi-host cluster must have.
+  /// The minimum number of hosts that a multi-host cluster must have.
   package var minHosts = 2
 
   package init() {}

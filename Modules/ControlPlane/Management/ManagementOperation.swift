@@ -9,7 +9,8 @@ import BorealisCluster
 /// runs at most once. A process that does not know the operation changes nothing and fails with the reason
 /// `unsupportedOperation`.
 ///
-/// A handler must reject arguments that it does not know, because a newer client may rely on them.
+/// A handler must reject arguments that it does not know, because a newer client would otherwise assume that they took
+/// effect.
 public struct ManagementOperation: Hashable, Sendable, Codable {
   /// Performs an operation on a cluster and returns its results by name.
   ///

@@ -8,15 +8,17 @@ import BorealisEndpointResolver
 public actor ManagementService {
   /// Callbacks through which the owner of a cluster keeps its files and listeners consistent with the cluster.
   public struct Hooks: Sendable {
-    /// Adds information that the cluster itself does not have to a status.
+    /// Completes a status with information that only the owner has.
     public var onStatus: @Sendable (ClusterStatus) async -> ClusterStatus = { $0 }
     /// Called after each change that should survive a restart.
     ///
     /// If it throws, the request fails, but the change remains in effect.
     public var onChange: @Sendable () async throws -> Void = {}
-    /// Called after each change of the custom endpoints, one call at a time, with the requested ports by endpoint name.
+    /// Called after each change of the custom endpoints, one call at a time, to open and close their listening ports.
     ///
-    /// If it throws, an addition or modification is rolled back. The default rejects every port.
+    /// The argument maps the name of a new endpoint to the port that was requested for it, and is otherwise empty.
+    ///
+    /// If the hook throws, an addition or modification is rolled back. The default throws if a port was requested.
     public var onEndpoints: @Sendable ([String: UInt16]) async throws -> Void = { ports in
       guard !ports.isEmpty else { return }
       throw ManagementError(
@@ -26,7 +28,9 @@ public actor ManagementService {
     public var onSaveUsage: @Sendable () async throws -> Void = {}
     /// Called on a request to stop the cluster; the service does not stop the cluster itself.
     public var onStop: @Sendable () -> Void = {}
-    /// Called on a request to bring the backup up to date, after the commits have been stored.
+    /// Called on a request to bring the backup up to date, after the log has been archived.
+    ///
+    /// The owner can then add its own data, such as changed settings, to the backup.
     package var onArchive: @Sendable () async -> Void = {}
     /// Performs a request that concerns other hosts of the cluster, and returns nil for a purely local request.
     package var forward: @Sendable (ManagementRequest) async throws(ManagementError) -> ManagementReply? = { _ in nil }

@@ -10,6 +10,7 @@ package struct ActivityHistory: Sendable {
   /// How long the samples of single seconds are kept.
   package static let secondsRetention = 3 * 3600
   package static let retention = 7 * 86_400
+  /// The total size of the files beyond which the oldest are removed, even if their retention has not ended.
   private static let bytesMax = 256 << 20
 
   private let folder: String
@@ -23,7 +24,8 @@ package struct ActivityHistory: Sendable {
 
   /// Stores one sample, which lists the sessions that are active at `time`, and returns whether it was written.
   ///
-  /// The caller must have removed the literals from the statements, because they may be confidential.
+  /// The caller must have removed the literals from the statements, because the literals may be confidential. `timings`
+  /// has the time spent in each phase of committing since the previous sample.
   package mutating func append(
     _ sessions: [ActiveSession], timings: [String: Timing], of instance: String, at time: Int
   )
@@ -75,7 +77,8 @@ package struct ActivityHistory: Sendable {
 
   /// Returns the samples of an instance during `times`, grouped into intervals of `period` seconds.
   ///
-  /// A range or a period that does not consist of whole minutes is exact only within `secondsRetention`.
+  /// Samples older than `secondsRetention` exist only as sums for each minute. For those, the result is exact only if
+  /// `times` and `period` consist of whole minutes.
   package func profile(of instance: String, during times: Range<Int>, period: Int, now: Int) -> LoadProfile {
     var profile = LoadProfile(times: times, period: max(1, period))
     let isInMinutes = times.lowerBound % 60 == 0 && (period % 60 == 0 || period >= times.count)

@@ -21,14 +21,14 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
     case bytesPerSecond = "Bytes/Second"
     case none = "None"
 
-    /// The factor to the base unit that Prometheus uses: ratios instead of percentages, and seconds.
+    /// The factor that converts a value for Prometheus: a percentage to a ratio, and milliseconds to seconds.
     var baseUnits: Double { self == .percent ? 0.01 : self == .milliseconds ? 0.001 : 1 }
   }
   /// The metric types of Prometheus.
   package enum Kind: String, Sendable {
     case gauge, counter, summary
   }
-  /// What a metric is measured for.
+  /// Whether a metric is measured for each instance or for the whole cluster.
   package enum Scope: Sendable {
     case instance, cluster
   }
@@ -42,7 +42,7 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
   /// Whether the samples are increments, which are reported as one total for each five minutes.
   package var isTotal: Bool { self == .volumeReads || self == .volumeWrites }
 
-  /// The name and the type in Prometheus, where a rate is a counter and a mean latency is a summary.
+  /// The name and the type in Prometheus, where a rate is exported as a counter and a mean latency as a summary.
   package var prometheus: (name: String, kind: Kind) {
     switch self {
     case .cpuUtilization: ("borealis_cpu_utilization_ratio", .gauge)

@@ -24,7 +24,7 @@ package struct CommitBreakdown: Equatable, Sendable, Encodable {
     package static func disk(of node: String) -> String { "disk/" + node }
   }
 
-  /// The engine's own work, and its wait for the flush of an earlier commit.
+  /// The time in the engine, including any wait for an earlier commit's log flush before its own flush can begin.
   package let engine: Double
   /// The time in the mount's writes and `fsync`, excluding the wait for the write quorum; nil without a mount.
   package let mount: Double?

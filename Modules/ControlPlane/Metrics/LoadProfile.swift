@@ -11,7 +11,7 @@ package struct LoadProfile: Sendable {
     package let key: Key
     /// The mean number of active sessions over the whole range.
     package let load: Double
-    /// The sessions of the group alone.
+    /// The profile that contains only the group's sessions.
     package let profile: LoadProfile
   }
 
@@ -19,7 +19,8 @@ package struct LoadProfile: Sendable {
   package let period: Int
   /// The number of samples in each period, keyed by the period's start time.
   var samples: [Int: Int] = [:]
-  /// How often each session was seen in each period, keyed by the period's start time.
+  /// How often sessions with the same attributes were seen in each period, keyed by the attributes and then by the
+  /// period's start time.
   var sessions: [ActiveSession: [Int: Int]] = [:]
   var timings: [String: Timing] = [:]
 
@@ -49,7 +50,7 @@ package struct LoadProfile: Sendable {
     part.sessions = sessions.filter { isIncluded($0.key) }
     return part
   }
-  /// Returns the groups by descending load.
+  /// Groups the sessions by `key`, and returns the groups in descending order of load.
   package func groups<Key>(by key: (ActiveSession) -> Key) -> [Group<Key>] {
     let count = Double(max(1, samples.values.reduce(0, +)))
     return Dictionary(grouping: sessions) { key($0.key) }.map { key, members in

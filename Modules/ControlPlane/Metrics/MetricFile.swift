@@ -27,7 +27,7 @@ struct MetricFile: Hashable {
     }
   }
 
-  /// Lists the files in a folder, and ignores everything else there.
+  /// Lists the metric files in a folder, and ignores all other names there.
   static func all(in folder: String) -> [MetricFile] {
     Files.names(in: folder).compactMap { name in
       let parts = name.split(separator: ".", maxSplits: 2).map(String.init)

@@ -10,6 +10,8 @@ package struct MetricHistory: Sendable {
 
     package init() {}
     /// Adds a sample, unless it is nil or not finite.
+    ///
+    /// A sample is also ignored if its time is negative, or if its instance name has a slash and so cannot name a file.
     package mutating func add(_ value: Double?, to metric: ClusterMetric, of source: MetricSource, at time: Int) {
       guard let value, value.isFinite, time >= 0, source.instance?.contains("/") != true else { return }
       let (new, old) = (MetricStatistics(value), minutes[time / 60]?[source]?[metric])
@@ -20,7 +22,9 @@ package struct MetricHistory: Sendable {
   private static let retentionDays = 15
   /// The maximum number of files, each of which holds one day of one source; it limits the folder to 360 MiB.
   private static let filesMax = 512
-  /// The number of minutes over which a metric with `isTotal`, such as the billable I/Os, is summed into one value.
+  /// The number of minutes over which the samples of a metric with `isTotal` are summed into one value.
+  ///
+  /// The samples of such a metric are increments of a count, such as the number of billable I/Os.
   private static let totalMinutes = 5
 
   private let folder: String
@@ -72,8 +76,8 @@ package struct MetricHistory: Sendable {
   }
   /// Returns the statistics of all sources and metrics, as a list with an entry for each period of `times`.
   ///
-  /// The start of `times` and `period` must be multiples of 60. A metric with `isTotal` is returned as its individual
-  /// increments, and is not summed over five minutes.
+  /// The start of `times` and `period` must be multiples of 60. For a metric with `isTotal`, the statistics describe
+  /// the individual samples, and not their five-minute sums as in `statistics`.
   package func table(during times: Range<Int>, period: Int) -> [MetricSource: [ClusterMetric: [MetricStatistics?]]] {
     let (first, periods) = (times.lowerBound / 60, (times.count + period - 1) / period)
     var cells: [MetricSource: [MetricStatistics?]] = [:]

@@ -1,7 +1,8 @@
 /// The current value of a metric, in the form in which Prometheus collects it.
 package struct MetricSample: Equatable, Sendable, Codable {
-  /// The raw value of the `ClusterMetric`, which is not stored as the enum so that an older release can skip the
-  /// metrics that it does not know.
+  /// The raw value of the `ClusterMetric`.
+  ///
+  /// It is not stored as the enum, so that an older release can decode samples of unknown metrics and skip them.
   package let metric: UInt8
   /// The name of the instance, or nil for the cluster.
   package let instance: String?
@@ -31,8 +32,9 @@ package struct CurrentMetrics: Sendable {
   }
   /// Adds a value, which is in the metric's `unit` and is converted to the base unit of Prometheus.
   ///
-  /// `weight` turns the value into an increment. It is the elapsed seconds for a rate, and the number of operations for
-  /// a mean latency.
+  /// For a counter or a summary, the total grows by the value times `weight`. The weight is the elapsed seconds if the
+  /// value is a rate, and the number of operations if it is a mean latency. For a gauge, the value replaces the last
+  /// one.
   package mutating func add(_ value: Double, weight: Double, to metric: ClusterMetric, of source: MetricSource) {
     guard value.isFinite else { return }
     var sample = values[source.instance]?[metric] ?? MetricSample(metric, instance: source.instance)

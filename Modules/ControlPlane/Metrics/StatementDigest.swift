@@ -1,7 +1,7 @@
 /// Removes the literals and the comments from a statement, so that it can be stored and grouped with similar ones.
 ///
-/// A server can truncate a statement at any byte, and a session can change how backslashes are interpreted. Any text
-/// that cannot be parsed with certainty is omitted.
+/// The end of a literal is not always certain, because a server can truncate a statement at any byte, and a session can
+/// change how backslashes are interpreted. Any text that may be part of a literal is omitted.
 package struct StatementDigest {
   /// The lexical rules of an engine.
   package enum Syntax: Sendable {

@@ -14,6 +14,8 @@ final class OptimisticConnection: SQLBatchConnection {
     var writer: any SQLConnection
     var open: (pooled: ClusterEndpoint.PooledConnection, record: TransactionRecord)?
     /// Whether the writer's connection may have settings, temporary tables or attached databases, which a reader lacks.
+    ///
+    /// Once it is true, this connection begins no more tentative transactions.
     var hasState = false
     var isClosed = false
   }
@@ -112,6 +114,8 @@ final class OptimisticConnection: SQLBatchConnection {
 
   /// Runs a statement that belongs to a tentative transaction, or returns nil if the writer has to run it.
   private func runLocally(_ sql: String, _ parameters: [SQLValue], isQuery: Bool) async throws(SQLError) -> Reply? {
+    // This pragma only asks for the Parallel Query counts of the previous statement. In a tentative transaction it gets
+    // an empty result, so that it does not move the transaction to the writer.
     guard sql != ParallelQueryCounts.statusStatement || !isOpen else { return (0, []) }
     guard let (pooled, record) = state.withLock({ $0.open }) else {
       if OptimisticWriter.changesRows(sql) { return try await runAlone(sql, parameters, isQuery: isQuery) }
@@ -123,8 +127,9 @@ final class OptimisticConnection: SQLBatchConnection {
       return (0, [])
     }
     let isPlain = StatementKind(sql).isWhole && !Self.setsState(sql)
-    // The SQL shell runs `SELECT changes()` after each change, which must not move the transaction to the writer. The
-    // local result is correct once the transaction has run a statement here.
+    // The SQL shell runs `SELECT changes()` after each change, which must not move the transaction to the writer. As
+    // the first statement of a transaction, however, it asks about an earlier statement on the writer's connection, and
+    // so must run there.
     let isLocal = !Self.readsState(sql) || sql == "SELECT changes()" && !record.isEmpty
     if isPlain, isLocal, let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: pooled.connection),
       state.withLock({ $0.open?.record.add(sql, parameters, isQuery: isQuery, outcome) }) == true
@@ -175,6 +180,8 @@ final class OptimisticConnection: SQLBatchConnection {
     else { return false }
     do {
       try await pooled.connection.execute(sql)
+      // The writer records a `CommitTicket` in the database before it replays the statements. Recording one here too
+      // lets the statements start from the same connection state in both places.
       try await pooled.connection.transaction(.write) { try CommitTicket.tentative.claim(in: $0) }
     } catch {
       pooled.connection.close()
@@ -201,7 +208,7 @@ final class OptimisticConnection: SQLBatchConnection {
       try await reconnected().rows(TransactionRecord.statement, parameters: [request])
     }
   }
-  /// Replays the open transaction under the writer's lock, where it then continues.
+  /// Moves an open tentative transaction to the writer, by taking the write lock there and replaying its statements.
   private func takeLock() async throws(SQLError) {
     guard let record = state.withLock({ $0.open?.record }) else { return }
     await endLocally()

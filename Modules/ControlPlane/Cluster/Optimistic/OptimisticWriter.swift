@@ -100,6 +100,7 @@ final class OptimisticWriter: Sendable {
     }
   }
 
+  /// Runs the closure directly on the writer, where it holds the write lock and needs no replay.
   private func runLocked<T: Sendable>(_ body: @escaping @Sendable (any SQLSession) throws -> T) async throws -> T {
     let ran = Guarded<Result<T, any Error>?>(nil)
     _ = try await attempting { ticket async throws(SQLError) in
@@ -124,9 +125,12 @@ final class OptimisticWriter: Sendable {
     return try result.get()
   }
 
-  /// Repeats `attempt` with a new ticket while its verdict is `.lost`, and returns whether the last one was accepted.
+  /// Repeats `attempt` with a new ticket while its verdict is `.lost`, and returns whether the last attempt was
+  /// accepted.
   ///
-  /// It throws after `lossesMax` lost attempts.
+  /// It throws after `lossesMax` lost attempts. A ticket consists of a client ID and an attempt number. The database
+  /// stores only the last attempt of each client ID, so an ID is reused only if the outcome of its last attempt is
+  /// known.
   private func attempting(_ attempt: (CommitTicket) async throws(SQLError) -> Verdict) async throws(SQLError) -> Bool {
     var losses = 0
     while true {
@@ -143,7 +147,7 @@ final class OptimisticWriter: Sendable {
       if losses == Self.lossesMax || Task.isCancelled { throw error }
     }
   }
-  /// Determines the outcome of a failed attempt, or throws if it must not be repeated.
+  /// Determines the outcome of a failed attempt, or throws if the attempt must not be repeated.
   private func verdict(after error: SQLError, of ticket: CommitTicket) async throws(SQLError) -> Verdict {
     guard error.isOutcomeUnknown else {
       guard error.code == .connectionLost, !error.isFinal else { throw error }
