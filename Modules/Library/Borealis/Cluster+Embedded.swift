@@ -39,7 +39,7 @@ extension Cluster {
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> Cluster {
     try await start(configuration, defaultEngine: SQLiteEngine())
   }
-  /// Starts a cluster and reports its progress to `start`, through which the caller can also cancel the startup.
+  /// Starts a cluster and reports its progress to an observer, through which the caller can also cancel the startup.
   public static func start(
     _ configuration: ClusterConfiguration, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
@@ -91,6 +91,7 @@ extension Cluster {
   public static func files(
     _ identifier: String, at directory: String, readers: Int = 1
   ) async throws(ClusterError) -> Cluster {
+    // `.standard` opens a volume with either policy, but would create a new volume with `fullAndTail`.
     let exists = access(directory + "/zone-a", F_OK) == 0
     return try await start(
       ClusterConfiguration(identifier) {

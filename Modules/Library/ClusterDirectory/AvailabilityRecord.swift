@@ -75,7 +75,7 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
   ///
   /// The time is available only if both samples show the same writer, ready to commit. For this process's own writer,
   /// the VDL must also have advanced if both samples show waiting commits. A new volume epoch does not count as another
-  /// writer if the cluster is paused in either sample.
+  /// writer if the cluster is paused in either sample, so that resuming is not recorded as an outage.
   @discardableResult
   package mutating func observe(from old: Sample, to new: Sample) -> Observation? {
     // The time is unobserved if the process was suspended between the samples, or if the clock was set.

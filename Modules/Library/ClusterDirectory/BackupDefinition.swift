@@ -16,7 +16,7 @@ package struct BackupDefinition: Sendable {
   private struct Document: Codable {
     var format = 1
     var revision: Int
-    /// The cluster's file without the parameters in `withheld`.
+    /// The cluster's file without the parameters that may hold credentials, whose names are in `withheld`.
     var file: ClusterFile
     var withheld: [String]
     /// The encrypted `Secrets`, or nil if the cluster has no password.
@@ -125,8 +125,9 @@ package struct BackupDefinition: Sendable {
     }
     // Endpoints without members are removed, because only a managed cluster may have them.
     file.endpoints.removeAll { $0.only == [] }
-    // A policy that relied on Ceph's redundancy is unsafe on local files, and a custom policy exists only in the Swift
-    // program that ran the original. Both are replaced by the default.
+    // A cluster on shared storage may have a replication policy that relies on Ceph's redundancy, which is unsafe on
+    // local files. A custom policy exists only in the Swift program that ran the original. In both cases, the
+    // replacement gets the default policy.
     if original.storage != nil || original.program?.contains("replication") == true {
       file.replication = FullAndTailPolicy().name
     }
@@ -197,7 +198,7 @@ package struct BackupDefinition: Sendable {
 }
 
 extension ClusterFile {
-  /// Turns off the actions that a copy must not repeat for its original, such as WAL archiving and subscriptions.
+  /// Turns off the actions of a copy that would interfere with the original, such as WAL archiving and subscriptions.
   package mutating func disableActionsOfOriginal() {
     if engineKind.isServer { parameters = (parameters ?? [:]).merging(engineKind.copyParameters) { $1 } }
   }

@@ -20,7 +20,7 @@ package struct ClusterDefinition: Codable, Hashable, Sendable {
     }
   }
   private var format = 1
-  /// The entries by the keys of `ClusterFile.settings`.
+  /// The last change of each setting, under the key that the setting has in `ClusterFile.settings`.
   private(set) var entries: [String: Entry] = [:]
 
   /// Creates an empty definition.
@@ -44,7 +44,7 @@ package struct ClusterDefinition: Codable, Hashable, Sendable {
   package mutating func merge(_ other: ClusterDefinition) {
     entries.merge(other.entries) { own, theirs in theirs.supersedes(own) ? theirs : own }
   }
-  /// Makes one revision of `changes`, in which nil removes a setting.
+  /// Records `changes` as one new revision; a nil value removes its setting.
   package mutating func change(_ changes: [String: String?], now: UInt64) {
     let next = revision + 1
     for (key, value) in changes {

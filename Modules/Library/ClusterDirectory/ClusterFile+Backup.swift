@@ -34,7 +34,10 @@ extension ClusterFile {
     if let moved = movedLocation(written) { return moved }
     return written == Self.noBackup ? written : try BackupDestination(written: written).location
   }
-  /// Returns the full S3 location if `written` has the bucket and prefix of `backupTo`, whatever its S3 endpoint is.
+  /// Returns the full S3 location of `written` if it has the bucket and prefix of `backupTo`, and nil otherwise.
+  ///
+  /// Such a location counts as the same destination even if its S3 endpoint differs, because the S3 server may have
+  /// moved.
   private func movedLocation(_ written: String?) -> String? {
     #if S3
       if let given = try? S3Location(written ?? ""), let saved = try? S3Location(backupTo ?? ""),
@@ -86,10 +89,10 @@ extension ClusterFile {
   ///
   /// The spool starts forwarding at once, so only the process that runs the cluster may call this.
   public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
-    // A directory sink records its mount point at its first use, so that it later notices a missing mount. A host would
-    // first use the sink when it runs the writer, and the mount could be gone by then. This listing makes the sink
-    // record the mount point now. An error is ignored, because the next use of the sink reports a problem that
-    // persists.
+    // A directory sink records the mount point of its file system at its first use, so that it later notices a missing
+    // mount. A host would not use the sink until it is assigned the writer, and the mount could be gone by then. This
+    // listing makes the sink record the mount point now. An error is ignored, because the next use of the sink reports
+    // a problem that persists.
     if host != nil, let sink = configuration.backup.place?.storedSink as? DirectoryBackupSink {
       Task { _ = try? await sink.list("histories/", after: nil, limit: 1) }
     }
@@ -98,8 +101,8 @@ extension ClusterFile {
   }
   /// Returns whether the spool has objects that the destination lacks; blocks.
   ///
-  /// Names that begin with `zz.` are the spool's own markers and keys. The result is true if the spool cannot be read,
-  /// because it may then hold objects that the destination lacks.
+  /// Names that begin with `zz.` are ignored, because they hold the spool's own state and are not backup objects. The
+  /// result is true if the spool cannot be read, because it may then hold objects that the destination lacks.
   public static func hasSpooled(in directory: String) -> Bool {
     guard let spool = opendir(directory + "/spool") else { return errno != ENOENT && errno != ENOTDIR }
     closedir(spool)

@@ -3,7 +3,8 @@ import BorealisParsing
 import BorealisSystem
 import Foundation
 
-// Applies and checks the changes of settings from options, `borealis set`, the web console and the Swift API.
+// Applies and checks changes of settings, which come from command-line options, `borealis set`, the web console or the
+// Swift API.
 extension ClusterFile {
   /// The JSON of each setting that does not have its default, with each parameter as `parameters.NAME`.
   package var values: [String: String] {
@@ -46,9 +47,9 @@ extension ClusterFile {
     return list.isEmpty ? "none" : list.joined(separator: ",")
   }
 
-  /// Sets a setting, or a member such as `proxy.port`, from a user's text; may block.
+  /// Sets a setting, or a member of a structured setting such as `proxy.port`, from a user's text; may block.
   ///
-  /// The text `default` resets the value.
+  /// The text `default` resets the value. If `option` is given, an error names that option instead of the setting.
   package mutating func assign(_ name: String, _ text: String, option: String? = nil) throws(ControlError) {
     let setting = try ClusterSetting.named(name)
     do {
@@ -99,7 +100,8 @@ extension ClusterFile {
 
   /// Refuses a change from `old` that cannot be made, or with which the cluster could not start; blocks.
   ///
-  /// Settings that have not changed are not checked, so that a fault in one does not prevent the change of another.
+  /// Settings that have not changed are not checked, so that an invalid one does not prevent the change of another.
+  /// `byProgram` means that the change comes from a Swift program that embeds the cluster.
   package func checkChange(from old: ClusterFile, in directory: String, byProgram: Bool = false) throws(ControlError) {
     let changed = ClusterSetting.all.filter { $0.json(self) != $0.json(old) }
     for setting in changed {
@@ -126,7 +128,7 @@ extension ClusterFile {
     }
     try checkBackupChange(from: old, in: directory)
   }
-  /// Applies settings to a configuration, except those that a Swift program supplies; may block.
+  /// Applies settings to a configuration, except those that an embedding Swift program supplies itself; may block.
   package func apply(_ settings: [ClusterSetting], to configuration: inout ClusterConfiguration) throws(ControlError) {
     for setting in settings where program?.contains(setting.name) != true {
       do { try setting.apply(self, &configuration) } catch {

@@ -4,7 +4,8 @@ import Foundation
 // Converts between `cluster.json` and the flat table of keys and values in the cluster definition.
 //
 // All hosts and Regions share the keys `parameters/NAME`, and the hosts of a cluster also share those in
-// `hostSettings`. Every other key begins with a prefix that names one host or Region.
+// `hostSettings`. Every other key begins with a prefix that names one host or Region, or with `local/` in a cluster
+// that has neither.
 extension ClusterFile {
   private static var table: [ClusterSetting] { ClusterSetting.all.filter { $0.scope != .file && !$0.holdsParameters } }
   /// The settings that are the same on all hosts of a cluster, but can differ between Regions.
@@ -65,7 +66,7 @@ extension ClusterFile {
     self[keyPath: path] = values.isEmpty ? nil : values
   }
 
-  /// Refuses settings with which the directory could not be started; parameters are not checked.
+  /// Throws for settings with which the directory's cluster could not start; server parameters are not checked.
   package func checkSettings(in directory: String) throws {
     if let backupTo, backupTo.contains("://"), !backupTo.hasPrefix("s3") { _ = try backup(in: directory) }
     var plain = self
@@ -74,14 +75,16 @@ extension ClusterFile {
     try plain.configuration(in: directory, engine: nil, over: ClusterConfiguration(identifier)).validate()
   }
 
-  /// Gives a new directory the settings that the definition has for its host or Region name.
+  /// Gives a new directory the settings that the definition already has under the name of its host or Region.
   ///
-  /// If there are none, the directory takes the settings of `sibling` or of another host.
+  /// Such settings exist if the directory replaces an earlier one. If there are none, the directory takes the settings
+  /// of `sibling` or of another host.
   ///
   /// - Parameters:
   ///   - definition: The definition of the cluster that the directory joins.
   ///   - sibling: The existing Region through which a new Region joins the global database.
-  ///   - given: The settings that the user has specified, with `class` and `readers` for the instances.
+  ///   - given: The names of the settings that the user has specified, which are left unchanged. The names `class`
+  ///     and `readers` stand for the instance class and the number of readers.
   package mutating func inherit(from definition: ClusterDefinition, sibling: String?, except given: Set<String>) {
     let hosts = definition.entries.keys.sorted().filter { $0.hasPrefix("host/") }.map { $0.split(separator: "/")[1] }
     for name in [host?.name ?? region?.name, sibling ?? hosts.first.map(String.init)].compactMap(\.self) {

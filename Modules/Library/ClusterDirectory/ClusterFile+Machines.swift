@@ -18,6 +18,7 @@ extension ClusterFile {
   /// Returns the location of a volume on storage machines.
   ///
   /// Only the cluster's first start may create the volume, so that a lost volume is never replaced by an empty one.
+  /// `isBegun` is true until that start is complete.
   func place(on nodes: [String], in directory: String) -> StorageLocation {
     let place = StorageLocation.nodes(
       nodes, security: security(in: directory), metadataStore: FileMetadataStore(directory: directory),
@@ -63,6 +64,8 @@ extension ClusterFile {
   /// The configured listening address of a host or a Region, without its port, or nil for any other cluster.
   package var listeningHost: String? { (host?.listen ?? region?.listen).flatMap { try? TCPAddress($0).host } }
   /// The names and addresses by which clients reach the address in `listen`; connection strings use the first.
+  ///
+  /// The setting `listen` is the IP address of the endpoints, and does not apply to a host or a Region.
   package var listenNames: [String] {
     guard let listen, listeningHost == nil else { return [] }
     guard listen == "0.0.0.0" else { return [listen] }
@@ -122,7 +125,7 @@ extension ClusterFile {
   }
 }
 
-/// Describes the connection to etcd without opening it.
+/// Returns the cluster store for the etcd members at `endpoints`, without connecting to them yet.
 package func etcdStore(_ endpoints: [String], bundle: String?) throws(ControlError) -> any ClusterStore {
   #if Etcd
     do { return try EtcdStore(endpoints: endpoints, bundle: bundle) } catch { throw ControlError(error.detail) }

@@ -61,7 +61,7 @@ public struct ClusterFile: Sendable, Hashable {
     public var listen: String
     /// The comma-separated addresses of the Regions through which it has joined, or nil for the first Region.
     public var follow: String?
-    /// The key and certificates for connections to other Regions; nil if those of the cluster are used.
+    /// The file with the key and certificates for connections to other Regions; nil to use `ClusterFile.bundle`.
     public var bundle: String?
     /// Whether it waits for contact with a secondary Region when it starts as the primary; nil means false.
     public var waitsForSecondary: Bool?
@@ -113,7 +113,9 @@ public struct ClusterFile: Sendable, Hashable {
   public var localParameters: [String: String]?
   /// Further host names and IP addresses, such as a load balancer's, to include in a server engine's certificates.
   public var serverNames: [String]?
-  /// The backup destination: a directory, `s3://bucket/prefix`, `none`, or nil for the folder `backup`.
+  /// The backup destination, such as a directory or `s3://bucket/prefix`.
+  ///
+  /// The value `none` turns the backup off, and nil selects the folder `backup` in the cluster directory.
   public var backupTo: String?
   /// The retention period in days, from 1 to 35; nil means 1.
   public var backupDays: Int?
@@ -147,7 +149,7 @@ public struct ClusterFile: Sendable, Hashable {
   public var initialVersion: Int?
   /// Whether SQLite readers also accept write transactions, which the writer validates and commits; nil means false.
   public var multipleWriters: Bool?
-  /// Whether large scans run in parallel; nil for no.
+  /// Whether Parallel Query is enabled; nil means false.
   public var parallelQuery: Bool?
   /// The models that SQL can call, by name, each as in `openai:URL,model=NAME`.
   public var models: [String: String]?
@@ -222,7 +224,10 @@ public struct ClusterFile: Sendable, Hashable {
     } catch { throw ControlError("cannot write \(path): \((error as? SystemError)?.detail ?? "\(error)")") }
   }
 
-  /// Makes the file private if an earlier release or an editor left it readable, because it may hold credentials.
+  /// Makes the file accessible only to its owner, because it may hold credentials.
+  ///
+  /// An earlier release or an editor may have left it readable by others. The call also protects `cluster.json.edited`,
+  /// which keeps a user's version of the file that the cluster had to replace.
   package static func restrictAccess(in directory: String, warn: (String) -> Void) {
     for path in [path(in: directory), path(in: directory) + ".edited"] {
       var status = stat()
@@ -254,7 +259,7 @@ public struct ClusterFile: Sendable, Hashable {
         size: size ?? "\(max(64, instance.memoryBytes >> 20)) MiB", tier: instance.tier, zone: instance.zone)
     }
     if ports != nil {
-      // The port of the DNS server belongs to no endpoint.
+      // The list is rebuilt from the endpoints. The DNS server is not an endpoint, so its port is carried over.
       var known = ports?.filter { $0.key == ClusterFile.nameServer } ?? [:]
       for endpoint in status.endpoints {
         known[endpoint.name] =
@@ -300,7 +305,7 @@ public struct ClusterFile: Sendable, Hashable {
   }
   /// Returns the configuration of the cluster in `directory`; `server` is its engine, unless that is SQLite.
   ///
-  /// - Throws: An error if a setting is invalid, or names a class, a policy or an engine that this program lacks.
+  /// - Throws: An error if a setting is invalid, or names an unavailable instance class, policy or engine.
   public func configuration(
     in directory: String, engine server: (any ComputeEngine)? = nil
   ) throws(ControlError) -> ClusterConfiguration {

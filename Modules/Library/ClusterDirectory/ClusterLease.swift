@@ -5,13 +5,14 @@ import BorealisSystem
 ///
 /// `borealis up` locks the file and writes its process ID to it, so an ID without a lock means that the process was
 /// killed. A graceful stop or `borealis down` empties the file. The file contains nothing but the ID, so that
-/// `kill $(cat up.pid)` works. The file's inode is recorded in `up.inode`.
+/// `kill $(cat up.pid)` works. The file's inode number is recorded in `up.inode`, so that `isCopy` can recognize a copy
+/// of the directory.
 public final class ClusterLease: Sendable {
   /// The state of the cluster's process.
   public enum State: Hashable, Sendable {
     /// The cluster is stopped.
     case none
-    /// A process is starting, running or stopping the cluster.
+    /// A process is starting, running or stopping the cluster; `process` is 0 if the file contains no ID.
     case held(process: Int32)
     /// The process that ran the cluster was killed or has crashed.
     case left(process: Int32)
@@ -72,7 +73,8 @@ public final class ClusterLease: Sendable {
   /// - Throws: An error if `up.pid` or `up.inode` cannot be written.
   public func mark() throws(ControlError) -> Bool {
     let wasMarked = Self.number(in: descriptor, as: Int32.self) != nil
-    // The inode is written first, because `isCopy` would be true for a new process ID with an outdated inode.
+    // `up.inode` is written first, because `isCopy` would otherwise be true while `up.pid` already has an ID and
+    // `up.inode` still has an outdated number.
     let inodeFile = open(inodePath, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
     defer { if inodeFile >= 0 { close(inodeFile) } }
     let inodeFailure =

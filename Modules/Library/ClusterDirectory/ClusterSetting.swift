@@ -64,11 +64,11 @@ package struct ClusterSetting: Sendable {
   package let copy: Copy
   /// The first release that accepts the key, as the changelog numbers it; 0.1.0 means that every release does.
   package let firstRelease: String
-  /// The text that stands for the default.
+  /// The text that is shown to users in place of a value if the key is not set.
   package let unset: String
   package let help: String
   package let values: Values
-  /// The feature that must be supported for a value other than the default.
+  /// The feature that the cluster must support before the setting may differ from its default.
   package let feature: Feature?
   /// The format level from which all hosts of a cluster know the setting.
   package let formatLevel: Int

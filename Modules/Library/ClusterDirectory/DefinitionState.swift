@@ -11,15 +11,17 @@ package struct DefinitionState: Codable, Equatable, Sendable {
   package var definition = ClusterDefinition()
   /// The values of `cluster.json` at the last synchronization, against which edits are detected.
   private var seen: [String: String]
-  /// The shared settings that were command-line options at the last start; an empty text stands for the default.
+  /// The shared settings that were given as command-line options at the last start.
+  ///
+  /// A setting is *shared* unless it applies to only one host or Region. An empty text stands for the default.
   private var options: [String: String] = [:]
 
   static func path(in directory: String) -> String { directory + "/definition.json" }
 
   /// Creates the state of a directory that has none, because it is new or was written by an earlier release.
   ///
-  /// The file's values do not count as edits, so any revision overrides them. The exceptions are the settings of a new
-  /// directory that apply only to its own host or Region.
+  /// The file's values do not count as edits, so any revision overrides them. In a new directory (`isBegun`), however,
+  /// the settings that apply only to its own host or Region (`site`) do count as edits.
   package init(_ file: ClusterFile) {
     seen = file.settings.filter { file.isBegun != true || !$0.key.hasPrefix(file.site) }
   }

@@ -16,7 +16,7 @@ package struct EngineKind: Sendable {
   package var copyParameters: [String: String] = [:]
   /// The name of the engine's own log, if the engine writes it to the volume in addition to the data pages.
   package var logName: String?
-  /// The statement that resets the cluster's internal session settings on a connection of `borealis sql`.
+  /// The statement with which `borealis sql` undoes the session settings that the cluster makes on its connections.
   package var shellSetup: String?
   /// The engine's name in the RDS API.
   package var rdsName: String?
@@ -77,8 +77,8 @@ package struct EngineKind: Sendable {
     for (name, value) in auditParameters { parameters[name] = isOn ? (wasOn ? parameters[name] : nil) ?? value : nil }
     let libraries = listed(parameters["shared_preload_libraries"] ?? "")
     guard isOn, dialect == .postgresql, !libraries.contains("pgaudit") else { return }
-    // This check passes if any installed PostgreSQL version has pgaudit. A server is test-started with changed
-    // parameters before they are saved, which shows whether the cluster's own version has the library.
+    // This check passes if any installed PostgreSQL version has pgaudit. If the cluster's own version lacks it, that is
+    // detected later, when a server is started to test the changed parameters before they are saved.
     let bases = (try [PostgreSQLInstallation.find()] + PostgreSQLInstallation.all()).map {
       Files.parent(of: $0.directory)
     }
@@ -94,7 +94,7 @@ package struct EngineKind: Sendable {
 }
 
 extension ClusterFile {
-  /// The description of `engine`; an unknown name, with which no cluster starts, yields the standard engine.
+  /// The description of `engine`, or `.standard` if the name is unknown, in which case the cluster cannot start anyway.
   package var engineKind: EngineKind { (try? EngineKind.named(engine)) ?? .standard }
 
   /// Returns the path of the folder with the secrets and the instances of this cluster's servers.

@@ -23,9 +23,11 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var port: UInt16
   /// The last byte of the address of each custom endpoint and instance, by name.
   package var hosts: [String: Int]
-  /// Whether the cluster runs only to keep its volume open, so that no endpoint has an address; nil means false.
+  /// Whether the cluster is closed to clients, so that no endpoint has an address; nil means false.
+  ///
+  /// The service sets it when it runs a stopped cluster temporarily, for example to take a snapshot.
   package var isClosed: Bool?
-  /// The identifiers that users have given the instances, by the last byte of their address.
+  /// The identifiers that users have given the instances, keyed by the last byte of each instance's address.
   package var identifiers: [String: String]?
   /// The DNS names of the endpoints, including those of the proxy.
   package var dnsNames: [String]?

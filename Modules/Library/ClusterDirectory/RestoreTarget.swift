@@ -9,6 +9,8 @@ import Foundation
 package final class RestoreTarget {
   private static let stagingName = "restore.incomplete"
   /// The file that lists the entries being moved out of the subdirectory, so that a later attempt can remove them.
+  ///
+  /// A later attempt does so only if this one was interrupted before it moved `cluster.json`.
   private static let movedName = ".moved"
   private static let holdName = ".hold"
 
@@ -65,7 +67,8 @@ package final class RestoreTarget {
     let lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard lock >= 0 else { throw ControlError("cannot open \(directory): \(Files.reason())") }
     do throws(ControlError) {
-      // Some network file systems cannot lock a directory, which is no reason to refuse a restore.
+      // Some network file systems cannot lock a directory, so the restore is refused only if another command holds the
+      // lock.
       guard flock(lock, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
         throw ControlError("another command is creating a cluster in \(directory); wait for it to finish")
       }

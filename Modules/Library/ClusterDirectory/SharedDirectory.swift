@@ -14,7 +14,7 @@ package final class SharedDirectory: Sendable {
   /// The warnings about local edits that were replaced by the copy.
   package let warnings: [String]
   private let directory: String
-  /// The copy in the storage, and whether the storage is known to have it; the lock is held during a write.
+  /// The latest copy, and whether the storage is known to have it; `store` holds this mutex while it writes.
   private let stored: Guarded<(copy: DirectoryCopy, isConfirmed: Bool)>
 
   private static func lastSeenPath(in directory: String) -> String { directory + "/stored.json" }
@@ -36,6 +36,7 @@ package final class SharedDirectory: Sendable {
     }
     let known = try (file?.storage ?? lastStorage).map { written throws(ControlError) in try StorageAddress(written) }
     guard let address = given ?? known else { return nil }
+    // `isBegun` means that the cluster's first start has not completed, so its volume may not exist yet.
     let isOnFiles =
       Files.exists(directory + "/volume.id") || file.map { $0.storage == nil && $0.isBegun != true } == true
     guard !isOnFiles, known == nil || known?.text == address.text else {
@@ -138,7 +139,7 @@ package final class SharedDirectory: Sendable {
     if let usage = copy.usage, usage != lastSeen?.usage || !Files.exists(UsageFile.path(in: directory)) {
       try Files.write(usage, to: UsageFile.path(in: directory), mode: 0o666)
     }
-    // This comes last, so that an interrupted start repeats all steps.
+    // `stored.json` is written last, so that an interrupted start repeats all steps.
     if copy != lastSeen { try Files.write(copy.text, to: lastSeenPath(in: directory), mode: 0o600) }
     return warnings
   }

@@ -69,7 +69,9 @@ package struct StorageAddress: Sendable {
     #endif
   }
 
-  /// Opens an existing volume for as long as its nodes run, and never creates one; blocks.
+  /// Starts the storage nodes of an existing volume, and keeps the location locked until they stop.
+  ///
+  /// The call blocks, and never creates a volume.
   package func openFleet(_ policy: any ReplicationPolicy, spares: Int, _ nodes: StorageNodeConfiguration)
     throws(StorageBackendError) -> StorageFleet
   {

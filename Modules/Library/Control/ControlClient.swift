@@ -18,7 +18,7 @@ public final class ControlClient {
   /// Connects to the cluster in a directory, optionally while it is starting.
   ///
   /// - Parameters:
-  ///   - duringStart: Whether to accept a starting cluster, which answers only `events` and `stop`.
+  ///   - duringStart: Whether to accept a starting cluster, which performs only the requests `events` and `stop`.
   ///   - seconds: The timeout for the first answer.
   public init(
     directory: String, duringStart: Bool, seconds: Int = ControlClient.patience

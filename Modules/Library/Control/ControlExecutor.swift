@@ -104,7 +104,7 @@ public final class ControlExecutor: SQLExecutor {
         }
       }
     } catch {
-      // The process has exited, or Ctrl-C has closed the connection.
+      // The cluster's process has exited, or Ctrl-C has closed the connection.
       failure = failure ?? unanswered(error, [sql])
     }
     if let failure { throw failure }

@@ -42,8 +42,9 @@ public enum ControlReply: Codable, Sendable, Hashable {
   case done(String)
   /// The request has failed.
   ///
-  /// `code` is the error code of a statement. `isInTransaction` is also true if the transaction was rolled back by a
-  /// lost connection and the client has not yet ended it.
+  /// `code` is the error code of a statement, or `changing` if the cluster is starting or stopping. `isInTransaction`
+  /// says whether the client has a transaction that it must still end, even one that was already rolled back because
+  /// the connection to the instance was lost.
   case error(text: String, code: String, isOutcomeUnknown: Bool, isInTransaction: Bool)
 }
 

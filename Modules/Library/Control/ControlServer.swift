@@ -36,7 +36,7 @@ public final class ControlServer: Sendable {
   /// Until `serve` is called, clients receive the progress of the start.
   /// - Parameters:
   ///   - start: The source of the progress reports.
-  ///   - onStop: Called on a request to stop, also during the start.
+  ///   - onStop: Called if a client requests a stop before `serve` is called.
   /// - Throws: An error if another process listens there.
   public convenience init(
     starting start: ClusterStart, directory: String, onStop: @escaping @Sendable () -> Void

@@ -5,15 +5,15 @@ import BorealisComputeEngine
 // Runs the SQL statements of a client of the control socket, and tracks its transaction. A transaction is *lost* if its
 // database connection breaks, as in a failover, while the client stays connected.
 extension ControlSession {
-  /// The maximum numbers of rows and bytes in one line of a reply.
+  /// The numbers of rows and bytes after which a line of a reply ends, and further rows go into the next line.
   private static let (rowsPerLine, bytesPerLine) = (256, 1 << 20)
 
   /// The state of a transaction of several statements.
   enum Transaction {
     case none
-    /// It was open after the last statement.
+    /// The transaction was open after the last statement.
     case open
-    /// It was rolled back with its connection, and the client has been told.
+    /// The transaction was rolled back when its connection broke, and the client has been told.
     case lost
   }
 
@@ -51,7 +51,7 @@ extension ControlSession {
       "there is no endpoint or instance named '\(name)'; the valid names are \(known.joined(separator: ", "))")
   }
 
-  /// Returns the connection for a statement, or nil if the statement has only ended a lost transaction.
+  /// Returns the connection for a statement, or nil if it is the ROLLBACK of a lost transaction and need not be run.
   private func connection(for text: String) throws -> (any SQLConnection)? {
     if let open = connection, open.isUsable, mayUse(open) { return open }
     connection?.close()
@@ -61,8 +61,10 @@ extension ControlSession {
     connection = new
     return new
   }
-  /// Waits until an expired writer lease is renewed, and returns false if the connection's writer may have been
-  /// replaced.
+  /// Returns whether a statement may run on an open connection.
+  ///
+  /// If the connection is to the writer and the writer lease has expired, the call waits for the lease to be renewed.
+  /// It returns false if the writer was replaced or the wait times out.
   private func mayUse(_ open: any SQLConnection) -> Bool {
     let (cluster, instance) = (cluster, open.instance)
     guard cluster.isHeld(instance) else { return true }

@@ -3,8 +3,9 @@ import BorealisTCP
 
 /// Everything that a process does for a peer that has authenticated with an application's certificate.
 ///
-/// The listeners and servers of an `RPCEndpoint` never see an application's messages, so whatever this file does not
-/// allow is denied. A process without an `ApplicationAccess`, such as a Region, refuses the connection itself.
+/// An `RPCEndpoint` passes an application's messages only to the listeners and servers of this type, and never to its
+/// ordinary ones, so whatever this file does not allow is denied. A process without an `ApplicationAccess`, such as a
+/// Region, does not accept connections from applications at all.
 ///
 /// A process receives two kinds of messages: *volume messages*, which belong to the storage protocol (`Message`), and
 /// RPC messages, which are one-way notices for a listener or calls for a server.
@@ -43,7 +44,7 @@ struct ApplicationAccess: Sendable {
 
   /// The access to a host, which streams the writer's log to readers, runs SQL, and reports its status.
   ///
-  /// `onRefusal` receives each request that needs more rights, and its sender.
+  /// Every `HostRequest` other than one for the status is refused, and passed to `onRefusal` together with its sender.
   static func host(
     _ cluster: Cluster, _ sql: SQLService, onRefusal: @escaping @Sendable (HostRequest, PeerID) async -> Void
   ) -> ApplicationAccess {
@@ -53,8 +54,9 @@ struct ApplicationAccess: Sendable {
       default: false
       }
     }
-    // Only the list of open SQL sessions is taken from an application's report. With the other fields, it could forge a
-    // writer assignment, or make the endpoints route clients to its own instances.
+    // Only the list of open SQL sessions is taken from an application's report. The list keeps those sessions from
+    // timing out. With the other fields, an application could forge a writer assignment, or make the endpoints route
+    // clients to its own instances.
     access.listeners[.hostReport] = { sender, body in
       if let report = HostReport(json: body) { sql.claim(report.sessions, of: sender, isApplication: true) }
     }

@@ -69,6 +69,8 @@ extension RegionHost {
   }
 
   /// Asks the first Region in `options.following` for its definition and its name, and returns nil if that fails.
+  ///
+  /// That option lists Regions of the global database that this process is about to join as a secondary.
   package static func definition(of cluster: String, followedBy options: Options) async -> (String, region: String)? {
     guard let address = options.following.first.flatMap({ try? TCPAddress($0) }),
       let rpc = await onThread({ try? RPCEndpoint(cluster: cluster, options.security, listening: nil) })

@@ -20,7 +20,7 @@ public struct MachinesError: Error, Hashable, Sendable, Codable, CustomStringCon
   public let detail: String
   /// What to do.
   public let advice: String?
-  /// The stored format level if it is higher than this release supports; otherwise nil.
+  /// The format level of the data directory if it is higher than this release supports; otherwise nil.
   public internal(set) var unsupportedFormatLevel: Int?
 
   init(_ code: Code, _ detail: String, advice: String? = nil) {

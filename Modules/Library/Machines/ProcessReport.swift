@@ -3,7 +3,7 @@ import BorealisTCP
 
 /// The part of every report that describes the sending process.
 ///
-/// Release 0.2.0 omits it.
+/// The reports of release 0.2.0 lack this part, so a process that omits it is assumed to run that release.
 struct ProcessReport: Hashable, Sendable, Codable {
   /// The messages of one connected peer that the process could not read.
   struct Dropped: Hashable, Sendable, Codable {

@@ -16,7 +16,7 @@ protocol RPCChannel: Transport {
   /// Sends a message, and returns false if it will certainly not arrive.
   ///
   /// `isBulk` selects a second connection, on which large messages do not delay small ones. The messages of one
-  /// connection stay in order.
+  /// connection stay in order. A message to an application is sent only if `mayReachApplications` is true.
   @discardableResult
   func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool) -> Bool
   /// Starts accepting connections from applications, whose messages must pass `filter`; until then, they are refused.

@@ -4,9 +4,10 @@ import BorealisTCP
 
 /// Provides broadcasts and remote procedure calls between processes, alongside the messages of the volume protocol.
 ///
-/// A request is sent only once, so it is executed at most once. The caller sends probes until the reply arrives, and
-/// the server answers a probe by repeating a lost reply. A call fails if the server stops responding for the duration
-/// of the call's timeout. A one-way message, which may be lost, is called a *notice*.
+/// A request is sent only once, so it is executed at most once. The caller sends probes until the reply arrives. The
+/// server answers a probe with `working` while the call is in progress, with `unknown` if it has no record of the call,
+/// or by repeating a lost reply. A call fails if the server stops responding for the duration of the call's timeout. A
+/// one-way message, which may be lost, is called a *notice*.
 final class RPCEndpoint: MessageReceiver {
   typealias Listener = @Sendable (_ sender: PeerID, _ body: [UInt8]) -> Void
   typealias Server = @Sendable (_ caller: PeerID, _ body: [UInt8]) async -> [UInt8]
@@ -75,6 +76,8 @@ final class RPCEndpoint: MessageReceiver {
   private static let reconnection = 3
 
   /// This endpoint's ID, which is random so that a restarted process is not mistaken for its predecessor.
+  ///
+  /// Its two highest bits are set, which distinguishes RPC endpoints from other peers.
   let peer = PeerID(rawValue: .random(in: 3 << 62 ... .max))
   let transport: any RPCChannel
   private let state = Guarded(State())
@@ -113,7 +116,8 @@ final class RPCEndpoint: MessageReceiver {
 
   // MARK: Unreadable messages
 
-  /// Counts a message that this process cannot read, so that `status` shows that the releases may be incompatible.
+  /// Counts a message that this process cannot decode, so that `borealis status` can show that the sender may run an
+  /// incompatible release.
   func countDropped(from sender: PeerID) {
     guard transport.isListening(sender) else { return }
     state.withLock { $0.dropped[sender, default: 0] += 1 }
@@ -280,7 +284,10 @@ final class RPCEndpoint: MessageReceiver {
 
   // MARK: Applications
 
-  /// Accepts the connections of applications from now on, and gives them exactly this access.
+  /// Accepts the connections of applications from now on, and restricts their messages to what `access` allows.
+  ///
+  /// The filter's result says whether the transport delivers a message. It is false for all RPC messages, because the
+  /// filter itself handles them, with the listeners and servers of `access` instead of this endpoint's own.
   func acceptApplications(with access: ApplicationAccess) {
     transport.acceptApplications { [self] incoming, mayBeSender in
       guard incoming.to == peer else {
@@ -376,7 +383,7 @@ final class RPCEndpoint: MessageReceiver {
     let delay = Self.resendDelay + Self.resendDelayPerMebibyte * UInt64(reply.bytes.count >> 20)
     let done = Work.done(
       reply, until: now.advanced(byMilliseconds: Self.kept), again: now.advanced(byMilliseconds: isSent ? delay : 0))
-    // The caller may already have acknowledged the reply.
+    // The entry is gone if the caller has already acknowledged the reply, and must then not be added again.
     state.withLock { if $0.work[key] != nil { $0.work[key] = done } }
   }
 }

@@ -39,7 +39,7 @@ struct RPCMessage: Hashable, Sendable {
   var number: UInt64
   var body: [UInt8] = []
 
-  /// Another message of the same call, without a body.
+  /// Returns another message of the same call, with an empty body.
   func answer(_ kind: Kind, from sender: PeerID) -> RPCMessage {
     RPCMessage(kind: kind, topic: topic, sender: sender, number: number)
   }
@@ -89,9 +89,9 @@ extension RPCMessage {
 extension Encodable {
   /// The JSON encoding with sorted keys, so that equal values have equal bytes.
   ///
-  /// The result is empty if encoding fails, which only a non-finite floating-point number can cause. That is harmless:
-  /// the types that are stored in this encoding have no floating-point fields, and the receiver of a message treats an
-  /// empty body as unreadable.
+  /// The result is empty if encoding fails, which only a non-finite floating-point number can cause. Stored data is not
+  /// affected, because the types that are stored in this encoding have no floating-point fields. If a message is
+  /// affected, its receiver treats the empty body as unreadable.
   var json: [UInt8] {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

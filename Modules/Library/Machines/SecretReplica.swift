@@ -3,10 +3,10 @@ import BorealisSystem
 
 /// The copy of the servers' secrets on one host or in one Region.
 ///
-/// All secrets are copied from the writer's host. The superuser's password is an exception, because an operator can
-/// change it in the database and then in the password file of any host. If two password files differ, the database
-/// decides: the password that it accepts replaces the other one, and if it accepts neither, both files stay as they
-/// are.
+/// The secrets of the writer's host replace the local ones. The superuser's password is an exception, because an
+/// operator can change it in the database and then in the password file of any host. If two password files differ, the
+/// database decides: the password that it accepts replaces the other one, and if it accepts neither, both files stay as
+/// they are.
 final class SecretReplica: Sendable {
   /// The time before two passwords that the database rejected are tried again, in milliseconds.
   private static let retryDelay: UInt64 = 60_000
@@ -49,6 +49,8 @@ final class SecretReplica: Sendable {
   {
     let (own, isSaved) = await onThread { [self] () -> (String?, Bool) in
       let found = files.read()
+      // With the marker file `unsetMark`, the local password may never have been set in the database, so it is replaced
+      // without a comparison.
       let own = found[ServerSecrets.unsetMark] == nil ? ServerSecrets.password(in: found) : nil
       return (own, saving { try files.write(theirs, keepingPassword: own != nil) })
     }

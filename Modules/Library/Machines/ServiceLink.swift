@@ -2,7 +2,9 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-/// The mutual TLS connections among the processes of an API service on several machines, and from the command line.
+/// A process's mutual TLS connections to the processes of an API service on several machines.
+///
+/// Both the service's own processes and the command line use it.
 ///
 /// The handshake uses the service's name in place of a cluster name, so the processes of clusters refuse these
 /// connections.
@@ -16,8 +18,8 @@ package final class ServiceLink: Sendable {
   }
   /// The RPC topic of all calls.
   ///
-  /// The calls have nothing to do with replication. They use its topic because `RPCEndpoint` sends that topic on a
-  /// separate connection, where large calls delay no heartbeats.
+  /// The calls have nothing to do with replication. They use this topic because `RPCEndpoint` sends the topic's
+  /// messages on a separate connection, so that large calls do not delay the reports, which serve as heartbeats.
   private static let calls = RPCMessage.Topic.replication
 
   private let endpoint: RPCEndpoint
@@ -61,6 +63,7 @@ package final class ServiceLink: Sendable {
     do { bytes = try await endpoint.call(peer, Self.calls, bytes: request.json, while: isWanted) } catch {
       throw error == .notSent ? .notSent : .outcomeUnknown
     }
+    // `serve` sends an empty reply if it cannot decode the request.
     guard let reply = Reply(json: bytes) else { throw bytes.isEmpty ? .notSent : .outcomeUnknown }
     return reply
   }

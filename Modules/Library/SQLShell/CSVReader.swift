@@ -23,17 +23,19 @@ struct CSVReader {
   var ignoresLeadingSpaces = false
 
   /// - Parameters:
-  ///   - separator: The field separator, or nil to detect it. The first line then either names it (`sep=;`), or it is
-  ///     whichever of comma, semicolon and tab occurs most often in that line.
+  ///   - separator: The field separator, or nil to detect it. Unless the first line declares one (`sep=;`), the
+  ///     detected separator is whichever of comma, semicolon and tab occurs most often outside quotes in that line.
   ///   - more: Returns the next part in UTF-8, or nil at the end.
   init(separator: UInt8?, _ more: @escaping () throws -> [UInt8]?) {
     self.separator = separator
     self.more = more
   }
 
-  /// Makes the next record determine the separator again, unless it was specified.
+  /// Makes `next` detect the separator again, unless the caller or a `sep=` line has specified it.
   mutating func forgetGuessedSeparator() { if isSeparatorGuessed { separator = nil } }
-  /// Returns a reader of the complete lines among the next 64 KiB, without consuming them.
+  /// Buffers at least 64 KiB, or the rest of the input, and returns a second reader of the complete buffered lines.
+  ///
+  /// This reader's position does not change.
   mutating func preview() throws -> CSVReader {
     while bytes.count - at < 1 << 16, !isOver { try fill() }
     var copy = self
@@ -115,7 +117,7 @@ struct CSVReader {
     at += 1
     line += 1
   }
-  /// Returns the end of the record that begins here, after reading all of it.
+  /// Buffers the whole record that begins at `at`, and returns the index of its end in `bytes`.
   private mutating func recordEnd() throws -> Int {
     var (place, index) = (Place.start, at)
     while true {
@@ -143,7 +145,7 @@ struct CSVReader {
     }
     return index
   }
-  /// Returns the value that begins here, including any text between its closing quote and the separator.
+  /// Consumes and returns the field at `at`, including any text between its closing quote and the separator.
   private mutating func field(_ end: Int) -> String {
     while at < end, isIgnored(bytes[at]) { at += 1 }
     let start = at

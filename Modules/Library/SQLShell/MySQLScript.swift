@@ -1,8 +1,9 @@
 /// Prepares a script for the mysql client, so that a user without the SUPER privilege can load an ordinary dump.
 ///
-/// It removes the statements that set GTIDs or disable the binary log, DEFINER clauses, and the system databases of a
-/// dump. Only the first tokens of a statement are examined; all other bytes pass unchanged. A statement is passed on
-/// when it is complete, and keeps its line number for the client's error messages.
+/// It removes DEFINER clauses, the system databases of a dump, and the SET statements of dumps that need SUPER, such as
+/// those that set GTIDs or disable the binary log. Only the first tokens of a statement are examined; all other bytes
+/// pass unchanged. A statement is passed on when it is complete, and keeps its line number for the client's error
+/// messages.
 package struct MySQLScript {
   /// The error for input that ends inside a statement or a comment.
   package struct Truncation: Error, CustomStringConvertible {
@@ -17,7 +18,7 @@ package struct MySQLScript {
   /// The number of the line that the output has reached.
   private var line = 1
   private var (isDump, hasStatement, endsWithNewline) = (false, false, false)
-  /// Whether a dump's header has been read, and its last line has not.
+  /// Whether a dump's header has been read, but not yet the dump's last line, `-- Dump completed`.
   private var awaitsTrailer = false
   /// Whether the statements belong to a system database.
   private var isSkipping = false

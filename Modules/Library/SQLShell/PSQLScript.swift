@@ -9,7 +9,7 @@ public struct PSQLScript {
   private var isInData = false
   private var number = 0
 
-  /// The cluster's superuser.
+  /// The role that runs the script, which is the cluster's superuser.
   private let owner: String?
   private var isClusterDump = false
 
@@ -42,7 +42,7 @@ public struct PSQLScript {
     }
     reader.add(bytes: line)
     while let statement = reader.next() { isInData = Self.copiesFromInput(statement.text) }
-    // A psql command has ended the statement.
+    // A backslash outside quotes is taken to be a psql command, such as `\gx`, that ends the statement.
     if reader.hasBackslash, !reader.isQuoted { reader.discard() }
     return reader.isQuoted ? line : Self.withLineFeed(line)
   }
@@ -96,7 +96,7 @@ public struct PSQLScript {
     else { return nil }
     return Self.command(words) ?? Self.refusal("line \(number): \(name) is not supported in a PostgreSQL script")
   }
-  /// Returns a statement that raises an error with `text`, and thereby ends the script.
+  /// Returns a statement that raises an error with `text`, which ends the script if `ON_ERROR_STOP` is set.
   private static func refusal(_ text: String) -> String {
     "DO \(SQLDump.quoted("BEGIN RAISE EXCEPTION USING MESSAGE = \(SQLDump.quoted(text)); END"));"
   }

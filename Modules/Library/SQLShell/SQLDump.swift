@@ -3,8 +3,8 @@ import Foundation
 
 /// Writes a database as SQL from which any SQLite creates an equal database.
 ///
-/// Beyond the `.dump` of SQLite's shell, it preserves text with NULs or invalid UTF-8, every bit of a REAL,
-/// `user_version`, `application_id` and the encoding.
+/// It preserves more than the `.dump` command of SQLite's shell does: text with NULs or invalid UTF-8, every bit of a
+/// REAL, `user_version`, `application_id` and the encoding.
 struct SQLDump {
   private let executor: any SQLExecutor
   private let write: (String) throws -> Void
@@ -34,7 +34,7 @@ struct SQLDump {
         }
       }
     }
-    // The pattern also selects the tables that store the data of a matching virtual table `NAME`, which are `NAME_*`.
+    // If the pattern matches a virtual table `NAME`, it also selects the tables `NAME_*`, which store its data.
     let condition =
       pattern.map { pattern in
         let matches = "LIKE \(SQLDump.quoted(pattern))"
@@ -65,7 +65,7 @@ struct SQLDump {
         hasVirtualTables = true
         let values = "'table',\(SQLDump.quoted(name)),\(SQLDump.quoted(name)),0,\(SQLDump.text(Array(sql.utf8)))"
         try write("INSERT INTO sqlite_master(type,name,tbl_name,rootpage,sql) VALUES(\(values));\n")
-        // Its data is in other tables, which are dumped separately.
+        // A virtual table's data is in ordinary tables, which are dumped separately.
         continue
       } else {
         if sql.lowercased().contains("autoincrement") { hasSequences = true }

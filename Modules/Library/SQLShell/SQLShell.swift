@@ -53,7 +53,7 @@ public final class SQLShell {
   ///   - isInteractive: Whether to show prompts and to continue after errors.
   ///   - files: Opens the files that `.read` names.
   ///   - output: Receives the results in pieces.
-  ///   - errors: Receives one error message in each call.
+  ///   - errors: Receives one error message, warning or progress report in each call.
   public init(
     _ executor: any SQLExecutor, name: String, dialect: StatementReader.Dialect = .sqlite, isInteractive: Bool = false,
     files: @escaping (String) throws -> any ShellInput = SQLShell.localFile,
@@ -193,7 +193,8 @@ public final class SQLShell {
       }
     }
     writer?.end()
-    // A running cluster sends no columns for an empty result, so no `ResultWriter` has printed the empty array.
+    // The executor for a running cluster sends no columns for an empty result, so no `ResultWriter` was created to
+    // print the empty JSON array.
     if writer == nil, format == .json, SQLShell.returnsRows(sql) { output("[]\n") }
     if showsChanges, writer == nil, let changes = summary.changes, changes > 0 {
       output("\(changes) row\(changes == 1 ? "" : "s") changed\n")
@@ -239,7 +240,7 @@ public final class SQLShell {
   }
   /// The beginning of a statement, on one line.
   private static func shortened(_ text: String) -> String {
-    // Only this much is shown, because a statement can have hundreds of megabytes.
+    // Only the beginning is processed, because a statement can have hundreds of megabytes.
     let start = text.unicodeScalars.prefix(1000)
     let words = ShownText.oneLine(String(start).split(whereSeparator: \.isWhitespace).joined(separator: " "))
     return words.count <= 100 && start.endIndex == text.endIndex ? words : words.prefix(100) + " ..."

@@ -16,7 +16,9 @@ public final class SessionExecutor: SQLExecutor {
   /// Sets the callback that receives the progress of long statements.
   public func onProgress(_ report: ((String) -> Void)?) { session.onProgress(report) }
 
-  /// Runs one statement; the rows of a write are returned when it is durable.
+  /// Runs one statement; if it writes, its result rows are passed to `sink` only once it has completed.
+  ///
+  /// Outside a transaction, the write is durable by then.
   public func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary {
     let start = ContinuousClock.now
     let shape = try session.describe(sql)
@@ -65,7 +67,7 @@ public final class SessionExecutor: SQLExecutor {
     // transaction failed, so the resulting size is read back.
     try session.execute("PRAGMA page_size = \(pageSize)")
     let ownSize = try count("PRAGMA page_size")
-    // Another session may have committed since the first check. `copy` detects commits after this second check.
+    // Another session may have committed since `checkIsEmpty` was called above. `copy` detects still later commits.
     try checkIsEmpty(path, replacing)
     let emptyVersion = replacing ? nil : dataVersion
     if pageSize != ownSize {
@@ -95,7 +97,8 @@ public final class SessionExecutor: SQLExecutor {
   }
   /// The size of the database file.
   ///
-  /// A size of 0 proves that the database is still empty, even if a failed commit has changed `dataVersion`.
+  /// `copy` uses it because a failed commit can also change `dataVersion`. A size of 0 proves that the database is
+  /// nevertheless still empty.
   private var fileSize: Int64 {
     var file: UnsafeMutablePointer<sqlite3_file>?
     var size: Int64 = 0
@@ -135,7 +138,7 @@ public final class SessionExecutor: SQLExecutor {
     guard let backup = sqlite3_backup_init(session.handle, "main", source.handle, "main") else {
       throw failure(sqlite3_errcode(session.handle))
     }
-    // A step of zero pages takes the write lock and sees the commits of other sessions.
+    // A step of zero pages takes the write lock, and updates `dataVersion` if another session has committed.
     var code = sqlite3_backup_step(backup, 0)
     if code == SQLITE_OK, let version, version != dataVersion, fileSize > 0 {
       sqlite3_backup_finish(backup)

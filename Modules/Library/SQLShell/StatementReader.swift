@@ -38,7 +38,7 @@ public struct StatementReader {
     /// PostgreSQL's dollar quoting, which ends with the same `$tag$`.
     case tagged
   }
-  /// The state transitions of `sqlite3_complete`, in which 1 means "complete".
+  /// The state transitions of `sqlite3_complete`, indexed by state and `Token`; state 1 ends a statement.
   private static let table: [[Int]] = [
     [1, 0, 2, 3, 4, 2, 2, 2], [1, 1, 2, 3, 4, 2, 2, 2], [1, 2, 2, 2, 2, 2, 2, 2], [1, 3, 3, 2, 4, 2, 2, 2],
     [1, 4, 2, 2, 2, 4, 5, 2], [6, 5, 5, 5, 5, 5, 5, 5], [6, 6, 5, 5, 5, 5, 5, 7], [1, 7, 5, 5, 5, 5, 5, 5],
@@ -61,7 +61,7 @@ public struct StatementReader {
   private var start: Int?
   private var line = 1
   private var startLine = 1
-  /// The line end, which is a carriage return in a script that has no line feeds.
+  /// The byte that ends a line: a line feed, or a carriage return once the added text has ended with one.
   private var lineEnd: UInt8 = 10
 
   /// Whether the incomplete statement has a backslash outside quotes.
@@ -79,7 +79,7 @@ public struct StatementReader {
   /// Creates a reader with no input.
   public init(_ dialect: Dialect = .sqlite) { self.dialect = dialect }
 
-  /// Adds text, which must end at a line end unless it is the last.
+  /// Adds text, which must consist of whole lines unless no more text follows.
   public mutating func add(_ text: String) {
     var text = text
     text.withUTF8 { add(bytes: $0) }
@@ -245,8 +245,8 @@ public struct StatementReader {
       return
     }
     if word == "begin" { hasBody = true }
-    // A trigger in PostgreSQL's syntax has EXECUTE instead of a body, so waiting for END would consume the whole
-    // script.
+    // A script for SQLite may mistakenly contain a trigger in PostgreSQL's syntax, which has EXECUTE instead of a body.
+    // Waiting for its END would consume the rest of the script.
     if word == "execute", state == StatementReader.inTrigger, !hasBody {
       state = StatementReader.inStatement
     } else {

@@ -4,10 +4,11 @@ import BorealisDatabaseServer
 import BorealisPostgreSQL
 import BorealisSystem
 
-/// Lets the servers of a managed cluster answer the queries with which Aurora's drivers find its instances.
+/// Lets the servers of a managed cluster answer the queries with which AWS's client drivers find its instances.
 ///
-/// The drivers call SQL functions such as `aurora_replica_status()`. This service installs those functions, and writes
-/// the *topology file* from which they read the instances, their roles and their lag.
+/// The drivers call SQL functions such as `aurora_replica_status()`. This service installs those functions in
+/// PostgreSQL, and for every engine writes the *topology file* from which the servers read the instances, their roles
+/// and their lag.
 final class AuroraService: Sendable {
   private struct State: Sendable {
     var tasks: [Task<Void, Never>] = []
@@ -105,7 +106,8 @@ final class AuroraService: Sendable {
   }
   /// Installs the functions once for each new writer.
   ///
-  /// The database may lack them after a backtrack, or if an earlier release has created it.
+  /// The database may lack them if an earlier release created it, or after a backtrack to a time before their
+  /// installation.
   private func prepareWriter() async {
     guard let server = engine.engine as? PostgreSQLEngine, let address = await cluster.writerState.writer?.address,
       let running = server.parameters.servers.first(where: { $0.address == address })
@@ -118,7 +120,8 @@ final class AuroraService: Sendable {
       }
       state.withLock { $0.preparedWriter = run }
     } catch {
-      // The installation can fail during a failover or on a user's lock, so it is retried after a delay.
+      // The installation can fail during a failover or while a user holds a conflicting lock. This function is called
+      // periodically, and the sleep delays the next attempt.
       try? await Task.sleep(for: .seconds(10))
     }
   }

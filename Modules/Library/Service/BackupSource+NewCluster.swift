@@ -10,18 +10,20 @@ import Foundation
 extension BackupSource {
   /// Creates a cluster with the data as of `point`, without copying any pages or starting it.
   ///
-  /// If the process is killed, the directory contains no cluster, and the call can be repeated.
+  /// If the process is killed before the cluster is complete, the directory does not count as a cluster, and the call
+  /// can be repeated.
   ///
   /// - Parameters:
   ///   - described: The new cluster, with the engine of the backup.
   ///   - directory: An empty directory, or a path that does not exist.
   ///   - point: The commit that the cluster shows.
   ///   - isCopied: Whether the cluster copies all pages once it runs, after which it no longer needs this backup.
-  ///   - storage: The location of the volume, if `described` names one.
+  ///   - storage: The shared storage for the volume, or nil to use the location that `described` names.
   ///   - expires: When the hold on the backup expires, in nanoseconds since 1970.
-  ///   - replaced: The definition whose secrets the cluster takes over, if it replaces its original.
+  ///   - replaced: The original cluster's definition, if the new cluster replaces it and so takes over its secrets.
   ///   - lost: Commits after `point` that the backup lacks, from files that storage nodes have saved.
-  /// - Returns: The new volume's reference to the backup, and the error if the hold could not be written.
+  /// - Returns: The new volume's origin. If the backup destination refused the hold and the cluster was created without
+  ///   one, `rejection` is the destination's error.
   package func makeCluster(
     _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool,
     storage: StorageAddress? = nil, expires: UInt64 = .max, replacing replaced: BackupDefinition? = nil,
@@ -87,10 +89,10 @@ extension BackupSource {
     }
   }
 
-  /// Throws if the backup's cluster appears to be running, because clients could then write to it and to its
-  /// replacement.
+  /// Throws if the cluster that wrote the backup appears to be running.
   ///
-  /// An idle cluster on another machine cannot be detected.
+  /// A running cluster must not be replaced, because clients could then write to both it and its replacement. An idle
+  /// cluster on another machine cannot be detected.
   package func checkOriginalIsStopped(before new: ClusterFile) throws {
     func refusal(_ evidence: String) -> ControlError {
       ControlError(

@@ -28,7 +28,7 @@ package struct BackupSource: Sendable {
 
   package let history: BackupHistory
   let onNote: Listener
-  /// The cluster's file, if its directory was named.
+  /// The cluster file, if the user named a cluster directory instead of a destination.
   package let file: ClusterFile?
   /// Further destinations to search if this is the backup of a clone, which depends on the backup of its source.
   let sources: [BackupDestination]
@@ -55,7 +55,9 @@ package struct BackupSource: Sendable {
     let keyring = try KeyName.keyring(nil, others: keys + file.keyNames)
     return ((try file.backup(in: written).place ?? .beside(written)).using(keyring), file)
   }
-  /// Opens all backups in a destination that `name` selects, or the backup of the cluster in a directory.
+  /// Opens the backups that `name` selects in `written`, which is a destination or a cluster directory.
+  ///
+  /// Without a name, it opens all backups of a destination, but only the cluster's own backup for a directory.
   package static func all(
     _ written: String, named name: String?, sources: [BackupDestination], keys: [String] = [],
     onNote: @escaping Listener = { _ in }
@@ -106,7 +108,8 @@ package struct BackupSource: Sendable {
     var own = status?.backup?.history ?? state?.history
     let named = try name.map { try Self.find($0, in: place, onNote) }
     // What the directory records about its last commit is ignored if `name` selects a different backup. It is also
-    // ignored if each host has a separate backup, because the writer may now archive to another host's backup.
+    // ignored if `name` is given and each host has a separate backup, because the writer may now archive to another
+    // host's backup.
     if let named, named.identifier != own || file.host != nil && file.backupTo == nil {
       history = named
       return
@@ -159,7 +162,7 @@ package struct BackupSource: Sendable {
   private static func end(of file: ClusterFile, _ state: BackupState?, in directory: String) -> End {
     var isKilled = state != nil && state?.end == nil
     if case .left = ClusterLease.state(of: directory) { isKilled = true }
-    // The other hosts may have continued the cluster and its backup.
+    // The way in which one host has stopped proves nothing, because the other hosts may have continued to commit.
     guard file.host == nil else { return .unknown }
     if isKilled { return .incomplete("the cluster in \(directory) did not stop gracefully") }
     if let end = state?.end { return .stopped(LSN(end)) }
@@ -199,8 +202,8 @@ package struct BackupSource: Sendable {
     case .unknown: return try search()
     case .archived(let archived): return try search(head: archived.head, complete: archived.time)
     case .stopped(let lsn):
-      // If the volume is on remote storage, another machine may have committed more since the cluster in this directory
-      // stopped.
+      // A stopped cluster commits nothing, so its backup is normally complete up to the present. But if the volume is
+      // on remote storage, another machine may have committed more since the cluster in this directory stopped.
       let isFinal = file?.storage == nil && file?.nodes == nil
       return try search(reaching: lsn, complete: isFinal ? SystemClock.wallClock : nil)
     case .incomplete(let reason):
@@ -221,7 +224,7 @@ package struct BackupSource: Sendable {
       return try archived.history == history.number ? resolve(point, .archived(archived)) : search()
     }
   }
-  /// Returns the last commit that a restore from the destination alone would select.
+  /// Returns the last commit in the backup, regardless of whether the cluster has later ones that are not archived.
   package func lastArchivedCommit() throws -> ArchivedPoint { try resolve(.latest, .unknown) }
 
   package func manifest() throws -> HistoryManifest { try wait { try await history.manifest() } }

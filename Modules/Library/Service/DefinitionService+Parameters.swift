@@ -33,7 +33,9 @@ package struct ParameterReport: Codable, Sendable {
     for (name, value) in changes { arguments[(value == nil ? "reset " : "set ") + name] = value ?? "" }
     return ManagementOperation(operationName, arguments: arguments)
   }
-  /// Returns the JSON of the new values, by their names in `ClusterFile.values`.
+  /// Converts the arguments of `operation(changing:)` to JSON values by setting, such as `parameters.work_mem`.
+  ///
+  /// A parameter that is reset has the value `null`.
   static func changes(in arguments: [String: String]) throws(ManagementError) -> [String: String] {
     var changes: [String: String] = [:]
     for (argument, value) in arguments {
@@ -70,7 +72,7 @@ extension DefinitionService {
   func askWriter(_ sql: String) async -> [SQLRow]? {
     await withTimeout(milliseconds: 5000) { [cluster] in try? await cluster.writer.rows(sql) }.flatMap(\.self)
   }
-  /// Runs a check of parameters or a change of secrets after those that were begun before it.
+  /// Runs `body`, which checks parameters or changes secrets, after all earlier calls of this method have finished.
   func serialized<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) async throws -> T {
     try await state.withLock { state in
       let task = Task { [before = state.lastCheck] in
@@ -108,8 +110,8 @@ extension DefinitionService {
       await reviewEdits(engine)
       await reviewRestart(engine)
     }
-    // The password file of a managed cluster is not checked, because its master user may change its password in SQL at
-    // any time.
+    // Only a managed cluster has a `network`. Its password file is not checked, because the master user may change the
+    // password in SQL at any time and has no access to that file.
     if engine.network == nil { await reviewPassword(engine) }
     await reviewCertificates(engine)
   }
@@ -164,6 +166,7 @@ extension DefinitionService {
     let isDue = state.withLock { state in
       guard state.password.map({ $0.text != text || now >= $0.until }) ?? true else { return false }
       defer { state.password = (text, now.advanced(byMilliseconds: Self.rechecking)) }
+      // The first call only schedules a check, unless the password file is missing or empty.
       return state.password != nil || text.isEmpty
     }
     guard isDue else { return }

@@ -24,7 +24,7 @@ final class DefinitionService: Sendable {
     var refused: (changes: [String: String?], until: Instant?)?
     /// The parameters with which a server is known to start on this machine.
     var checked: [String: String]?
-    /// The earliest time for repeating a failed check of the parameters that wait for a restart.
+    /// The earliest time at which the parameters that wait for a restart are checked again, after a check has failed.
     var nextTrial = Instant.zero
     /// The last task that `serialized` has queued; the next one waits for it.
     var lastCheck: Task<Void, any Error>?
@@ -93,6 +93,7 @@ final class DefinitionService: Sendable {
   func stop() async {
     for task in state.withLock({ $0.tasks }) { task.cancel() }
     for receiver in receivers { receiver.use(nil) }
+    // A process whose shared storage has been taken over no longer runs the cluster, so it stores nothing.
     guard fileWriter.shared?.storage.isTaken != true else { return }
     await apply()
     // An unreachable backup must not delay the stop. The next start stores the definition again.
@@ -114,7 +115,9 @@ final class DefinitionService: Sendable {
   func require(_ feature: Feature) throws(ManagementError) {
     do { try store.started.require(feature) } catch { throw ManagementError(.refused, "\(error)") }
   }
-  /// Throws if the cluster may have a host of an earlier release, which would ignore a feature.
+  /// Throws if a multi-host cluster is below the format level that a feature needs.
+  ///
+  /// Such a cluster may have a host of an earlier release, which would ignore the feature.
   func require(formatLevel: Int, for feature: String) async throws(ManagementError) {
     guard deployment.host != nil, formatLevel > FormatLevel.first,
       await cluster.status().formatLevel ?? FormatLevel.first < formatLevel
@@ -258,8 +261,9 @@ final class DefinitionService: Sendable {
   }
   /// Returns the part of a definition that this process exchanges with other Regions.
   ///
-  /// A multi-host Region exchanges only the server parameters that apply to all Regions. The other entries of its
-  /// definition are not qualified by the name of the Region, and would collide with those of another Region.
+  /// A multi-host Region exchanges only the server parameters that apply to all Regions. Unlike those of a Region with
+  /// a single process, its other keys do not contain the Region's name, so they would collide with another Region's
+  /// keys.
   private func betweenRegions(_ text: String) -> String {
     guard deployment.host != nil, let definition = try? ClusterDefinition(text, at: "") else { return text }
     return definition.sharedParameters.text

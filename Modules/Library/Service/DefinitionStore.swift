@@ -25,6 +25,7 @@ final class DefinitionStore: Sendable {
     let accepted: ClusterFile
     /// The edits of `cluster.json` that have not become a revision.
     let changes: [String: String?]
+    /// The keys of the settings whose initial value here differs from that of another host or Region.
     let conflicts: [String]
 
     /// The edits of parameters, which must be checked before they become a revision.
@@ -58,8 +59,9 @@ final class DefinitionStore: Sendable {
     }
     return try await onThread(throwing: { [followed] in
       ClusterFile.restrictAccess(in: directory) { LineWriter.errors.add($0) }
-      // Every local user can write to an etcd without TLS, so it is trusted only with `--insecure`. A forged definition
-      // could redirect the backup, or run programs through parameters such as `archive_command`.
+      // Every local user can write to an etcd without TLS, so without a bundle, the definition in etcd is trusted only
+      // with `--insecure`. A forged definition could redirect the backup, or run programs through parameters such as
+      // `archive_command`.
       let isStoreTrusted = described.bundle != nil || described.insecure == true
       let failover = isStoreTrusted ? try described.hostOptions(in: directory)?.failover : nil
       // A host must start even if etcd is unreachable. It receives the definition later, from etcd or another host.
@@ -72,8 +74,8 @@ final class DefinitionStore: Sendable {
       let saved = isNew ? nil : try DefinitionState.load(from: directory)
       var state = saved ?? DefinitionState(file)
       state.ignoreRepeatedOptions(given, in: &file)
-      // A crash may have left only one of the two files updated. They are reconciled before the merge, so that the
-      // difference is not mistaken for an edit.
+      // A crash may have left only one of the two files updated. `update` applies the saved definition to the settings
+      // before `newest` is merged, so that the difference between the files is not mistaken for an edit.
       state.update(&file)
       state.definition.merge(newest)
       // A full disk must not prevent the start, and `synchronize(_:)` saves the state later.
@@ -129,7 +131,7 @@ final class DefinitionStore: Sendable {
       try save(&next)
       state = next
     }
-    // If the file cannot be written now, `synchronize(_:)` reports that and tries again.
+    // If `cluster.json` cannot be written now, `synchronize(_:)` reports that and tries again.
     try? fileWriter.edit { file in for (key, value) in changes { file.set(key, to: value) } }
   }
 

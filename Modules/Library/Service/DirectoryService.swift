@@ -120,7 +120,7 @@ package struct DirectoryService: Sendable {
     await ExistingBackups.warn(about: file, to: configuration.backup, in: directory)
     let fileWriter = ClusterFileWriter(file, directory: directory, shared: shared)
     if file.isBegun == true { try await fileWriter.make() }
-    // From now on, the socket reports the progress of the start and accepts a request to stop.
+    // From now on, the control socket reports the progress of the start and accepts a request to stop.
     let start = ClusterStart()
     defer { start.finish() }
     let server = try ControlServer(starting: start, directory: directory) { [stopping] in stopping.raise() }
@@ -153,7 +153,7 @@ package struct DirectoryService: Sendable {
     -> ClusterConfiguration
   {
     var configuration = try file.configuration(in: directory, engine: engine?.engine, over: base)
-    // The cluster gets no proxy of its own. `ProxyService` runs the proxy, and can reconfigure it without a restart.
+    // The proxy is left out of the configuration, because `ProxyService` runs it and can reconfigure it at run time.
     configuration.proxy = nil
     configuration.deploymentParts = []
     if engine == nil, file.auditSQL == true {
@@ -212,7 +212,7 @@ package struct DirectoryService: Sendable {
     server.beginStop()
     sampling.cancel()
     await deployment.host?.handOverBeforeStopping()
-    // `save` prints its own warning.
+    // The error can be ignored, because `save` prints a warning about it.
     if fileWriter.shared?.storage.isTaken != true { try? await fileWriter.save(cluster) }
     await proxy.stop()
     aurora?.stop()

@@ -18,7 +18,9 @@ import BorealisSystem
     private let host: ClusterHost?
     private let directory: String
     private let router: EndpointRouter
-    /// The loopback address to which this machine's own name resolves, on which the endpoints listen too.
+    /// The loopback address to which the configured host name resolves on this machine, if there is one.
+    ///
+    /// The endpoints listen on it too, because local clients that connect by that name arrive there.
     private let loopback: String?
     /// The ports by the name of the endpoint, or nil while the endpoints are closed.
     private(set) var ports: [String: UInt16]?
@@ -40,9 +42,9 @@ import BorealisSystem
         guard let name = file.listeningHost, name != engine.endpointHost, engine.network == nil else { return nil }
         return TCPAddress(host: name, port: 0).ownLoopback
       }
-      // Forwarding in the kernel works only within this machine, and supports fewer clusters than the API service may
-      // run. This process therefore relays the bytes itself for a managed cluster, and for a cluster with a listening
-      // address that other machines may use.
+      // Kernel forwarding works only within this machine, so the relay is used if the cluster has a listening address
+      // that other machines may use. A managed cluster uses the relay too, because the API service may run more
+      // clusters than kernel forwarding supports.
       let needsRelay = isRelayed == true || engine.network != nil || file.listeningHost ?? file.listen != nil
       let forwarding: Forwarding = needsRelay ? .relay : isRelayed == nil ? .automatic : .kernel
       router = try await EndpointRouter.start(cluster, [], forwarding: forwarding) { error in
@@ -133,7 +135,8 @@ import BorealisSystem
       }
       return (endpoints + cluster.instances.map { cluster.instance($0) }).compactMap { endpoint in
         network.host(of: "\(endpoint.endpoint)").map {
-          // An API service on several machines listens on the addresses itself, and forwards to any port chosen here.
+          // In a service on several machines, the gateways listen on the addresses of `network.json` and forward
+          // clients to this route, so the route can use any free port.
           guard network.service == nil else { return route(endpoint, host: engine.endpointHost, port: 0) }
           return route(endpoint, host: "\(network.prefix).\($0)", port: network.port)
         }

@@ -34,13 +34,15 @@ package struct LostCommitFiles {
     after = first.after
     let start = headers.map(\.coalescedThrough).reduce(first.after, max)
     all.sort { $0.header.lsn < $1.header.lsn }
-    // Page images, which have the epoch 0, cover the changes up to `start`. From there, the back-links of the log
-    // records must form an unbroken chain, whose last CPL is the last commit that can be restored.
+    // The nodes had coalesced the changes up to `start`, so page images cover those changes. An image is stored as a
+    // record with the epoch 0. From `start` on, the back-links of the log records must form an unbroken chain, whose
+    // last CPL is the last commit that can be restored.
     var (reached, end): (LSN, RecordHeader?) = (start, nil)
     for change in all where change.header.epoch > .zero && change.header.previousInVolume == reached {
       reached = change.header.lsn
       if change.header.isConsistencyPoint { end = change.header }
     }
+    // No back-link reveals a missing page image. If images are needed, the files must therefore cover every group.
     let hasAllGroups = headers.contains { $0.groupCount > 0 && $0.groupCount <= Set(headers.flatMap(\.groups)).count }
     let lastLSN = end?.lsn ?? start
     guard headers.allSatisfy({ $0.acknowledged <= lastLSN }), start == first.after || hasAllGroups else {
@@ -78,7 +80,9 @@ package struct LostCommitFiles {
     } catch { throw ControlError("\(path) is damaged or is not a file of lost commits (\(error))") }
   }
 
-  /// Returns the plaintext of a file; an encrypted one needs the keys that opening the backup has registered.
+  /// Returns the plaintext of a file.
+  ///
+  /// For an encrypted file, the backup must have been opened first, because that registers the keys in `ProcessKeys`.
   private static func decrypted(_ data: Data, at path: String) throws(ControlError) -> Data {
     let start = try? data.withUnsafeBytes { raw in
       var reader = ByteReader(raw, structure: "lostCommits")
@@ -134,8 +138,9 @@ package struct LostCommitFiles {
 extension BackupSource {
   /// Returns the identifier of another backup history that contains the commit before the lost ones.
   ///
-  /// A cluster begins a new history when its backup has commits that its volume lacks, so the commit `lost.after` may
-  /// be in an earlier history. The result is nil if this history contains the commit, or if none does.
+  /// A cluster begins a new history when its backup has commits that its volume lacks, as can happen when commits are
+  /// lost. The commit `lost.after` may therefore be in an earlier history. The result is nil if this history contains
+  /// the commit, or if none does.
   package func earlierBackup(for lost: LostCommitFiles) throws -> String? {
     let (cluster, after, place) = (try manifest().cluster, lost.after, history.place)
     let (found, failure) = try blocking { () async throws(BackupError) -> ([String], String?) in

@@ -45,8 +45,8 @@
       let (user, database) = (server.engine.options.superuser, database(of: server))
       let mode = server.verifiesHost(hasMachineNames: hasMachineNames) ? "VERIFY_IDENTITY" : "VERIFY_CA"
       guard addresses.count == 1 else {
-        // Connector/J would apply `user@` to one host only, so the user is passed as a parameter. Without
-        // `failOverReadOnly=false`, it would also make sessions read-only on every host but the first.
+        // MySQL's JDBC driver, Connector/J, would apply `user@` to one host only, so the user is passed as a parameter.
+        // Without `failOverReadOnly=false`, it would also make sessions read-only on every host but the first.
         return "mysql://\(hosts)/\(database)?user=\(user)&sslMode=\(mode)&failOverReadOnly=false&connectTimeout=5000"
       }
       let unreserved = CharacterSet.alphanumerics.union(CharacterSet(charactersIn: "-._~"))
@@ -105,7 +105,7 @@
     }
     /// No parameter can be overridden in the database, because the master user lacks the privilege for `SET PERSIST`.
     var overriddenParametersQuery: String? { nil }
-    /// Does nothing, because the stored data restricts none of the parameters that users may set.
+    /// Accepts all parameters, because none that users may set can conflict with the database's contents.
     func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async {}
 
     #if Router

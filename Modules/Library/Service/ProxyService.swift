@@ -45,7 +45,8 @@ package enum ProxyOperation {
         peers.send = { hold, readersOnly in
           var arguments = ["hold": hold]
           arguments["readersOnly"] = readersOnly.map { "\($0)" }
-          // The clients of a host that does not respond in time lose their open transactions, as in a crash.
+          // The restart or failover proceeds even if a host does not respond in time. The clients of that host can then
+          // lose their open transactions, as in a crash.
           _ = await host.performOnOtherHosts(within: 1500) { _ in
             ManagementOperation(ProxyOperation.holdName, arguments: arguments)
           }
@@ -85,7 +86,7 @@ package enum ProxyOperation {
       // `serialized` only passes on errors of the closure, which throws none.
       try? await definition.serialized { [self] in
         state.withLock { ($0.isStopped, $0.applied) = (true, nil) }
-        // The open transactions of the clients get a moment to finish.
+        // Holding the clients first gives their open transactions a limited time to finish.
         await definition.cluster.holdingClients { await supervisor?.stop() }
       }
     }
@@ -127,6 +128,10 @@ package enum ProxyOperation {
       guard token.map({ access?.hasProxyAccepted($0, for: role) == true }) ?? true else { return false }
       return await supervisor?.isConnecting(as: role) == true
     }
+    /// Returns whether the proxy of any host is opening a server connection for `role`.
+    ///
+    /// `AccessService` uses this to confirm that a login comes from a proxy. If `token`, the digest of an IAM token, is
+    /// given, the same proxy must also have accepted that token from a client.
     private func isConnecting(as role: String, _ token: String?) async -> Bool {
       guard state.withLock({ $0.applied != nil }) else { return false }
       if await isConnectingHere(as: role, token) { return true }

@@ -6,12 +6,15 @@ import BorealisMachines
 import BorealisRouter
 import BorealisSystem
 
-/// The operations for running a cluster directory that differ between server engines.
+/// The engine-specific operations that are needed to run a cluster directory with a server engine.
 protocol ServerAdapter: Sendable {
   func makeEngine(_ settings: ServerSettings) throws -> any DatabaseServerEngine
   /// Returns a function that decides whether a line of an instance's log is shown without `--verbose`.
   func makeLogFilter() -> @Sendable (InstanceIdentifier, String) -> Bool
   /// Returns the connection string, without a password, for an endpoint with these addresses.
+  ///
+  /// `hasMachineNames` says that the addresses use names that are in the servers' certificates, so that a client of a
+  /// multi-host cluster can verify the host name.
   func connectionString(_ server: ServerEngine, _ addresses: [EngineAddress], hasMachineNames: Bool) -> String
   /// Returns the shell command that connects to `address`, or to any host of `connectionString` if there is one.
   func command(_ server: ServerEngine, _ address: EngineAddress, connectionString: String?) -> String
@@ -30,9 +33,9 @@ protocol ServerAdapter: Sendable {
   func setUp(_ user: MasterUser, _ server: ServerEngine, in cluster: Cluster) async throws
   /// Returns a function that finds the audit records in the lines of an instance's log.
   func makeAuditFilter() -> @Sendable (InstanceIdentifier, String) -> AuditRecord?
-  /// Creates what the users of IAM database authentication need in the database.
+  /// Prepares the database for IAM database authentication; PostgreSQL needs a group role for its IAM users.
   func prepareTokenLogins(in cluster: Cluster) async throws
-  /// Returns why the servers cannot delegate a login to this process, or nil if they can; blocks.
+  /// Returns why the servers cannot delegate password checks to this process, or nil if they can; blocks.
   ///
   /// IAM tokens and PostgreSQL's password overlaps need that delegation.
   func whyLoginsCannotBeChecked(_ server: ServerEngine) -> String?
@@ -41,10 +44,11 @@ protocol ServerAdapter: Sendable {
   /// Sets a password, and keeps the previous one valid for `overlap` seconds; a repetition changes nothing.
   func setPassword(_ password: String, of user: String, overlap: Int, _ server: ServerEngine, in cluster: Cluster)
     async throws
-  /// Returns the SQL that restores the administrators' current passwords after a backtrack, or nil without such
-  /// accounts.
+  /// Returns SQL that sets the administrators' current passwords, or nil if the database has no such accounts.
+  ///
+  /// The SQL is run after a backtrack, which would otherwise bring back the earlier passwords.
   func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String?
-  /// Removes the previous passwords whose overlap has ended from the database.
+  /// Removes from the database each previous password whose overlap has ended.
   func endExpiredOverlaps(in cluster: Cluster) async throws
   #if Router
     /// Returns the protocol exchange that tells a client why it is refused; blocks.
@@ -85,7 +89,7 @@ struct ServerSettings {
     /// The advice for a client whose address is not admitted.
     static let denialHint = "An administrator can add it with `borealis allow`, or to a security group of the cluster."
 
-    /// Returns the response of an endpoint to its clients while it has no available instance.
+    /// Returns the response that clients get while their endpoint has no available instance.
     func refusal(for endpoint: ClusterEndpoint, host: ClusterHost?) -> Route.Refusal {
       let name = "\(endpoint.endpoint)"
       var refusal = Route.Refusal {
@@ -107,7 +111,10 @@ struct ServerSettings {
 
 #if Router
   extension EngineKind {
-    /// Returns the dialogue that tells a client why it is refused, with the key and certificate in `bundle`; blocks.
+    /// Returns the protocol exchange that tells a client why it is refused; blocks.
+    ///
+    /// A PostgreSQL exchange offers TLS with the key and certificate in `bundle`. For other engines, the result is nil
+    /// in a build without MySQL support.
     package func refusalDialogue(reason: String, isDenied: Bool, bundle: String) -> (any RefusalDialogue)? {
       guard name != "postgresql" else {
         return PostgreSQLRefusal(message: reason, tls: TLSStream(certificate: bundle, key: bundle), isDenied: isDenied)

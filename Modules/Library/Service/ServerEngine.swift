@@ -63,7 +63,8 @@ package struct ServerEngine: Sendable {
     // output goes to an unencrypted file.
     let showsFailures = network == nil || file.key == nil
     encryptedDirectory = file.key == nil ? nil : directory
-    // Managed Regions on loopback addresses share one machine, so their servers need no externally reachable address.
+    // The servers need no externally reachable address if the cluster does not listen for other hosts or Regions. The
+    // same holds for a managed Region that listens on a loopback address, because all Regions then share one machine.
     let isLocal = file.listeningHost.map { network != nil && file.host == nil && $0.hasPrefix("127.") } ?? true
     let settings = ServerSettings(
       file: file, folder: kind.folder(in: path), host: isLocal ? nil : file.serverHost(in: directory),

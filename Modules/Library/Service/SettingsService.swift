@@ -38,8 +38,8 @@ struct SettingsService: Sendable {
     }
     hooks.operations[ProxyOperation.setName] = { arguments, _ in
       try DefinitionService.check(arguments, has: ["checked"], mayHave: ["settings"])
-      // With `checked` false, a proxy that fails to start does not fail the request. The API service learns of the
-      // failure from the cluster's status instead.
+      // If the argument `checked` is false, a proxy that fails to start does not fail the request. The caller, such as
+      // the API service, learns of the failure from the cluster's status instead.
       try await change(["proxy": arguments["settings"] ?? "null"], isChecked: arguments["checked"] == "true")
       return [:]
     }
@@ -54,8 +54,8 @@ struct SettingsService: Sendable {
     }
     hooks.operations[BlueGreen.Listeners.operationName] = { arguments, cluster in
       let new = try BlueGreen.Listeners(arguments)
-      // In a blue/green switch, this cluster gives its ports to the other cluster. The new ports are saved first, so
-      // that this cluster cannot reopen its old ports if it restarts.
+      // In a blue/green switch, this cluster gives its ports to the other cluster. The change is saved before the ports
+      // are closed, so that this cluster cannot reopen its old ports if it restarts.
       try await definition.fileWriter.change { $0.ports = new?.ports }
       if new == nil { try await cluster.holdingClients { try await store(["proxy": "null"], isChecked: false) } }
       try await listeners?.move(to: new?.ports)
@@ -65,7 +65,9 @@ struct SettingsService: Sendable {
     serveConfirmations(with: &hooks)
   }
 
-  /// Changes settings, given as JSON by their names in `ClusterFile.values`, and sends them to the other hosts.
+  /// Changes settings, and sends them to the other hosts.
+  ///
+  /// `values` maps the name of each setting, as in `ClusterFile.values`, to its new value in JSON.
   private func change(_ values: [String: String], isChecked: Bool = true) async throws {
     try await store(values, isChecked: isChecked)
     if values["iamCredentials"] != nil { await security.reviewWriter() }
@@ -104,10 +106,13 @@ struct SettingsService: Sendable {
     guard !isChecked || new.proxy?.requiresIAM != true || new.iamCredentials != nil else {
       throw ControlError("IAM authentication is not enabled; start the cluster with --iam-credentials")
     }
-    // If a later step fails, `ProxyService` returns to the stored settings within a second.
+    // The proxy settings are tested by applying them. If the change is then not stored, `ProxyService` returns to the
+    // stored settings within a second.
     try await proxy.apply(new.proxy, isRequired: isChecked)
   }
-  /// Stores the change after the running servers have accepted its access rules; blocks.
+  /// Stores the change; blocks.
+  ///
+  /// A change of `accessSettings` is first tried on the running servers, and is stored only if they accept it.
   private func save(_ new: ClusterFile, replacing old: ClusterFile, naming names: [String]) throws {
     try definition.applying.withLock { _ in
       if names.contains(where: Self.accessSettings.contains) { try security.tryAccess(new, replacing: old) }

@@ -39,6 +39,7 @@ extension ClusterHost {
     }
     changed.raise()
     driver.wake()
+    // `.forgotten` only stores the current assignment again after the cluster store has lost it, so it needs no event.
     guard proposal.reason != .forgotten else { return }
     cluster.logEvent("the writer is assigned to host \(proposal.appointment.host): \(proposal.reason.message)", .info)
   }

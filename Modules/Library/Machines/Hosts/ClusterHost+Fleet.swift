@@ -5,7 +5,7 @@ import BorealisTCP
 
 // Collects the state of the cluster's machines for the status.
 extension ClusterHost {
-  /// Probes etcd and the writer's port until the host stops.
+  /// Probes etcd and the writer's port until the host stops; does nothing on a host without a cluster store.
   func startMonitoring() {
     guard keys != nil else { return }
     Task { [self] in
@@ -26,12 +26,15 @@ extension ClusterHost {
         && link.rpc.transport.isListening($0.peer)
     }?.report
   }
-  /// The epoch of the writer, if its host reports that it accepts connections and reaches a write quorum.
+  /// The epoch of the writer, if its host reports that the writer accepts connections and that the host reaches a write
+  /// quorum.
   package var reportedWriterEpoch: UInt64? {
     guard let report = writerReport, report.state.reachesQuorum else { return nil }
     return report.writer.map { UInt64($0.epoch) }
   }
-  /// The likely reason why this host's endpoints have no writer; it is sent to clients before they authenticate.
+  /// The likely reason why this host's endpoints have no writer.
+  ///
+  /// The text is sent to clients before they authenticate, so it must contain no secrets.
   package var reasonForNoWriter: String {
     let (reachesQuorum, assigned, lacksStore) = state.withLock {
       ($0.report.state.reachesQuorum, $0.detector.appointment?.host, $0.storeProblem != nil)
@@ -63,8 +66,8 @@ extension ClusterHost {
     let nodes = replies[name]?.nodes ?? []
     let remote = link.rpc.transport.remoteProcesses
     // Maps each certificate name to the machines that use it. A failover controller has no listening address, but
-    // shares its certificate with the other processes of its machine. If only one machine uses that certificate, it
-    // shows where the controller runs.
+    // shares its certificate with the other processes of its machine. If only one machine uses that certificate, the
+    // controller runs on that machine.
     var owners: [String: Set<String>] = [:]
     for machine in link.recentReports().values {
       guard let certificate = remote[machine.peer]?.certificateName else { continue }
@@ -105,7 +108,7 @@ extension ClusterHost {
           reachesEtcd: report.reachesStore)
       }
     // `keys` is nil on a host that has no cluster store and so cannot run the writer. No failover controller connects
-    // to such a host, so it reports the controllers as unknown.
+    // to such a host, so the host reports the controllers as unknown.
     return FleetStatus(
       hosts: hosts.sorted { $0.name < $1.name },
       controllers: keys == nil
@@ -140,7 +143,8 @@ extension ClusterStatus {
     for (index, endpoint) in endpoints.enumerated() {
       guard let own = port(endpoint) else { continue }
       let addresses = places.compactMap { machine, reply -> String? in
-        // A custom endpoint exists only on the hosts on which it was added.
+        // A host that has not reported the endpoint is assumed to use this host's port. That does not apply to a custom
+        // endpoint (one with a `kind`), which exists only on the hosts on which it was added.
         let found = port(reply?.endpoints.first { $0.name == endpoint.name }) ?? (endpoint.kind == nil ? own : nil)
         return found.map { TCPAddress(host: machine, port: $0).description }
       }

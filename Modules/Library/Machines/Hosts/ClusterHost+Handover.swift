@@ -9,7 +9,8 @@ extension ClusterHost {
 
   /// Hands the writer over to another host if this host runs it, so that stopping causes no unplanned failover.
   package func handOverBeforeStopping() async {
-    // `successor` throws only for a named target, so nil means that no other host can take over.
+    // `try?` hides no error here, because `successor` throws only for a named target. A nil result means that no other
+    // host can take over.
     guard await holdsVolume, state.withLock({ $0.storeProblem == nil }), !link.rpc.isClosed,
       (try? successor(nil)) != nil
     else { return }
@@ -102,6 +103,10 @@ extension ClusterHost {
     }
     return preparedAt
   }
+  /// Returns the host that is to take over the writer, or nil if there is none.
+  ///
+  /// This is the host of the instance `target` or, without a target, another eligible host with the lowest promotion
+  /// tier.
   private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Received? {
     let able = Set(
       state.withLock { $0.detector.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(

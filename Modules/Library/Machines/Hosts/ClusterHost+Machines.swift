@@ -13,7 +13,10 @@ extension ClusterHost {
   }
   /// Whether `borealis machine remove` has removed the machine on which this host listens.
   package var isMachineRemoved: Bool { link.hasRemoved(link.rpc.transport.address?.description) }
-  /// The available instances of the other hosts; only an instance of the assigned host is listed as the writer.
+  /// The available instances of the other reachable hosts.
+  ///
+  /// A replaced writer may still report its old role, so `isWriter` also requires that the writer assignment names the
+  /// instance's host.
   package var otherInstances: [(name: String, isWriter: Bool)] {
     let reachable = state.withLock { $0.detector.heard(now: SystemClock.now) }.map(\.name)
     let others = watch.hosts.map(\.report).filter { $0.state.name != name && reachable.contains($0.state.name) }
@@ -23,7 +26,7 @@ extension ClusterHost {
       }
     }
   }
-  /// Makes `store`, a client of etcd that the caller owns, learn the new addresses when etcd members move.
+  /// Keeps the addresses of the etcd client `store` up to date when etcd members move to other machines.
   package func relocate(_ store: any ClusterStore) { link.relocate(store) }
 
   /// Starts copying the secrets from the writer's host now, instead of at the next periodic copy.

@@ -83,7 +83,9 @@ extension ClusterHost {
     (cluster.isCutOff ? [cutOffMessage] : [])
       + (state.withLock { $0.writerFailure }.map { [Self.writerFailurePrefix(of: name) + $0] } ?? [])
   }
-  /// The connected processes of the cluster, including this one: nodes, hosts and applications, and controllers.
+  /// The connected processes of the cluster, including this one.
+  ///
+  /// The storage machines come first, then the hosts and applications, and then the failover controllers.
   private var processes: [KnownProcess] {
     let rpc = link.rpc
     let (own, controllers) = state.withLock { ($0.report, $0.controllers) }

@@ -52,7 +52,7 @@ extension ClusterHost {
     let host = other.report.state.name
     let bytes = try? await link.rpc.call(
       other.peer, .host, bytes: HostRequest.perform(operation).json, while: isWanted)
-    // A host replies to a request that it cannot decode with an empty body.
+    // A host sends an empty reply if it cannot decode the request, which means that its release is too old.
     if bytes?.isEmpty == true { throw .unsupported(operation, by: "host \(host)") }
     switch bytes.flatMap({ HostReply(json: $0) }) {
     case .performed(let results): return results

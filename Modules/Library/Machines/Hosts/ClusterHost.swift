@@ -77,8 +77,9 @@ public final class ClusterHost: Sendable {
     var proposal: FailoverPolicy.Proposal?
     /// Whether a write quorum of storage nodes has reported recently, with no volume epoch above this host's.
     ///
-    /// The epochs are compared only if this host has opened the volume for writing. On the writer's host, this
-    /// agreement extends the writer lease without a read of the cluster store.
+    /// The epochs are compared only if this host has opened the volume for writing. A newer writer would have raised
+    /// the epoch of at least one node in every write quorum. On the writer's host, a true value therefore extends the
+    /// writer lease without a read of the cluster store.
     var nodesAgree = false
   }
   /// The intervals between reports and between reads of the cluster store, in milliseconds.
@@ -146,9 +147,9 @@ public final class ClusterHost: Sendable {
   /// If the storage nodes are empty, the first host that is assigned the writer creates the volume.
   ///
   /// - Parameters:
-  ///   - configuration: This host's instances, and the cluster's name, engine and replication policy, which must be
-  ///     the same on all hosts. The storage location is ignored. For one continuous backup, give all hosts the same
-  ///     backup destination.
+  ///   - configuration: This host's instances, and the cluster's name, engine and replication policy, which must be the
+  ///     same on all hosts. The volume is stored on `options.nodes`, regardless of the storage location. For one
+  ///     continuous backup, give all hosts the same backup destination.
   ///   - options: The host's identity and the addresses of the storage nodes.
   ///   - start: Receives progress reports.
   /// - Throws: `.storage` if the storage nodes do not respond within 20 seconds or belong to another cluster;
@@ -245,7 +246,7 @@ public final class ClusterHost: Sendable {
   /// Stops the host's instances gracefully.
   ///
   /// If it runs the writer, it first hands the writer over to another host, and waits at most 30 seconds for that. If
-  /// the handover is not possible, a failover controller chooses another host afterwards.
+  /// no host takes the writer over, a failover controller chooses another host afterwards.
   public func stop() async {
     await handOverBeforeStopping()
     await cluster.stop()
@@ -376,8 +377,8 @@ public final class ClusterHost: Sendable {
   }
   /// Waits until the next read of the cluster store is due.
   ///
-  /// A host that is its own failover controller waits up to five periods while its cluster is healthy. Such hosts
-  /// belong to a service on several machines, in which many hosts share one etcd.
+  /// A host that is its own failover controller waits up to five times `storeReadPeriod` while its cluster is healthy.
+  /// This reduces the load on etcd in a service on several machines, where many such hosts share one etcd.
   private func waitForNextRead() {
     for _ in 0..<5 {
       guard !storeWanted.wait(milliseconds: Self.storeReadPeriod),

@@ -8,13 +8,17 @@ import BorealisSystem
 /// The controller assigns the writer to another host when the writer's process ends, when its host has been unreachable
 /// for at least 1.2 seconds, or when its host has had no writer or no write quorum for 3 seconds.
 ///
-/// Run one controller on each machine. They elect no leader, because the cluster store accepts only one assignment for
-/// each term. Without a controller or without the store, the cluster keeps running, but cannot fail over between hosts.
+/// Run one controller on each machine. The controllers need no leader, because the cluster store accepts only one
+/// assignment for each term. Without a controller or without the store, the cluster keeps running, but cannot fail over
+/// between hosts.
 public final class FailoverController: Sendable {
   private struct State: Sendable {
     var failoverPolicy = FailoverPolicy(now: SystemClock.now)
+    /// The change of the writer assignment that the policy wants, which `decide` sets and `useStore` stores.
     var proposal: FailoverPolicy.Proposal?
-    /// The last proposal that this controller has stored successfully.
+    /// The last proposal with which this controller has stored a new assignment, kept so that reports give its reason.
+    ///
+    /// A proposal that only restores an assignment that the store has lost (`.forgotten`) does not count.
     var made: FailoverPolicy.Proposal?
     var reachesStore = false
   }
@@ -32,7 +36,8 @@ public final class FailoverController: Sendable {
   ///
   /// - Parameters:
   ///   - cluster: The cluster's name.
-  ///   - nodes: The `host:port` address of every machine with storage nodes. The controller finds the hosts there.
+  ///   - nodes: The `host:port` address of every machine with storage nodes. The controller learns the hosts' addresses
+  ///     from these machines.
   ///   - store: The store that all hosts and failover controllers of the cluster share.
   ///   - security: The TLS identity that this process presents to its peers.
   ///   - onEvent: Receives log messages. It is called on any thread and must not block.

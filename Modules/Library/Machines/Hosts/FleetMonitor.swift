@@ -35,7 +35,9 @@ final class FleetMonitor: Sendable {
   private static let (etcdInterval, portInterval, validity): (UInt64, UInt64, UInt64) = (10_000, 5000, 15_000)
 
   private let store: (any ReplicatedClusterStore)?
-  /// Whether the many hosts of the API service share etcd, in which case it is probed only on request, and less often.
+  /// Whether etcd is shared by the many hosts of the API service.
+  ///
+  /// To limit the load on a shared etcd, only `etcdMembers` probes it, at most once per `etcdInterval`.
   private let isShared: Bool
   private let announce: Announce
   private let state = Guarded(State())
@@ -54,7 +56,10 @@ final class FleetMonitor: Sendable {
 
   // MARK: etcd
 
-  /// Returns the members of etcd, after a new probe if the last one is a second old, or ten seconds with `isShared`.
+  /// Returns the health of the members of etcd, or nil if there is no recent result.
+  ///
+  /// If the last result is a second old, or ten seconds with `isShared`, the call starts a probe and waits up to 2.5
+  /// seconds for it.
   ///
   /// While a member times out, the call returns the last result instead of waiting for that member each time, and
   /// probes less often, because the member may be overloaded.
@@ -106,6 +111,7 @@ final class FleetMonitor: Sendable {
         announce("etcdMemberFailed", "etcd member \(address) is not healthy: \(member.problem ?? "")", .warning)
       }
     }
+    // The alarms are known only if a member has responded, which is shown by its reporting a version.
     if members.contains(where: { $0.version != nil }) {
       let active = Set(members.flatMap(\.alarms))
       for alarm in active.subtracting(alarms).sorted() {

@@ -16,6 +16,7 @@ struct HostReport: Hashable, Sendable, Codable {
     @Defaulted var zone: UInt8
     @Defaulted var isAvailable: Bool
     @Defaulted var isDraining: Bool
+    /// A number that changes whenever the instance's engine is restarted.
     @Defaulted var run: UInt64
     var address: Address?
     @Defaulted var connections: Int
@@ -27,8 +28,9 @@ struct HostReport: Hashable, Sendable, Codable {
     var epoch: UInt32
     @Defaulted var vdl: UInt64
     var address: Address?
-    /// A number that changes when the writer's engine is replaced although `epoch` stays the same, as in a secondary
-    /// Region.
+    /// A number that changes when the readers must attach again although `epoch` stays the same.
+    ///
+    /// In a secondary Region, that happens when the primary Region's writer is replaced.
     var revision: UInt64?
   }
   /// The Region that a host is part of, and the address at which other Regions reach that host.
@@ -41,7 +43,7 @@ struct HostReport: Hashable, Sendable, Codable {
   var number: UInt64 = 0
   /// The start time of the process, in nanoseconds since 1970.
   ///
-  /// If two processes have the same name, only the older one may run the writer.
+  /// If two processes claim to be the same host, only the older one may run the writer.
   var startedAt: UInt64
   /// The listening address, or nil for an application that only makes outgoing connections.
   var address: String?
@@ -101,7 +103,9 @@ extension HostReport.Instance {
 
 /// The report that a failover controller broadcasts to all hosts, twice a second and after each writer assignment.
 struct ControlReport: Sendable, Codable {
-  /// The highest writer assignment that the controller knows; the property's name is a released JSON key.
+  /// The writer assignment with the highest term that the controller knows.
+  ///
+  /// The property cannot be renamed, because earlier releases expect its name as a JSON key.
   var appointment: WriterAssignment?
   /// The reason for the assignment, or nil if this controller did not make it.
   var reason: String?

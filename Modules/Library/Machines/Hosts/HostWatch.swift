@@ -62,7 +62,9 @@ final class HostWatch: Sendable {
     hosts.filter { !link.hasRemoved($0.report.address) || link.rpc.transport.isListening($0.peer) }
   }
 
-  /// Forgets the disconnected hosts whose names match, except the assigned one, and stops dialing them.
+  /// Forgets the disconnected hosts whose names satisfy `isGone`, except the host that is assigned the writer.
+  ///
+  /// It also stops connecting to the addresses that neither the storage machines nor the remaining reports list.
   func forget(_ detector: inout FailureDetector, where isGone: (String) -> Bool) {
     let gone = reports.withLock { $0.values }.filter { one in
       let name = one.report.state.name
@@ -99,7 +101,8 @@ final class HostWatch: Sendable {
       reports = reports.filter { _, one in
         let isLast = hosts.contains { $0.peer == one.peer }
         // An unreachable host is remembered for ten minutes, so that the status reports it as missing. Applications,
-        // hosts of removed machines and replaced processes are not expected back, and are forgotten after 10 s.
+        // hosts of removed machines and processes that another of the same name has replaced are not expected back, and
+        // are forgotten after 10 s.
         let isExpected = one.report.state.isCandidate && !link.hasRemoved(one.report.address)
         let retention = isLast && isExpected ? Self.retention : 10_000
         return now < one.at.advanced(byMilliseconds: retention) || isLast && one.report.state.name == assignedHost

@@ -24,7 +24,7 @@ package final class FleetEditor: Sendable {
     package let nodes: [String]
     package let isDraining: Bool
     package let isRemoved: Bool
-    /// The disk usage, or nil if the machine has been removed, does not respond, or runs on an obsolete disk.
+    /// The disk usage, or nil if the machine has been removed, does not respond, or reports an outdated generation.
     package let disk: (segments: Int, usedBytes: UInt64, freeBytes: UInt64?)?
   }
   /// How long a step waits for the machines, in milliseconds.
@@ -102,7 +102,7 @@ package final class FleetEditor: Sendable {
         isRemoved: entry.state == .removed, disk: disk)
     }
   }
-  /// The client addresses of the etcd members, or nil if none has ever moved.
+  /// The client addresses of the etcd members, or nil if `setEtcdEndpoints` has never stored any in the roster.
   package var etcdEndpoints: [String]? { roster.etcd?.endpoints }
 
   // MARK: New disks
@@ -125,7 +125,7 @@ package final class FleetEditor: Sendable {
     return true
   }
 
-  /// Creates new nodes in an empty directory for the machine at an address, whose disk is lost.
+  /// Replaces the lost disk of the machine at `address`, by creating new storage nodes in the empty directory `path`.
   package func replace(_ address: String, in path: String) throws(MachinesError) {
     guard let machine = machines.first(where: { $0.address == address && !$0.isRemoved }) else {
       throw MachinesError(
@@ -173,6 +173,7 @@ package final class FleetEditor: Sendable {
       // Concurrent additions may choose the same roster index, from which node IDs are derived. Each machine keeps the
       // first claim to an index that it receives, so at most one claim reaches a majority.
       try store(new) { $0.machines.indices.contains(index) && $0.machines[index].claim == claim }
+      // A majority has accepted the claim, so the state changes from `.reserved` to nil, which means in service.
       new.set(nil, of: index)
       return Membership(format: link.rpc.transport.formatLevel, roster: new, machine: index, generation: 0)
     }
@@ -194,7 +195,7 @@ package final class FleetEditor: Sendable {
 
   // MARK: Removal
 
-  /// Refuses to drain a machine whose zone has no other place for its segments.
+  /// Throws if the rest of a machine's zone has too few nodes or too little free space to take over its segments.
   package func checkRemoval(of machine: Machine) throws(MachinesError) {
     try requireLevel(for: "removing a machine")
     let roster = roster
@@ -241,8 +242,9 @@ package final class FleetEditor: Sendable {
       held += groups
     }
     return Dictionary(grouping: held, by: \.number).values.count { copies in
-      // A node that has left the group may keep an old configuration. A node's configuration therefore counts only if
-      // the newest configuration still includes that node.
+      // A group remains on the machine if its newest configuration names a node of the machine, or if a node of that
+      // configuration still stores an older one that does. Nodes that have left the group are ignored, because they may
+      // keep an old configuration.
       let newest = copies.max { ($0.proposedBy, $0.epoch) < ($1.proposedBy, $1.epoch) }?.members ?? []
       let named = newest + copies.filter { newest.contains($0.holder) }.flatMap(\.members)
       return named.contains { roster.machine(of: NodeID($0)) == machine.index }

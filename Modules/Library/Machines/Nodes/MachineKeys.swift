@@ -3,7 +3,7 @@ import BorealisEncryption
 import BorealisSystem
 import BorealisTCP
 
-/// The name of a user's key for an encrypted volume, as the roster lists it.
+/// The roster's entry for a user's key with which the volume is encrypted.
 ///
 /// The roster has no key material: each machine obtains the key from its own `KeyProvider`.
 package struct VolumeKey: Hashable, Sendable, Codable {
@@ -19,7 +19,7 @@ package struct VolumeKey: Hashable, Sendable, Codable {
     (name, probe) = (key.name, try Keyring.probe(key).hexDigits)
   }
 
-  /// Throws unless `key` works and is this key; blocks.
+  /// Throws unless the provider `key` works and holds the key that this entry describes; blocks.
   package func verify(_ key: (any KeyProvider)?) throws(KeyProviderError) {
     guard let key else {
       throw KeyProviderError(
@@ -117,7 +117,7 @@ extension NodeLink {
   /// Checks this process's key against the volume's keys, and distributes it to the machines if it is new.
   ///
   /// A process that only reads pages needs no key: the storage nodes decrypt the pages, and the process stores only
-  /// temporary files.
+  /// temporary files, which it encrypts with random keys.
   func checkKey(of storage: Storage, against roster: Roster, isOnlyReading: Bool) throws(MachinesError) {
     let keyring = storage.encryption as? Keyring
     guard let keys = roster.keys, let current = keys.last else {

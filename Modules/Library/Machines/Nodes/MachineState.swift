@@ -2,7 +2,7 @@ import Borealis
 
 /// A storage machine's identity within a volume, which is stored in `node.json` in its directory.
 struct Membership: Hashable, Sendable, Codable {
-  /// The active format level.
+  /// The format level that the volume currently uses.
   var format = 1
   var roster: Roster
   /// The machine's index in the roster, and the generation of this disk, which increases with each replacement.
@@ -66,7 +66,7 @@ struct MachineState: Sendable, Codable {
   @Defaulted var hosts: [String] = []
   var process: ProcessReport?
   var alerts: [StorageAlert]?
-  /// A value that identifies the key which wraps the nodes' data keys (`VolumeKey.probe`); nil without encryption.
+  /// A value that identifies the user's key, with which the nodes' data keys are wrapped; nil without encryption.
   ///
   /// `keyProblem` says why the last check or rotation of that key failed.
   var keyProbe: String?
@@ -95,7 +95,7 @@ enum MachineRequest: Sendable, Codable {
   ///
   /// A machine that runs release 0.2.0 does not know this request, and sends an empty reply.
   case raiseFormatLevel(Int, volume: String)
-  /// Checks that the machine can use a key, and changes nothing.
+  /// Checks that the machine can use an encryption key, and changes nothing.
   ///
   /// A machine that runs release 0.2.0 does not know this request, and sends an empty reply.
   case checkKey(VolumeKey)

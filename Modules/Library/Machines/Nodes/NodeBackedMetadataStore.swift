@@ -51,8 +51,8 @@ struct NodeBackedMetadataStore: MetadataStore {
   /// Advances the epoch beyond all epochs that the nodes report as promised.
   ///
   /// A store that has lost its contents could otherwise issue an epoch again. A writer's peer ID is derived from its
-  /// epoch, so a writer that reused an epoch could receive another writer's messages, even if its own recovery then
-  /// failed.
+  /// epoch, so a writer that reused an epoch could receive the messages for the earlier writer of that epoch. This
+  /// could happen even before the nodes reject the reused epoch.
   func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     let promised = link.nodes().values.compactMap { $0.running?.promisedEpoch }.max() ?? 0
     return try store.advanceEpoch(from: from, atLeast: max(atLeast, VolumeEpoch(promised).next))

@@ -4,7 +4,7 @@ import BorealisSystem
 
 /// The data directory of a storage machine, which contains `node.json` and a subdirectory `node-N` for each node.
 ///
-/// A file lock restricts it to one process at a time. All calls block.
+/// A file lock restricts the directory to one process at a time. All calls block.
 ///
 /// `node.json` holds the machine's `Membership`: the roster, the machine's index in it, and the disk's generation.
 final class NodeDirectory: Sendable {
@@ -81,8 +81,8 @@ final class NodeDirectory: Sendable {
     _ = try keys.open(membership.roster)
     try save(membership)
     // The first start formats the nodes. It uses a transport that no writer can reach, so that the nodes acknowledge no
-    // records before `isFormatted` is saved. Such records could be lost unnoticed, because without that flag, a restart
-    // treats a node that has lost its files as new.
+    // records before `isFormatted` is saved. Until that flag is saved, a restart treats a node that has lost its files
+    // as new, so the loss of such records would go unnoticed.
     try start(membership, on: InProcessTransport()).stop()
     formatted.isFormatted = true
     try save(formatted)

@@ -21,16 +21,19 @@ extension NodeLink {
       return StorageMachine(
         nodes: roster.nodes(of: machine), capacity: state?.totalBytes ?? 0,
         isDraining: roster.machines[machine].state == .draining,
-        // Leave space for four segments, because several can be copied to one machine at the same time.
+        // Require free space for four times the largest segment, because several segments can be copied to one machine
+        // at the same time.
         hasFreeSpace: !isFull && (state?.freeBytes ?? 0) / 4 > largest ?? 0)
     }
   }
 
   /// Returns the total and the free space for one copy of the volume, in the zone with the median free space.
   ///
+  /// The median is used because a majority of the zones have at least that much free space.
+  ///
   /// The space for one copy is the total size of a zone's disks, divided by the number of storage nodes that the zone
-  /// had when the volume was created. The fraction that counts as free is that of the zone's fullest machine, because
-  /// that machine is the first to reject writes.
+  /// had when the volume was created, because each of those nodes could hold one copy. The fraction that counts as free
+  /// is that of the zone's fullest machine, because that machine is the first to reject writes.
   static func diskSpace(of roster: Roster, _ reports: [TCPAddress: Received]) -> (total: ByteCount, free: ByteCount)? {
     let serving = roster.members.filter { roster.machines[$0].state == nil }
     let zones = Dictionary(grouping: serving) { roster.machines[$0].zone }

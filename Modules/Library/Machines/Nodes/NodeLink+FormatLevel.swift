@@ -24,7 +24,8 @@ extension NodeLink {
 extension FormatLevel {
   /// Raises a cluster to `supported`, provided that all of its storage machines respond and support that level.
   ///
-  /// The caller checks the hosts, failover controllers and applications first. The call blocks.
+  /// The caller must first check that the hosts, failover controllers and applications support the level too. The call
+  /// blocks.
   package static func raise(cluster: String, nodes: [String], security: TCPOptions.Security) throws(MachinesError) {
     let link = try NodeLink(cluster: cluster, nodes, security)
     defer { link.rpc.close() }

@@ -91,6 +91,7 @@ extension NodeLink {
       }
       roster.merge(other)
     }
+    // Once machines have been added or removed, the caller's list may be outdated, so its length is not checked.
     guard roster.hasChanged || roster.machines.count == addresses.count else {
       throw MachinesError(
         .invalidArgument, "the volume is on \(roster.machines.map(\.address).joined(separator: ", "))",
@@ -116,8 +117,8 @@ extension NodeLink {
       throw MachinesError(.network, error.detail, advice: error.advice ?? "creating a volume needs the metadata store")
     }
     // Another host may just have created the volume. That host assigns nodes to the machines before it writes the
-    // metadata. Read the machines' reports again, because the older reports could wrongly suggest that the machines
-    // have lost the volume.
+    // metadata. Read the machines' reports again, because `reports` may predate that assignment. Empty machines
+    // together with stored metadata would wrongly suggest that the machines have lost the volume.
     let begun = try commonRoster(self.recentReports())
     if let stored, !stored.isBeingCreated, stored.volume != begun?.volumeID {
       throw MachinesError(

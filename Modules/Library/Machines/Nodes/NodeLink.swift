@@ -64,8 +64,9 @@ final class NodeLink: Sendable {
     guard let address = known ?? addresses.first(where: { rpc.others(at: $0).contains(sender) }) else { return }
     if let level = report.membership?.format { rpc.transport.raiseFormatLevel(to: level) }
     state.withLock { state in
-      // The state in a reply can arrive before an older broadcast report. A node process never leaves the volume that
-      // it has joined, so a report without `membership` is stale if the same process has already reported a membership.
+      // A machine sends its state both in periodic reports and in replies to requests, so an older state can arrive
+      // after a newer one. A node process never leaves the volume that it has joined, so a report without `membership`
+      // is stale if the same process has already reported a membership.
       guard
         report.membership != nil || state.reports[address]?.peer != sender
           || state.reports[address]?.state.membership == nil
@@ -89,8 +90,9 @@ final class NodeLink: Sendable {
     }
     let members = roster.members.compactMap { try? TCPAddress(roster.machines[$0].address) }
     // Until machines are added or removed, dial the user's addresses, which may be proxies for those in the roster. If
-    // the user has listed all of the roster's addresses, skip any further address of the user's, because its machine is
-    // not a member yet.
+    // the volume has been created (`metadata` is set) and the user's list contains all of the roster's addresses, no
+    // proxies are in use. Any other address in that list then belongs to a machine that is not in the roster yet, and
+    // is skipped.
     let isListed = roster.metadata != nil && members.allSatisfy(seeds.contains)
     let wanted = roster.hasChanged ? members : isListed ? seeds.filter(members.contains) : seeds
     for address in state.addresses where !wanted.contains(address) {
@@ -161,6 +163,9 @@ final class NodeLink: Sendable {
     }
   }
   /// Returns the address at which this process reaches a machine of the roster.
+  ///
+  /// The first choice is the address from which that machine has reported, and the second is its address in the roster.
+  /// The last is the address of a machine in the same zone that has not joined a volume.
   func address(ofMachine machine: Int, in roster: Roster) -> TCPAddress? {
     let reports = state.withLock { $0.reports }
     let seen = addresses.first { address in

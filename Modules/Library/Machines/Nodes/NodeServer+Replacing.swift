@@ -2,11 +2,13 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
+// Replaces the storage nodes of a machine that has lost its disk.
+//
 // Storage machines connect only to the addresses in their roster. A machine to which the others connect is therefore
 // already in the roster, and if its directory is empty, it has lost its disk. It must not reuse its node IDs, because
-// it no longer has the records that those nodes acknowledged. A majority of the machines must first grant it a new
-// generation. Each machine grants a generation only once, and any two majorities share a machine, so no two disks ever
-// get the same node IDs.
+// it no longer has the records that those nodes acknowledged. It gets new IDs with a new generation, which a majority
+// of the machines must grant. Each machine grants a given generation only once, and any two majorities share a machine,
+// so no two disks ever get the same node IDs.
 extension NodeServer {
   func replaceLostDisk(knownTo others: [PeerID: Membership]) throws(MachinesError) {
     guard var roster = others.values.map(\.roster).filter({ $0.metadata != nil }).min(by: { $0.volume < $1.volume })

@@ -26,7 +26,8 @@ public final class NodeServer: Sendable {
     public var security: TCPOptions.Security
     /// Whether an empty directory replaces a lost disk of this machine.
     ///
-    /// A majority of the machines must approve. The nodes then get new numbers and rebuild their data from the others.
+    /// A majority of the cluster's storage machines must approve the replacement. This machine's nodes then get new
+    /// IDs, and rebuild their data from the nodes of the other machines.
     public var replacesLostDisk = false
     /// Receives log messages.
     ///
@@ -36,7 +37,8 @@ public final class NodeServer: Sendable {
     ///
     /// The default supports key files and systemd credentials.
     public var keyProvider: @Sendable (_ name: String) -> (any KeyProvider)? = { FileKey.named($0) }
-    /// Is called after the server has stopped because its key was revoked.
+    /// Is called after the server has stopped because the key provider has denied the cluster's encryption key for ten
+    /// minutes.
     package var onRevoked: @Sendable (KeyProviderError) -> Void = { _ in }
     /// The time between two reports while hosts are connected, in milliseconds.
     package var reportInterval: UInt64 = 200
@@ -144,8 +146,8 @@ public final class NodeServer: Sendable {
     _ = WorkerThread(name) { [self] in
       while !rpc.isClosed {
         body()
-        // `options.reportInterval` may be longer than the default. It applies only while a host is connected, because a
-        // host that is starting has to wait for the next report.
+        // `options.reportInterval` may be longer than the default. While no host is connected, the default is used,
+        // because the first host to start has to wait for this machine's next report.
         ThreadSignal().wait(milliseconds: state.withLock { $0.hosts.isEmpty } ? Self.interval : options.reportInterval)
       }
     }
@@ -201,8 +203,8 @@ public final class NodeServer: Sendable {
       try body(&new.roster)
       guard new != membership || directory.hasLostFile else { return }
       // Release 0.2.0 would misread a roster with added machines or keys, so such a roster is saved with a higher
-      // format level, which that release refuses. The level is raised here because this machine may have been down when
-      // the other machines raised it.
+      // format level, which that release refuses. Normally the level has been raised already, but this machine may have
+      // been down at that time.
       if new.roster.needsChangeLevel { new.format = max(new.format, Roster.changeLevel) }
       try directory.save(new)
       state.withLock { [new] in $0.membership = new }
@@ -236,6 +238,8 @@ public final class NodeServer: Sendable {
       options.onEvent(.info, "the cluster runs at format level \(level)")
     }
   }
+  /// Forgets the peers that have stopped reporting, and adopts roster changes and format levels from the other
+  /// machines.
   private func mergePeerRosters() {
     let now = SystemClock.now
     let others = state.withLock { state in

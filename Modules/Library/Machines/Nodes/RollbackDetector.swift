@@ -5,14 +5,15 @@ import BorealisSystem
 struct NodeLogPosition: Hashable, Sendable, Codable {
   /// A random number that identifies one *run* of the node, from its start until it stops.
   var run: UInt64
-  /// The position at the start of this run, or 0 if the log was empty; `position` is the current one.
+  /// The value of `position` at the start of this run, or 0 if the log was empty.
   var opened: UInt64
   var position: UInt64
 }
 
 /// Detects that the disk of another machine was rolled back, by noticing that a node reports a shorter log than before.
 ///
-/// This happens when a disk or a virtual machine is reverted to a snapshot, which the node cannot notice itself.
+/// This happens when a disk or a virtual machine is reverted to a snapshot, which the affected node cannot notice on
+/// its own.
 struct RollbackDetector: Sendable, Codable, Equatable {
   private struct Seen: Sendable, Codable, Equatable {
     var run: UInt64
@@ -25,7 +26,7 @@ struct RollbackDetector: Sendable, Codable, Equatable {
   /// The number of consecutive lower reports that indicates a rollback; a few may simply have arrived out of order.
   private static let lowerReportsMax = 10
 
-  /// The highest reported position of each node, by node ID.
+  /// The highest position that each node has reported since its last start or rollback, by node ID.
   private var nodes: [String: Seen] = [:]
 
   /// Records a report, and returns true if it shows a rollback for the first time.
@@ -101,7 +102,7 @@ final class RollbackWatch: Sendable {
       (state.saved, state.nextSave) = (state.detector, now.advanced(byMilliseconds: Self.saveInterval))
       return state.detector
     }
-    // A failed write leaves lower positions in the file, which can hide a rollback but cannot cause a false alert. The
+    // A failed write leaves older positions in the file, which can hide a rollback after this process restarts. The
     // error is ignored, because the storage nodes on the same disk report a failure of that disk.
     if let due { try? Files.write(String(decoding: due.json, as: UTF8.self) + "\n", to: file, mode: 0o644) }
   }

@@ -10,7 +10,7 @@ import Borealis
 ///
 /// The *founders* are the machines on which the volume was created. From format level 2 on, more machines can be
 /// appended, and any machine can be drained and removed. An entry is never deleted, so its index is permanent, and
-/// copies of the roster converge in whatever order they are merged.
+/// copies of the roster can be merged entry by entry.
 struct Roster: Hashable, Sendable, Codable {
   struct Machine: Hashable, Sendable, Codable {
     enum State: String, Sendable, Codable {
@@ -37,6 +37,8 @@ struct Roster: Hashable, Sendable, Codable {
     /// The precedence in a merge: a removal wins, or else the higher revision, or else the draining version.
     ///
     /// Two reservations of one index have the same rank, so a copy of the roster keeps the one that it received first.
+    /// At most one of them can therefore reach a majority. That one then gets a higher revision, and replaces the
+    /// other.
     fileprivate var rank: (Int, Int, Int) { (state == .removed ? 1 : 0, revision ?? 0, state == .draining ? 1 : 0) }
   }
   /// The client addresses of the etcd members, which are recorded only after a member has moved to another machine.

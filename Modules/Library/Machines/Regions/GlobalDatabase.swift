@@ -42,11 +42,12 @@ public final class GlobalDatabase: Sendable {
   ///
   /// The volumes record which Region is the primary; in a new database it is the first Region.
   ///
-  /// The call returns when all instances accept connections. A new secondary Region copies all pages before that.
+  /// The call returns when all instances accept connections. A new secondary Region first has to copy all pages of the
+  /// primary.
   ///
   /// - Throws: `.refused` if there are more than 11 Regions, if two Regions share a name or a storage location, if the
-  ///   link's delay is outside 0 to 1 s or its loss outside 0 to 0.5, or if the recovery point is negative; and the
-  ///   errors of `Cluster.start`.
+  ///   link's delay is outside 0 to 1 s or its loss rate outside 0 to 0.5, or if the recovery point objective is
+  ///   negative; and the errors of `Cluster.start`.
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> GlobalDatabase {
     try check(configuration)
     let database = GlobalDatabase(configuration)
@@ -79,6 +80,7 @@ public final class GlobalDatabase: Sendable {
       throw .refused("the recovery point must not be negative")
     }
   }
+  /// Starts one Region, which may create the global database only if `mayFound` is true.
   private func begin(_ name: String, mayFound: Bool) async throws(ClusterError) {
     var options = RegionHost.Options(name, listening: name)
     (options.following, options.mayFound) = (regions.filter { $0 != name }, mayFound)
@@ -87,6 +89,7 @@ public final class GlobalDatabase: Sendable {
       cluster, options, on: RPCEndpoint(network.end(of: name)), observedBy: ClusterStart())
     running.withLock { $0.hosts.append(host) }
   }
+  /// Waits until all instances are available, and throws if problems are reported for a minute without interruption.
   private func awaitInstances() async throws(ClusterError) {
     var problemSince: Instant?
     while !hosts.allSatisfy({ $0.cluster.offered.allSatisfy(\.member.isAvailable) }) {
@@ -143,10 +146,10 @@ public final class GlobalDatabase: Sendable {
   /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is not running.
   public func region(_ name: String) throws(ClusterError) -> Cluster { try host(name).cluster }
 
-  /// The Region whose view of the global database is used for routing and for operations.
+  /// The Region whose knowledge of the global database is used for routing and for operations.
   ///
-  /// The criteria, in order of priority, are that it is not detached, knows the latest term, is not partitioned, and is
-  /// the primary.
+  /// The criteria, in order of priority, are that the Region has not been made standalone by `detach(_:)`, knows the
+  /// latest term, is not partitioned, and is the primary.
   private var leading: RegionHost? {
     let (all, isolated) = running.withLock { ($0.hosts, $0.isolated) }
     let ranked = all.compactMap { host in host.replicator.view.state.map { (host: host, state: $0) } }
@@ -220,7 +223,7 @@ public final class GlobalDatabase: Sendable {
   }
   /// Simulates the outage of a Region: stops it without notifying the others.
   ///
-  /// An in-memory volume is lost with it.
+  /// If the Region's volume is stored in memory, its data is lost.
   ///
   /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is not running.
   public func lose(_ region: String) async throws(ClusterError) {

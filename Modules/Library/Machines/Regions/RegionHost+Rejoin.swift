@@ -10,9 +10,9 @@ import BorealisSystem
 extension RegionHost {
   /// Adopts another Region's record of the global database, after saving any diverging commits in a snapshot.
   func adopt(_ record: GlobalRecord) async throws {
-    // Stop applying the old primary's log, so that the position that is compared below cannot advance. This also lets
-    // the archiver store its state on the volume for the snapshot. While the Region is mirroring, the archiver can do
-    // so only when the primary leaves an LSN gap.
+    // Stop applying the old primary's log, so that the position that is compared below cannot advance. The snapshot
+    // needs this too, because the archiver must store its state on the volume. A Region that is mirroring could store
+    // that state only if the old primary left an LSN gap for it.
     if record.term != replicator.view.state?.record.term {
       try await replicator.perform { machine throws(VolumeError) in try machine.stopMirroring() }
     }
@@ -34,7 +34,7 @@ extension RegionHost {
 
   /// Saves the Region's data in a snapshot if possible, and tells the operator how to read it.
   ///
-  /// `fork` is the last LSN of this volume that the new primary has, or nil if that is unknown.
+  /// `fork` is the last LSN of this volume that the new primary has, or nil if it is unknown or may not be restorable.
   private func keepLostCommits(before record: GlobalRecord, after fork: UInt64?) async throws {
     var text = "\(record.primary) became the primary in a failover and may lack the last commits of \(name)."
     let snapshot = "diverged-\(record.term.generation)-\(SystemClock.wallClock / 1_000_000)"

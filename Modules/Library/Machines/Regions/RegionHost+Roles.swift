@@ -108,6 +108,7 @@ extension RegionHost {
   private func ask(_ region: String, _ request: GlobalRequest, _ record: GlobalRecord) async throws(ManagementError)
     -> ManagementReply
   {
+    // `holder` is set if another host of this Region has the volume open, and must therefore perform the request.
     guard region != name || holder != nil else { return try await performLocally(request) }
     try check(region, isIn: record)
     guard let other = watch.member(region, of: record) else {
@@ -253,9 +254,8 @@ extension RegionHost {
     try await driver.serialized {
       try await replicator.perform { machine throws(VolumeError) in try machine.found(at: address) }
     }
-    // Ask the primary to remove this Region only after the writer runs here, when this Region's reports name its new
-    // database. An earlier removal would be undone, because the primary adds every Region whose reports name the
-    // primary's global database.
+    // The primary adds every Region whose reports name the primary's global database, so it would undo a removal that
+    // came too early. Once the writer runs here, this Region's reports name its new standalone database instead.
     try await awaitWriter(in: name)
     let isForgotten = (try? await ask(state.record.primary, .detach(name), state.record)) != nil
     let rest =

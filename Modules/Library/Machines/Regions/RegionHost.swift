@@ -38,12 +38,12 @@ public final class RegionHost: Sendable {
     public var directory: String?
     /// Whether a primary that starts accepts no writes until it reaches another Region of its global database.
     ///
-    /// Only another Region can tell it that it was replaced while it was down. By default, it waits for 3 seconds, and
-    /// then accepts writes with a warning.
+    /// A failover may have replaced the primary while it was down, which it can learn only from another Region. By
+    /// default, the primary waits for 3 seconds, and then accepts writes with a warning.
     public var waitsForSecondary = false
     /// Whether the Region may create a global database if none of the Regions in `following` belongs to one.
     ///
-    /// If it is nil, the Region may do so only if `following` is empty.
+    /// If the value is nil, the Region may do so only if `following` is empty.
     var mayFound: Bool?
 
     /// Creates the options of a Region that follows no other.
@@ -80,6 +80,7 @@ public final class RegionHost: Sendable {
   public var name: String { options.name }
   let options: Options
   let rpc: RPCEndpoint
+  /// Delays the acknowledgement of commits to enforce the RPO; `isHolding` means that commits wait for a secondary.
   let gate: CommitGate
   let watch: RegionWatch
   let replicator: Replicator
@@ -194,7 +195,8 @@ public final class RegionHost: Sendable {
   }
   /// Waits until the Region is a secondary, has a writer, or is waiting for a secondary.
   ///
-  /// If that fails, it stops the Region and throws.
+  /// It stops the Region and throws if `refusal` is set, if the start is cancelled, or if the Region belongs to no
+  /// global database 30 seconds after its volume was opened.
   func awaitRole(_ start: ClusterStart) async throws(ClusterError) {
     var openedAt: Instant?
     while true {
@@ -277,12 +279,16 @@ public final class RegionHost: Sendable {
 
   // MARK: Forwarded commits
 
+  /// Records the primary's LSN after a forwarded statement, so that later reads in this Region wait for that LSN.
   func noteForwarded(_ lsn: LSN, in term: Term) {
     guard term == record?.term else { return }
     state.withLock { state in
       if state.forwarded.map({ $0.term != term || $0.lsn < lsn }) ?? true { state.forwarded = (term, lsn, nil) }
     }
   }
+  /// Waits until this Region has the forwarded commits, and returns a VDL of its volume that includes them.
+  ///
+  /// The result is zero if nothing was forwarded, and nil after a timeout or a cancellation.
   private func awaitForwarded(milliseconds: UInt64) async -> LSN? {
     guard let (term, lsn, here) = state.withLock({ $0.forwarded }) else { return .zero }
     if let here { return here }
@@ -290,8 +296,8 @@ public final class RegionHost: Sendable {
     repeat {
       let (view, other) = (replicator.view, holder?.report)
       let (position, current) = (other?.position ?? view.state?.position, (other?.record ?? view.state?.record)?.term)
-      // After a change of the primary, there is nothing left to wait for: once this Region has reached the new term, it
-      // has every earlier commit that was not lost.
+      // If the primary has changed, wait for the new term instead of `lsn`. Once replication has reached that term,
+      // this Region has every earlier commit that was not lost.
       if let position, position.term != term || position.lsn >= lsn.value, position.term == current {
         let vdl = other.map { LSN($0.vdl) } ?? view.vdl
         state.withLock { if $0.forwarded?.term == term, $0.forwarded?.lsn == lsn { $0.forwarded?.here = vdl } }

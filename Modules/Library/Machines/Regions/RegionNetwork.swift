@@ -47,7 +47,7 @@ final class RegionNetwork: Sendable {
   /// Returns a Region's channel on this network.
   func end(of region: String) -> any RPCChannel { End(network: self, region: region) }
 
-  /// Delivers the messages that are due, and returns the time of the next delivery, or nil after `stop`.
+  /// Delivers the messages that are due, and returns the time at which to call it again, or nil after `stop`.
   private func deliver() -> Instant? {
     let now = SystemClock.now
     var next = now.advanced(byMilliseconds: 1000)

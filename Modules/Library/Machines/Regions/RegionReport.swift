@@ -26,7 +26,9 @@ struct RegionReport: Sendable, Codable {
   var isEncrypted: Bool?
   /// A sequence number, because reports can arrive out of order.
   var number: UInt64 = 0
-  /// The list of Regions with the primary and its term, as stored in this Region's volume; nil until it has joined.
+  /// The list of Regions with the primary and its term, as stored in this Region's volume.
+  ///
+  /// It is nil until this Region has joined the global database.
   var record: GlobalRecord?
   var position: GlobalPosition?
   /// The identity of the global database that the Region requests to join.
@@ -38,7 +40,9 @@ struct RegionReport: Sendable, Codable {
   var writer: HostReport.Instance?
   @Defaulted var secondaries: [String: Secondary] = [:]
   @Defaulted var areCommitsWaiting = false
-  /// The Region's open SQL sessions on the primary, which closes a session when it is no longer listed here.
+  /// The SQL sessions that this Region has opened on the primary for write forwarding.
+  ///
+  /// The primary closes a session when it is no longer listed here.
   @Defaulted var sessions: [UInt64] = []
   /// The Region's current problem, if any; the property cannot be renamed, because its name is a JSON key.
   var trouble: String?
@@ -63,7 +67,9 @@ enum RegionRequest: Sendable, Codable {
   case secrets
   /// A request that the receiver must perform without forwarding it.
   case carryOut(GlobalRequest)
-  /// Offers the primary a superuser password that the database accepts, to replace its outdated password file.
+  /// Offers the primary the caller's superuser password, because the primary's password file is outdated.
+  ///
+  /// The primary stores the password only if its writer accepts it.
   case password(String)
   /// Sends the caller's cluster definition, or an empty text to only read the receiver's.
   ///

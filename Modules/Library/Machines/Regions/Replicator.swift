@@ -20,7 +20,9 @@ final class Replicator: Sendable {
     var isReadable = false
     /// Whether the volume has no pages of a database.
     var isEmpty = false
-    /// The number of pages in an object's first extent, and in a full extent.
+    /// Two sizes in pages: that of an object's first extent, and the maximum to which its later extents grow.
+    ///
+    /// A Region may join a global database only if both sizes equal those of the other Regions.
     var extentPages: [Int]?
     var secondaries: [String: Machine.Secondary] = [:]
     /// The last time at which each secondary had replicated everything up to the VDL, in nanoseconds since 1970.
@@ -31,7 +33,7 @@ final class Replicator: Sendable {
 
     /// A number that changes when the pages that readers have cached become invalid, so that they must restart.
     ///
-    /// It is unrelated to a backup history.
+    /// Despite its name, it is unrelated to a backup history.
     var history: UInt64? { state.map { $0.isPrimary ? $0.record.term.nonce : interruptions } }
   }
   /// A change to the state machine, which receives nil if none is running, and returns its error if it fails.
@@ -57,7 +59,7 @@ final class Replicator: Sendable {
   private let changed = ThreadSignal()
   private let driver: RoleDriver
   private let hasOtherHosts: Bool
-  /// The last volume epoch that was offered to the readers of other hosts.
+  /// The last volume epoch for which `shareWithOtherHosts` has guaranteed consistent pages.
   private let shared = Guarded<VolumeEpoch?>(nil)
   private let reopening = Guarded(false)
 
@@ -74,11 +76,11 @@ final class Replicator: Sendable {
     _ = WorkerThread("replication") { [self] in run() }
   }
   var view: View { published.withLock { $0 } }
-  /// Whether replication itself is opening the volume again.
+  /// Whether the state machine has asked the cluster to reopen the volume, and is waiting for the result.
   var isReopening: Bool { reopening.withLock { $0 } }
   /// Makes the thread check immediately whether the volume has been reopened.
   func wake() { changed.raise() }
-  /// Discards what was read from the volume, after it has been closed.
+  /// Discards the state machine and `view` after the volume was closed, because another host may now change the volume.
   func forget() {
     inbox.withLock { $0.forgets = true }
     published.withLock { $0 = View() }
@@ -165,6 +167,8 @@ final class Replicator: Sendable {
     // between Regions, and raising the level of the connections would disconnect Regions of release 0.2.0.
     if volume.metadata.formatLevel > 3 { rpc.transport.raiseFormatLevel(to: volume.metadata.formatLevel) }
     let replicated = ReplicatedVolume(volume) { [self] epoch in
+      // This closure runs before the pages become inconsistent. It returns true if the volume must also be reopened,
+      // because readers of other hosts may be following this epoch (see `shareWithOtherHosts`).
       published.withLock { ($0.isReadable, $0.interruptions) = (false, $0.interruptions &+ 1) }
       driver.wake()
       blocking { [cluster] in await cluster.stopReaders() }
@@ -242,13 +246,16 @@ final class Replicator: Sendable {
       }
     cluster.logEvent("Region \(name) skips part of the log after LSN \(position?.lsn ?? 0): \(reason)", .warning)
   }
+  /// Updates the gate and `view` from the state machine; `epoch` is passed only if that machine was just created.
   private func publish(_ machine: Machine, _ epoch: VolumeEpoch? = nil) {
     var next = view
     let (state, before, wasReadable) = (machine.state, next.state, next.isReadable)
     gate.update { gate in
-      // The gate delays commits to enforce the recovery point objective. After the volume is opened, the gate must
-      // assume that an earlier writer has acknowledged every commit up to the VDL, although the secondaries may lack
-      // some of them. In a new term, no commit has been acknowledged yet, so the gate starts empty.
+      // The gate delays commits to enforce the recovery point objective. It knows only the commits that this process
+      // has acknowledged. If this process has just started (`before` is nil) or the Region has other hosts, another
+      // process may have been the writer. The gate must then assume that every commit up to the VDL was acknowledged,
+      // although the secondaries may lack some of them. Otherwise the gate keeps its state, except that it starts empty
+      // in a new term, in which no commit has been acknowledged yet.
       if before == nil || hasOtherHosts, machine.isPrimary, epoch != nil {
         gate = RecoveryGate(after: next.vdl)
       } else if state?.record.term != before?.record.term {

@@ -10,7 +10,8 @@ import BorealisTCP
 struct RegionMembership: Sendable {
   /// Whether the role driver may poll at its idle rate, as far as the Region is concerned.
   ///
-  /// That is the case if this host only follows another host, or if the Region has its role and `isRetrying` is false.
+  /// That is the case if this host has the volume closed and follows another host of the Region. It is also the case if
+  /// replication is running as the primary or as a secondary, and `isRetrying` is false.
   var isSettled = true
   /// The state that was last reported in events, so that no event is repeated.
   var logged = (role: "", problem: String?.none, isHolding: false)
@@ -29,9 +30,11 @@ struct RegionMembership: Sendable {
   var isRetrying: Bool { isChanging || SystemClock.now < retryAt.advanced(byMilliseconds: 1000) }
 }
 
-// Joins a global database and follows changes to its record. Only the process that has the volume open does this.
+// Joins a global database and follows changes to its record. Only the process that has the volume open changes the
+// record. Its role controller is in the state `writing` if the writer's engine runs, and in the state `holding` if only
+// replication uses the volume.
 extension RoleDriver {
-  /// Dials the other Regions, and returns what the role controller needs to know.
+  /// Dials the other Regions, and returns this Region's role and term, and whether it reaches the others.
   func observe(_ region: RegionHost) -> RoleController.Region {
     let (view, others, record) = (region.replicator.view, region.watch.present, region.record)
     let isHolder = controller.state != .following
@@ -140,6 +143,7 @@ extension RoleDriver {
 
   // MARK: Joining
 
+  /// Takes the next step to join or create a global database, and returns the problem that prevents this, if any.
   private func join(_ region: RegionHost, _ view: Replicator.View) -> String? {
     let (own, others) = (region.state.withLock { $0.report }, region.watch.present)
     let addresses = region.options.following.flatMap(RegionReport.addresses)

@@ -27,7 +27,7 @@ extension RoleDriver {
   private static let secretsInterval: UInt64 = 10_000
 
   /// Routes the endpoints to the instances of other hosts and of the primary Region, and closes the connections to
-  /// remote instances that are no longer offered.
+  /// remote instances that clients may no longer use.
   func offer(_ others: [HostWatch.Received], _ assignment: WriterAssignment?, isCutOff: Bool, _ now: Instant) {
     let known = (host?.state.withLock { $0.remotes } ?? []) + [region?.state.withLock { $0.remote }].compactMap(\.self)
     var offered: [OfferedInstance] = []
@@ -90,6 +90,10 @@ extension RoleDriver {
     cluster.post("hostReconnected", "host \(host.name) accepts clients of the writer endpoint again")
   }
   /// The instances of another host that clients may use.
+  ///
+  /// An instance whose `run` is 0 has no running engine. A writer gets new connections only on the assigned host. On
+  /// the host that gives up the writer in a planned failover (`predecessor`), it is *draining*: it only keeps its open
+  /// connections.
   private static func usable(_ other: HostWatch.Received, _ assignment: WriterAssignment?, _ now: Instant)
     -> [HostReport.Instance]
   {
@@ -135,7 +139,8 @@ extension RoleDriver {
     guard let term = view.state?.record.term else { return }
     routing.lastWriter = view.state?.isPrimary == true ? routing.lastWriter : nil
     // The readers of a server engine receive the engine's own log, such as PostgreSQL's WAL, directly from the
-    // primary's writer.
+    // primary's writer. They therefore need its address and its secrets, and must attach again when it is replaced.
+    // A change of `revision` makes them do so.
     let writer = primary?.report.writer.flatMap { $0.isAvailable ? $0 : nil }
     let isServer = region.secrets != nil
     var isReady = !isServer
@@ -199,8 +204,10 @@ extension RoleDriver {
     routing.copied?.until = .zero
     wake()
   }
-  /// Copies the secrets of another host or Region, and sends the local password back if the database accepts that
-  /// password instead of the copied one.
+  /// Copies the secrets of another host or Region.
+  ///
+  /// If the copied superuser password differs from the local one, and the server at `writer` accepts only the local
+  /// one, the local password is sent to `peer` or to the primary Region to correct the copy there.
   private func fetchSecrets(from peer: PeerID, _ rpc: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?)
     async -> SecretsOutcome
   {
@@ -210,8 +217,8 @@ extension RoleDriver {
     if case .failed(let error)? = reply { return .unreadable(error) }
     guard case .secrets(let texts)? = reply, !texts.isEmpty else { return .unavailable }
     let isSaved = await (host?.secrets ?? region?.secrets)?.adopt(texts, writer: writer) { [region] password in
-      // The receiver checks the password against its own writer, so a secondary Region sends it to the primary. If the
-      // call fails, the next periodic copy finds the same difference and repeats it.
+      // The receiver stores the password only if a writer in its own process accepts it, so a secondary Region sends it
+      // to the primary. If the call fails, a later periodic copy finds the same difference and repeats the call.
       if let region, let primary = region.primary {
         _ = await region.rpc.call(primary.peer, .region, RegionRequest.password(password)) as HostReply?
       } else {

@@ -74,6 +74,7 @@ actor RoleDriver {
     if let region {
       inputs.region = observe(region)
       // The replicator sometimes reopens the volume itself. That fences the previous epoch, but is not a failure.
+      // `isReopening` is checked twice, because the replicator runs on another thread.
       if controller.state == .holding, !region.replicator.isReopening {
         let (volume, view) = (cluster.openedVolume, region.replicator.view)
         isFenced = volume?.isFenced == true && !region.replicator.isReopening && volume === cluster.openedVolume
@@ -144,9 +145,9 @@ actor RoleDriver {
     region?.gate.reset()
     // Discard the Region's cached role, because another host may change it before this one reopens the volume.
     if host != nil { region?.replicator.forget() }
-    // Unless the writer has been assigned to another host of this Region, the writer may have stopped because the
-    // Region is becoming a secondary. The Region's last commits may then be discarded, so the readers must stop serving
-    // them.
+    // The writer may have stopped because the Region is becoming a secondary. Commits that the new primary lacks are
+    // then discarded, so the readers must stop serving them. The readers keep running if the writer has merely been
+    // assigned to another host of this Region.
     if region != nil, host == nil || host?.assignment?.host == host?.name { await cluster.stopReaders() }
     controller.finish(failing: kind, now: SystemClock.now)
     wake()

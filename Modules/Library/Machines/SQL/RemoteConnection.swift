@@ -184,7 +184,8 @@ final class RemoteConnection: SQLBatchConnection {
   }
   /// Sends a step without waiting for its reply.
   ///
-  /// If the step is lost, the other host frees its resources at the latest when the connection is closed.
+  /// The step may be lost. The other host still frees the connection's result sets and transaction eventually, because
+  /// it closes every session that this host's reports no longer list.
   private func post(_ step: SQLCall.Step, number: UInt64 = 0) {
     let bytes = SQLCall(step: step, session: session, number: number).encoded
     Task { [rpc = remote.rpc, host = remote.host] in _ = try? await rpc.call(host, .sql, bytes: bytes) }

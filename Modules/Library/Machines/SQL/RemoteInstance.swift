@@ -19,7 +19,7 @@ final class RemoteInstance: EngineInstance {
   let rpc: RPCEndpoint
   /// The RPC endpoint of the instance's host.
   let host: PeerID
-  /// Receives the LSN that each reply reports if the instance is in another Region, and is nil otherwise.
+  /// For an instance in another Region, a callback that receives the LSN in each reply; nil within this Region.
   ///
   /// Such an LSN is not stored in `position`, because local readers cannot wait for an LSN of another volume.
   private let onPosition: (@Sendable (LSN) -> Void)?
@@ -70,6 +70,7 @@ final class RemoteInstance: EngineInstance {
       step: .wait, session: 0, number: lsn.value, texts: [name.name],
       values: [.integer(Int64(clamping: timeoutMilliseconds))])
     let bytes = try? await rpc.call(host, .sql, bytes: call.encoded) { [self] in !hasEnded }
+    // The reply's `count` is 1 if the instance has reached `lsn` before the timeout, and otherwise 0.
     guard bytes.flatMap({ SQLReply($0, of: name, to: nil) })?.count == 1 else { return false }
     note(lsn)
     return true

@@ -28,8 +28,9 @@ struct SQLCall: Hashable, Sendable {
     ///
     /// This step needs no open connection.
     case wait
-    /// Asks for the progress of the running statement; the reply has one row with a message if the engine has a new
-    /// one.
+    /// Asks for the progress of the running statement.
+    ///
+    /// If the engine has a new progress message, the reply has one row with that message.
     case progress
   }
   var step: Step
@@ -57,7 +58,7 @@ struct SQLReply: Hashable, Sendable {
   var hasMore = false
   /// The number of changed rows, or of successful statements in a batch; for `wait`, 1 if the LSN is visible.
   var count = 0
-  /// The instance's LSN after the step, or zero if it is unknown.
+  /// An LSN at or above everything that the instance shows or has acknowledged after the step; zero if it is unknown.
   var position = LSN.zero
   var rows: [SQLRow] = []
 

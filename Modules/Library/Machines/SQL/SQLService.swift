@@ -4,7 +4,7 @@ import BorealisSystem
 /// Runs statements on this host's instances for the clients of other hosts.
 ///
 /// A *session* is one client's connection, and a *step* is one `SQLCall` on it. The calling host lists its open
-/// sessions in each report, so that those of a failed host can be closed.
+/// sessions in each report, so that this service can close the sessions of a host that has failed.
 final class SQLService: Sendable {
   private struct Key: Hashable {
     let caller: PeerID
@@ -14,6 +14,8 @@ final class SQLService: Sendable {
   private struct Entry: Sendable {
     let session: ServedSession
     /// The number of calls of `tick` since the caller last listed the session in a report.
+    ///
+    /// Each call counts as ten while the caller is disconnected.
     var unclaimed = 0
   }
   /// The number of ticks after which an unlisted session is closed, so that its locks do not outlive its client.
@@ -186,8 +188,8 @@ private final class ServedSession: Sendable {
     case .batch: return await run(batch: call.texts)
     case .rows: return try await more(of: (connection.rows(sql, parameters: call.values)[...], nil), call.number)
     case .source:
-      // Waiting for the first row here would escape the caller's statement timeout, which covers only the `more` steps
-      // that follow.
+      // This step does not wait for the first row, because the caller applies its statement timeout only to the `more`
+      // steps that follow.
       keep(([], try await connection.source(of: sql, parameters: call.values)), call.number)
       return SQLReply(hasMore: true)
     default: throw SQLError(.connectionLost, "the transaction has ended")

@@ -18,7 +18,7 @@ final class ServedTransaction: Sendable {
   private let state = Guarded(State())
   private let signal = ThreadSignal()
 
-  /// Returns when the transaction has begun, or has failed to.
+  /// Starts the transaction, and returns once it is ready for statements or has failed to start.
   func begin(_ kind: TransactionKind, on connection: any SQLConnection) async -> SQLReply {
     await awaitingReply { state in
       state.task = Task { [self] in

@@ -8,6 +8,7 @@ import Foundation
 /// The file `audit/head`, which records the end of a directory's audit chain for verifying the stored trail.
 struct AuditHead: Codable, Equatable, Sendable {
   private var format = 1
+  /// The backup destination that holds the chain; a change of the destination begins a new chain.
   let location: String
   /// The name of the chain, which ends with `.encrypted` if its objects are encrypted.
   let chain: String
@@ -22,7 +23,9 @@ struct AuditHead: Codable, Equatable, Sendable {
     chain =
       hexadecimal(SystemClock.wallClock, digits: 16) + Crypto.random(4).hexDigits + (isEncrypted ? ".encrypted" : "")
   }
-  /// Appends records to the chain, and returns their objects; the same input always gives the same objects.
+  /// Appends records to the chain, and returns the objects to store in the destination.
+  ///
+  /// The same head and records always give the same objects, so that storing them can be repeated after a crash.
   mutating func append(_ records: [AuditRecord]) -> [(name: String, bytes: [UInt8])] {
     var (objects, bytes, first) = ([(name: String, bytes: [UInt8])](), [UInt8](), number + 1)
     for (index, var record) in records.enumerated() {
@@ -146,6 +149,9 @@ extension AuditTrail {
     try await save(head)
   }
   /// Returns false if a copy of this directory has continued the chain, or if the chain has lost its data key.
+  ///
+  /// If the next object already exists with the name that `records` would give it, that object is assumed to be from
+  /// this directory's own interrupted attempt.
   private func canContinue(_ head: AuditHead, with records: [AuditRecord], in sink: any BackupSink) async throws -> Bool
   {
     guard try await (sink as? any KeyedBackupSink)?.maintainKey() ?? true else { return false }
@@ -158,14 +164,16 @@ extension AuditTrail {
     }
   }
 
-  /// Stores the chain's data key again if it was deleted, or with `rewraps`, wraps it with the current key.
+  /// Stores the chain's data key again if it was deleted from the destination.
+  ///
+  /// With `rewraps`, it instead wraps the data key with the user's current key.
   package func maintainKey(rewraps: Bool) async throws {
     guard keyring?.keyName != nil, let sink = try await ownChain()?.sink as? any KeyedBackupSink else { return }
     if rewraps { try await sink.rewrapKeys() } else { _ = try await sink.maintainKey() }
   }
   /// Deletes the objects that are older than `retentionDays`.
   ///
-  /// A record of the deletion is stored first, so that a verification can distinguish it from tampering.
+  /// A record of the deletion is stored first, so that a verification can distinguish the deletion from tampering.
   func removeExpired(now: UInt64 = SystemClock.wallClock) async throws {
     guard let (head, sink) = try await ownChain() else { return }
     let (objects, limit) = (try await sink.listAll(""), now - min(now, Duration.days(retentionDays).nanoseconds))
@@ -194,7 +202,8 @@ extension AuditTrail {
       guard SystemClock.now >= nextMaintenance else { continue }
       let isDone = (try? await maintainKey(rewraps: false)) != nil
       nextMaintenance = SystemClock.now.advanced(byMilliseconds: isDone ? 21_600_000 : 60_000)
-      // A destination may forbid deletion. A failure only keeps expired records until a later attempt.
+      // An error is ignored, because a destination may forbid deletion, and a failure only keeps expired records until
+      // a later attempt.
       try? await removeExpired()
     } while (try? await Task.sleep(for: .seconds(5))) != nil
   }

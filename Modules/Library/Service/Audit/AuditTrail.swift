@@ -20,8 +20,9 @@ public struct AuditRecord: Codable, Equatable, Sendable {
   public package(set) var error: String?
   /// For `retention`, the number of the first record that is kept.
   var keptFrom: UInt64?
-  /// The position in its chain, and the SHA-256 of the line before it; nil until the record is stored.
+  /// The record's position in its audit chain, or nil until the record is stored in the destination.
   package var number: UInt64?
+  /// The SHA-256 of the preceding line of the chain, or nil until the record is stored in the destination.
   var previous: String?
 
   package init(_ kind: String, caller: String, _ text: String, error: String? = nil) {
@@ -33,10 +34,11 @@ public struct AuditRecord: Codable, Equatable, Sendable {
   }
 }
 
-/// The audit trail of one directory.
+/// The audit trail of one cluster directory, or of the API service.
 ///
-/// Any process appends records to the local file `audit/pending`. They are then numbered, chained by hashes, and stored
-/// as the objects `audit/NAME/CHAIN/NUMBER-TIME` in the backup destination, outside every history.
+/// Any process can append records to the local file `audit/pending`. The method `ship` later numbers them, chains them
+/// by hashes, and stores them in the backup destination, outside every backup history. Each object is named
+/// `audit/NAME/CHAIN/NUMBER-TIME`, after the trail, the chain, its first record's number and its last record's time.
 package final class AuditTrail: Sendable {
   /// What a process needs to know to store and read the trail of a directory.
   package struct Settings: Codable, Equatable, Sendable {
@@ -59,11 +61,11 @@ package final class AuditTrail: Sendable {
     var lost = 0
     var lastLoss: (reason: String, at: Instant)?
     var shippingProblem: String?
-    /// The sink of the current chain, once this process has checked that it may continue the chain.
+    /// The name and the sink of the chain to which this process appends, once it has checked that it may do so.
     var chain: (name: String, sink: any BackupSink)?
     var destination: BackupDestination?
   }
-  /// The size of `audit/pending` from which statements, refusals and gaps are not appended.
+  /// The size of `audit/pending` at which records of the kinds `sql`, `refused` and `gap` are no longer appended.
   ///
   /// Other records have twice this limit, so that a flood of statements cannot keep management requests unrecorded.
   static let pendingBytesMax = 64 << 20
@@ -124,7 +126,7 @@ package final class AuditTrail: Sendable {
 
   /// Appends a record, which is durable on return unless it is a statement or a refusal; blocks.
   ///
-  /// A record that cannot be written does not stop the request. It is counted, and the count is recorded later.
+  /// If the record cannot be written, the audited request still proceeds. A later `gap` record counts such losses.
   package func add(_ record: AuditRecord) {
     do {
       try addGap()

@@ -6,7 +6,7 @@ import BorealisSystem
 import Foundation
 
 // Checks that the two clusters of a blue/green deployment have the same schema and settings, and copies their secrets.
-// Rows are not compared here, so the time does not depend on the size of the tables.
+// Rows are not compared here, so the duration of these checks does not depend on the size of the tables.
 extension BlueGreen {
   /// Returns what would keep a switch from succeeding, or would be lost in it.
   func obstacles(_ record: Record, _ production: Side, _ standby: Side) throws -> [String] {
@@ -75,7 +75,8 @@ extension BlueGreen {
   /// Gives the standby the passwords of all roles, the superuser's password file and the schedule of its rotation.
   func copyPasswords(from production: Side, to standby: Side) throws {
     try production.server.copyPasswords(to: standby.server)
-    // A restored cluster may have no stored password. The switch still works, and the status warns about the file.
+    // A restored cluster may have no stored password. The switch still works, and the cluster's status warns about the
+    // missing password file.
     if let password = try? production.engine.password(), password != (try? standby.engine.password()) {
       try standby.engine.engine.store(password: password, of: standby.file.identifier)
     }
@@ -108,8 +109,8 @@ extension ClusterFile {
   /// Every setting is included unless this function removes it, so settings that later releases add are compared too.
   fileprivate func comparableSettings(in directory: String) throws -> [String: String] {
     var file = resolvingPaths(in: directory)
-    // A switch exchanges the ports and the proxy. `backupSources`, `otherKeys` and `initialVersion` only record how a
-    // cluster was created. Parameters and instances are compared separately below.
+    // The ports and the proxy may differ, because a switch exchanges them. `backupSources`, `otherKeys` and
+    // `initialVersion` only record how a cluster was created. Parameters and instances are compared separately below.
     file.ports = nil
     file.proxy = nil
     file.backupSources = nil

@@ -61,6 +61,8 @@ extension BlueGreen {
   }
 
   /// Creates a cluster with the name, the passwords and the certificate authority of blue, but with other ports.
+  ///
+  /// The result identifies the hold that keeps the clone's initial state in blue's backup.
   private func clone(_ blue: Side, to directory: String) throws -> (source: BackupSource, name: String) {
     let source = try BackupSource(blue.directory, named: nil, for: .latest)
     guard let definition = try source.definition() else { throw ControlError("\(blue.directory) has no definition") }

@@ -30,7 +30,7 @@ package struct ManagedBlueGreen {
     BlueGreen.Record.remove(in: directory)
   }
 
-  /// Creates the publication and the replication slots on blue, so that a later copy of blue can subscribe to it.
+  /// Creates the publication and the replication slots on blue, so that green, which is copied later, can subscribe.
   package func publish(upgradingTo version: Int?) throws {
     if Self.isJoined(blue) { try Self.leave(blue) }
     let production = try BlueGreen.Side(blue, isManaged: true)
@@ -44,8 +44,10 @@ package struct ManagedBlueGreen {
     try record.save()
     try production.server.createSlots()
   }
-  /// Writes the deployment's record to green, whose first start would otherwise remove the publication and the DDL
-  /// guard.
+  /// Writes the deployment's record to green's directory; call it before green's first start.
+  ///
+  /// Green is a copy of blue, so it contains the publication and the DDL guard. A cluster that starts without the
+  /// record removes both, as leftovers of another cluster's deployment.
   package func enrollGreen() throws {
     var record = try record()
     try record.save()

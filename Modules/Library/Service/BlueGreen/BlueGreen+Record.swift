@@ -9,7 +9,7 @@ extension BlueGreen {
     static let operationName = "set-listeners"
     /// The operation that closes all ports and removes them from `cluster.json`.
     ///
-    /// The other cluster can then use them even if this one restarts.
+    /// The other cluster of the deployment can then use the ports, even if the cluster that closed them restarts.
     static let closing = ManagementOperation(operationName)
 
     var ports: [String: UInt16]
@@ -28,7 +28,7 @@ extension BlueGreen {
     }
   }
 
-  /// The state of a deployment, which both directories store in `blue-green.json`.
+  /// The state of a blue/green deployment, which the directories of both clusters store in `blue-green.json`.
   ///
   /// Each save increments `revision`, so if a crash leaves the copies different, the copy with the higher revision is
   /// valid.
@@ -40,15 +40,16 @@ extension BlueGreen {
     }
     private var format = 1
     private var revision = 0
-    /// The absolute path of the cluster that takes writes; changing it is the point of no return of a switch.
+    /// The absolute path of the cluster that takes writes; once a switch has changed it, the switch is not rolled back.
     package var production: String
     package var standby: String
-    /// Whether the standby has been created and has begun to follow.
+    /// Whether the standby has been created and has begun to replicate from production.
     var isReady = false
     /// Set from the beginning of a switch until both clusters are in their roles.
     var unfinished: Switch?
-    /// A digest of each cluster's schema by directory, with which later DDL is detected; nil if an earlier release
-    /// wrote the record.
+    /// A digest of each cluster's schema, keyed by the cluster's directory, for detecting later DDL.
+    ///
+    /// It is nil if an earlier release wrote the record.
     var definitions: [String: String]?
 
     init(production: String, standby: String) { (self.production, self.standby) = (production, standby) }

@@ -16,7 +16,7 @@ package struct BlueGreen {
     package let record: Record
     /// The major versions of production and of the standby.
     package let versions: (production: Int, standby: Int)
-    /// The time that a commit took to reach the standby, or nil if it timed out or an obstacle prevented the test.
+    /// The time that a commit took to reach the standby, or nil if it timed out or `obstacles` prevented measuring it.
     package let lag: Duration?
     /// What would keep a switch from succeeding.
     package let obstacles: [String]
@@ -114,7 +114,8 @@ package struct BlueGreen {
       throw ControlError(try lagMessage(old, new))
     }
     try new.server.disconnectClients()
-    // No client can change either cluster now, but one may have done so since the comparison.
+    // No client can change either cluster now. Check for changes that clients have made since `prepareSwitch` compared
+    // the clusters.
     if let obstacle = try (comparison.breaches() + obstacles(record, old, new)).first { throw ControlError(obstacle) }
     try comparison.stopWatching()
     try copyAuthority(from: old, to: new)
@@ -142,8 +143,8 @@ package struct BlueGreen {
     try comparison.startWatching()
     try refuse(comparison.differencesInRows(timeout: timeout, onProgress: onProgress))
     // `breaches` scans the WAL since its previous call for changes that invalidate the comparison. The first call
-    // covers the whole comparison, and the second covers the WAL written during the first. Little is then left to scan
-    // during the switch, while clients wait.
+    // covers the WAL written during the comparison, and the second covers the WAL written during the first. Little is
+    // then left to scan during the switch, while clients wait.
     try refuse(comparison.breaches() + obstacles(record, production, standby))
     try refuse(comparison.breaches())
     try copyAuthority(from: production, to: standby)
@@ -181,8 +182,11 @@ package struct BlueGreen {
 
   /// Ends the replication and allows DDL in production again; the standby stays read-only.
   ///
-  /// Returns nil if the cluster belongs to no deployment, and only leftover replication objects were removed.
+  /// If the cluster belongs to no deployment but still has replication objects of an earlier one, the call removes
+  /// those objects and returns nil.
   package func finish(_ directory: String) throws -> Record? {
+    // `Side` locks the cluster. The record is checked again under that lock, because another command may have created a
+    // deployment in the meantime.
     if !Record.exists(in: directory), let side = try? Side(directory), !Record.exists(in: directory),
       try BlueGreenServer.removeRemains(side.server.client)
     {

@@ -43,9 +43,10 @@ extension Deployment {
     guard let owner else { return try await primary.reboot(instance) }
     _ = try await owner.management.perform(.reboot(instance.name))
   }
-  /// Restarts the servers that have an older minor version or pending parameters, and returns what was done.
+  /// Restarts the servers that have yet to apply a new minor version or changed parameters, and returns what was done.
   ///
-  /// `patience` is the time for which the writer's restart waits for long transactions.
+  /// With `isForced`, all servers are restarted. `patience` is the time for which the writer's restart waits for long
+  /// transactions.
   @discardableResult
   public func patch(isForced: Bool = false, patience: Duration = .seconds(60)) async throws -> [String] {
     let operation = EngineOperation.patch(isForced: isForced, transactionWaitSeconds: Int(patience.components.seconds))
@@ -53,7 +54,7 @@ extension Deployment {
   }
   /// Upgrades PostgreSQL in place after a rehearsal on a clone, and returns the name of the pre-upgrade snapshot.
   ///
-  /// The rehearsal needs the `borealis` program, beside this program or in the search path.
+  /// The rehearsal needs the `borealis` program, in the directory of the running executable or in the search path.
   @discardableResult
   public func upgrade(toMajorVersion version: Int, onProgress: @escaping @Sendable (String) -> Void = { _ in })
     async throws -> String
@@ -79,7 +80,9 @@ extension Deployment {
       overlapSeconds: Int(overlap.components.seconds), intervalSeconds: interval.map { Int($0.components.seconds) })
     return listed(try await perform(operation, needing: .passwords)["behind"] ?? "")
   }
-  /// Takes the step `start`, `switch` or `finish` of replacing the certificate authority of the servers.
+  /// Performs one step of replacing the certificate authority of the servers.
+  ///
+  /// The step `start` adds a new authority, `switch` signs the certificates with it, and `finish` removes the old one.
   ///
   /// - Returns: The hosts that have not received the change yet.
   @discardableResult
@@ -99,7 +102,7 @@ extension Deployment {
     return try await management.perform(operation)
   }
 
-  /// Returns the audit records from a time in nanoseconds since 1970, and throws if some cannot be read.
+  /// Returns the audit records from `time` (in nanoseconds since 1970) onward, and throws if some cannot be read.
   public func auditRecords(since time: UInt64 = 0) async throws -> [AuditRecord] {
     var problems: [String] = []
     let trail = try await onThread(throwing: { try AuditTrail(settings, in: directory) })
@@ -108,7 +111,9 @@ extension Deployment {
     guard problems.isEmpty else { throw ControlError(problems.joined(separator: "; ")) }
     return records
   }
-  /// Returns the average active sessions of an instance of this host during the last `span`, of at most seven days.
+  /// Returns the average number of active sessions of an instance of this host during the last `span`.
+  ///
+  /// A `span` of more than seven days is treated as seven days.
   public func load(of instance: InstanceIdentifier, during span: Duration = .seconds(60)) async throws
     -> (byWait: [String: Double], byStatement: [String: Double])
   {

@@ -76,7 +76,10 @@ public struct Directory: DeploymentStarter {
     return file
   }
 
-  /// Converts a configuration to settings, and registers its keys and backup destination by name; may block.
+  /// Converts a configuration to settings; may block.
+  ///
+  /// A setting holds just the name of an encryption key or a backup destination. The objects are therefore added to
+  /// `PluginRegistry`, where they are later found by name.
   private func describe(_ configuration: ClusterConfiguration) throws -> ClusterFile {
     guard configuration.regions.isEmpty, configuration.deploymentParts.allSatisfy({ $0 is Directory || $0 is Setting })
     else {
@@ -167,6 +170,6 @@ public struct Setting: ClusterPart {
   }
   /// Describes a setting as `borealis set` does, as in `Setting("parameters.work_mem", "64MB")`.
   public init(_ name: String, _ text: String) { edit = { try $0.assign(name, text) } }
-  /// Adds the setting, which overrides the other parts.
+  /// Adds the setting, which takes precedence over a value from another part of the configuration, such as `Backup`.
   public func add(to configuration: inout ClusterConfiguration) { configuration.deploymentParts.append(self) }
 }

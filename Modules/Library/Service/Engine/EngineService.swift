@@ -11,8 +11,13 @@ import BorealisSystem
 final class EngineService: Sendable {
   /// One step of a patch or an upgrade, which the coordinating process sends to hosts and Regions.
   struct Step: Sendable {
+    /// What a step does.
+    ///
+    /// `trial` tests the patch on a temporary reader. `writer` and `readers` restart those instances, and `restart`
+    /// makes a Region perform both of these steps. `findVersion` checks that a major version is installed.
     enum Kind: String { case trial, writer, readers, restart, findVersion }
     var kind: Kind
+    /// Whether the step runs even if the servers have no pending change.
     var isForced = false
     /// The argument of the step.
     ///

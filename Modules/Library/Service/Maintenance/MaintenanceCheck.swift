@@ -27,7 +27,7 @@ package struct MaintenanceCheck {
 
   // MARK: Machines
 
-  /// Returns the machine with this name or address, or by default the one whose host was asked.
+  /// Returns the machine with this name or address, or for nil the machine that runs the observed directory.
   package func machine(_ name: String?) throws(ControlError) -> FleetStatus.Machine {
     let machines = status.fleet?.machines ?? []
     if let found = name.map({ status.fleet?.machine($0) }) ?? machines.first(where: \.isLocal) { return found }
@@ -81,9 +81,9 @@ package struct MaintenanceCheck {
 
   // MARK: Regions that run in one process
 
-  /// The reasons why the global database would not keep committing while one secondary Region is down.
+  /// The reasons why the global database would not keep committing while one Region is down.
   ///
-  /// - Parameter region: The Region that would be down. If it is the primary, it first exchanges roles with another.
+  /// - Parameter region: The Region that would be down. If it is the primary, the check assumes a switchover first.
   package func obstacles(toStoppingRegion region: String) -> [String] {
     guard let global, let primary = global.regions.first(where: { $0.name == global.primary }) else {
       return ["the Region has not joined the global database yet"]
@@ -91,6 +91,8 @@ package struct MaintenanceCheck {
     guard primary.state == .writing else { return ["the primary Region \(primary.name) has no reachable writer"] }
     let others = global.regions.count { $0.state == .following && $0.name != region }
     if region == primary.name, others == 0 { return ["no secondary Region is following, so none can take over"] }
+    // With an RPO, commits need a secondary that is following. Stopping the primary needs two such secondaries, because
+    // one of them becomes the new primary.
     guard global.recoveryPointMilliseconds != nil, others < (region == primary.name ? 2 : 1) else { return [] }
     return [
       "commits would wait for this Region to meet the recovery point objective; suspend the objective with "

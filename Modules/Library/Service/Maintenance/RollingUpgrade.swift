@@ -14,7 +14,7 @@ package struct RollingUpgrade {
   let directory: String
   let file: ClusterFile
   let services: SystemdServices
-  /// The installed release, which may be older than the running one.
+  /// The installed release, which is older than the running one in a rollback.
   let target: String
   private let waiting: ProgressWait
 
@@ -144,9 +144,9 @@ package struct RollingUpgrade {
       if try obstacles(current).isEmpty, current.runsWriter(try current.machine(nil)) {
         printToStderr("moving the writer to another machine")
         try request(.failover(to: nil))
-        // The failover itself causes obstacles for a moment, so wait for them to end while holding the lock. Another
-        // machine could otherwise take the lock and move the writer back to this one. Each observation takes at least
-        // one second.
+        // The failover itself causes obstacles for a moment. Releasing the lock because of them would let another
+        // machine take it and move the writer back here, so wait for them to end. The loop needs no sleep, because each
+        // observation takes at least one second.
         for _ in 0..<10 {
           current = try MaintenanceCheck(observing: directory)
           if try obstacles(current).isEmpty { break }

@@ -8,14 +8,15 @@ import Foundation
 
 /// Compares the tables of each reader with those of the writer, for `borealis check --compare-readers`.
 ///
-/// A table is first read without a lock. Only if that shows a difference is the table locked, for as long as it takes
-/// to open a snapshot of the same state on both instances. The rows are always read without the lock.
+/// A table is first compared without a lock, so a difference may be due to concurrent writes. Only after a difference
+/// or an error is the table locked on the writer, for as long as it takes to open a transaction snapshot of the same
+/// state on both instances. The rows of those snapshots are compared after the lock has been released.
 package struct ReaderComparison {
   private typealias Instance = ClusterStatus.Instance
   /// A connection to an instance, which closes when it is released.
   private struct Session {
     let run: (_ sql: String, _ seconds: Int, _ onRow: ([SQLValue]) -> Void) throws -> Void
-    /// The time for which an answer is awaited.
+    /// The timeout of `query` on the control socket, in seconds; direct connections to PostgreSQL ignore it.
     var seconds = 60
 
     @discardableResult
@@ -115,7 +116,7 @@ package struct ReaderComparison {
     }
   }
 
-  /// Compares snapshots of the same state of a table, and returns true only if two such comparisons differ.
+  /// Compares snapshots of the same state of a table, and returns true only if two comparisons both find a difference.
   private func differs(_ table: String, _ reader: Instance, _ database: String) throws -> Bool {
     var (differences, failures) = (0, 0)
     while differences < 2 {

@@ -61,6 +61,7 @@ package struct SystemReading: Sendable {
     let (start, ticks): (UInt64, UInt64)
     let residentPages: UInt64
   }
+  /// The names of the CPU times in `/proc/stat`; `irq` occurs twice, so that hard and soft interrupts are summed.
   private static let timeNames = ["user", "nice", "system", "idle", "wait", "irq", "irq", "steal"]
 
   private let ticks: [UInt64]

@@ -25,7 +25,7 @@ final class AccessService: Sendable {
   /// Returns whether a proxy is opening a server connection for a role, and has accepted the token if one is given.
   ///
   /// A proxy logs in with its client's token, which may have expired since, or with the role's SCRAM verifier in place
-  /// of a password. Both are accepted only if this callback returns true. It blocks.
+  /// of a password. An expired token or a verifier is accepted only if this callback returns true. It blocks.
   let isProxyConnecting = Callback<@Sendable (_ role: String, _ tokenDigest: String?) -> Bool>()
   /// Returns the current cluster definition, so that tokens for a new endpoint work before the next `update`; blocks.
   let currentDefinition = Callback<@Sendable () -> DefinitionStore.Snapshot>()
@@ -50,7 +50,8 @@ final class AccessService: Sendable {
     rules.acceptsTokens = file.iamCredentials != nil
     rules.topologyFile = engine.network.map { _ in engine.engine.directories.topologyFile(of: engine.cluster) }
     if let allow = file.allow {
-      // A client on this machine reaches the proxy from the proxy's own address.
+      // The proxy's addresses are allowed, because a client on this machine that connects to one of them gets that
+      // address as its source address.
       let proxy = [file.proxy?.host, file.proxy?.readerHost].compactMap { $0.flatMap(NetworkRange.init) }
       rules.networks = try ClusterFile.networks(allow) + ownAddresses(file, machines) + proxy
     }
@@ -86,7 +87,8 @@ final class AccessService: Sendable {
   }
   /// Returns whether, since the last call, a server has delegated the login of a role whose password overlap has ended.
   ///
-  /// This can happen after a restore. The caller must then clean up the overlap.
+  /// This can happen after a restore to a time during the overlap. The caller must then end the overlap in the
+  /// database, so that the server checks the role's password itself again.
   func takeStaleOverlap() -> Bool { state.withLock { exchange(&$0.hasStaleOverlap, with: false) } }
 
   // MARK: Logins
@@ -111,6 +113,7 @@ final class AccessService: Sendable {
         return nil
       }
       guard verifiers.contains(where: { $0.matches(request.password) }) else { return "the password is not valid" }
+      // During an overlap, a role has two verifiers. With only one, the server should no longer delegate this login.
       if verifiers.count == 1 { state.withLock { $0.hasStaleOverlap = true } }
       return nil
     } catch { return "the password could not be checked: \(error)" }

@@ -39,11 +39,12 @@ struct PasswordRotation: Codable, Equatable, Sendable {
   }
 }
 
-/// Rotates the password of the superuser or the master user without failed logins.
+/// Rotates the password of the superuser or the master user, with an optional overlap that prevents failed logins.
 ///
-/// A new password is first saved as *pending* on all reachable hosts, and then set in the database. Once the instances
-/// accept it, it replaces the *stored* password, which clients read from the secrets. Each step can be repeated, and a
-/// new writer completes an interrupted rotation.
+/// A new password is first saved as *pending* on all reachable hosts, and then set in the database. If there is a
+/// password overlap, the service waits for the readers to accept the new password. Finally, the new password replaces
+/// the *stored* password, which clients read from the secrets. Each step can be repeated, and a new writer completes an
+/// interrupted rotation.
 actor PasswordService {
   private let definition: DefinitionService
   private let engine: ServerEngine
@@ -116,7 +117,8 @@ actor PasswordService {
   /// Gives the superuser a generated password, and returns the hosts that have not received it.
   ///
   /// - Parameters:
-  ///   - overlap: The seconds for which the previous password stays valid, or nil for those of the schedule.
+  ///   - overlap: The seconds for which the previous password stays valid, or nil for the schedule's overlap. Without a
+  ///     schedule, nil means one hour.
   ///   - interval: The seconds between scheduled rotations, or nil to keep the schedule.
   func rotate(overlap: Int?, interval: Int?) async throws -> [String] {
     _ = try await load()
@@ -125,7 +127,7 @@ actor PasswordService {
     try await save { ($0.overlapSeconds, $0.intervalSeconds) = (overlap, interval ?? $0.intervalSeconds) }
     let password = try await load() ?? ServerDirectories.randomPassword()
     try await write(password, as: ServerSecrets.pendingName)
-    // A host that is down must not prevent the rotation. `complete` returns the hosts that are still behind.
+    // A host that is down must not prevent the rotation. `complete` returns the hosts that still lack the password.
     _ = await definition.distributeSecrets(within: .seconds(5))
     return try await complete(password)
   }
@@ -197,9 +199,9 @@ actor PasswordService {
 
   /// Performs the `Step` that is due, if any.
   ///
-  /// `writer` changes whenever the writer's server restarts, and is nil if this process runs no writer.
-  /// `hasStaleOverlap` means that the database is still set up for an overlap that has ended, as can happen after a
-  /// restore. That overlap is cleaned up if no step is due.
+  /// `writer` identifies the writer's server by its process ID and volume epoch, and is nil if this process runs no
+  /// writer. `hasStaleOverlap` means that the database is still set up for an overlap that has ended, as can happen
+  /// after a restore. That overlap is cleaned up if no step is due.
   func review(writer: String?, hasStaleOverlap: Bool) async {
     guard SystemClock.now >= nextRetry else { return }
     do {

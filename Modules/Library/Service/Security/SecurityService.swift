@@ -9,7 +9,7 @@ import BorealisSystem
 final class SecurityService: Sendable {
   private struct State: Sendable {
     var tasks: [Task<Void, Never>] = []
-    /// The file whose access rules were applied last.
+    /// The cluster file whose access rules `updateAccess` has last tried to apply.
     var applied: ClusterFile?
     var accessProblems: [String] = []
     /// The process ID and volume epoch of the writer in which the database role for IAM authentication was last
