@@ -3,11 +3,11 @@ import Synchronization
 /// The persistent forwarding queue of a `SpoolingBackupSink`.
 ///
 /// Objects are written to the local sink `near`, and forwarded in order to the destination `far`. The queue is a
-/// separate object so that the forwarding task does not keep the sink alive.
+/// separate class so that the forwarding task does not keep the `SpoolingBackupSink` alive.
 ///
-/// Each write also stores a marker object in `near`, which preserves the order across restarts. The marker's name is
-/// the sequence number, and its content is the object's name. The marker is written before its object and deleted after
-/// it, so a crash cannot leave an object without its marker.
+/// Each write also stores a marker object in `near`, which preserves the order across restarts. The marker's name
+/// contains the sequence number of the write, and its content is the object's name. The marker is written before its
+/// object and deleted after it, so a crash cannot leave an object without its marker.
 final class Spool: Sendable {
   private static let markerPrefix = "zz.spool/"
   static func isMarker(_ name: String) -> Bool { name.hasPrefix(markerPrefix) }
@@ -34,7 +34,8 @@ final class Spool: Sendable {
     var conflict: BackupSinkError?
     /// A warning for each of the first 16 conflicts, in which `far` already had other contents under an object's name.
     ///
-    /// Only `drain` throws a conflict as an error, so callers that never use it need these warnings.
+    /// Only `drain` throws a conflict as an error. Callers that never call `drain` learn of conflicts from these
+    /// warnings.
     var warnings: [String] = []
 
     mutating func add(_ entry: Entry) {
@@ -60,7 +61,8 @@ final class Spool: Sendable {
   let far: any BackupSink
   private let state = Mutex(State())
   private let loading = ConcurrencyLimiter(admitting: 1)
-  // The far lock is acquired before the near lock. A write needs only the near lock, so it never waits for `far`.
+  // A call that needs both locks of a name acquires the far lock first. `write` needs only the near lock, so it never
+  // waits for `far`.
   private let farLocks = NameLocks()
   private let nearLocks = NameLocks()
 
@@ -90,7 +92,7 @@ final class Spool: Sendable {
         // The failed write may have taken effect, and any readable object must reach `far`. The object is therefore
         // queued unless it is known to be absent.
         if let found = try? await near.list(name, after: nil, limit: 1), found.first?.name != name {
-          // If the marker remains, the next process removes it.
+          // If this deletion fails, `load` removes the marker after the next restart.
           try? await near.delete(Self.marker(number))
         } else {
           state.withLock { $0.add(entry) }
@@ -112,7 +114,7 @@ final class Spool: Sendable {
   private func removeFromNear(_ name: String) async throws(BackupSinkError) {
     try await near.delete(name)
     guard let entry = state.withLock({ $0.remove(name) }), entry.number > 0 else { return }
-    // A leftover marker is harmless, and the next process removes it.
+    // A leftover marker is harmless, and `load` removes it after the next restart.
     try? await near.delete(Self.marker(entry.number))
   }
 
@@ -132,7 +134,8 @@ final class Spool: Sendable {
       let objects = found.filter { !Self.isMarker($0.name) }
       var unnumbered = Set(objects.map(\.name))
       var numbers: [String: UInt64] = [:]
-      // If a name has two markers, the later one is valid, because the object of the earlier one was deleted.
+      // A name has two markers if its object was deleted without the marker, and then written again. The later marker
+      // is the valid one.
       for marker in found.reversed() where Self.isMarker(marker.name) {
         let name = String(decoding: try await near.read(marker.name, nil), as: UTF8.self)
         let number = Int64(marker.name.dropFirst(Self.markerPrefix.count), radix: 16).flatMap { UInt64(exactly: $0) }
@@ -207,6 +210,7 @@ final class Spool: Sendable {
     if let conflict = state.withLock({ $0.conflict.take() }) { throw conflict }
   }
 
+  /// Forwards all earlier writes like `drain`, but retries nothing and does not throw conflicts.
   func forwardWritten() async throws(BackupSinkError) {
     try await load()
     let end = state.withLock { $0.nextNumber }

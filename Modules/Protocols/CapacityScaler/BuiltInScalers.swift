@@ -18,7 +18,7 @@ public struct ScalerError: Error, Hashable, Sendable, CustomStringConvertible {
 ///     3 GiB, 2 processors                            a custom size
 ///     serverless 0.5-16                              a range in ACU; also serverless:0.5-16
 ///     serverless 0-16 pause 10m                      pauses after ten idle minutes
-///     serverless 0.5-4; mon-fri 8-18 +01:00 4-16     with a schedule, which may also name a zone such as Europe/Berlin
+///     serverless 0.5-4; mon-fri 8-18 +01:00 4-16     with a schedule, which may also name a time zone (Europe/Berlin)
 ///     predictive 0.5-16 lead 900                     also accepts `pause` and a schedule
 ///
 /// These texts describe reader scalers, all of which accept `connections` instead of `cpu`, a cooldown and a schedule:
@@ -116,7 +116,8 @@ public enum BuiltInScalers {
 
   /// Returns the text of a built-in capacity scaler, with times in whole seconds.
   ///
-  /// For a custom scaler that was looked up by its registered name, the result is that name. For any other, it is nil.
+  /// For a custom scaler that was looked up by its registered name, the result is that name. For any other custom
+  /// scaler, it is nil.
   public static func name(of scaler: any CapacityScaler) -> String? {
     if let named = scaler as? NamedScaler { return named.name }
     if let provisioned = scaler as? ProvisionedScaler { return provisioned.instanceClass.name }
@@ -130,7 +131,8 @@ public enum BuiltInScalers {
   }
   /// Returns the text of a built-in reader scaler, with times in whole seconds.
   ///
-  /// For a custom scaler that was looked up by its registered name, the result is that name. For any other, it is nil.
+  /// For a custom scaler that was looked up by its registered name, the result is that name. For any other custom
+  /// scaler, it is nil.
   public static func name(of scaler: any ReaderScaler) -> String? {
     if let named = scaler as? NamedReaderScaler { return named.name }
     func text(_ range: ClosedRange<Int>) -> String { "\(range.lowerBound)-\(range.upperBound)" }
@@ -216,7 +218,7 @@ public enum BuiltInScalers {
     else { return nil }
     return InstanceClass(name, processors: Int(processors.rounded(.up)), memory: ByteCount(bytes))
   }
-  /// Returns the words before the first semicolon, and the windows after it.
+  /// Returns the words before the first semicolon, and the schedule whose time windows follow it.
   private static func parts<Bound: Number>(_ text: Substring, of: Bound.Type) throws(ScalerError) -> (
     [Substring], Schedule<Bound>
   )? {

@@ -93,7 +93,7 @@ public struct InstanceLoad: Hashable, Sendable {
 
   /// The number of CPUs in use, from 0 to 4096; setting it sets `processorShare`.
   ///
-  /// A paused instance has no CPUs, so the conversion from and to `processorShare` uses those of 0.5 ACU.
+  /// A paused instance has no CPUs, so the conversion from and to `processorShare` assumes the CPUs of 0.5 ACU for it.
   public var processorsUsed: Double {
     get {
       let used = processorShare * (capacity.processors > 0 ? capacity : .leastRunning).processors

@@ -16,7 +16,7 @@ public struct LoadHistory: Hashable, Sendable {
   public struct Level: Hashable, Sendable {
     /// The number of CPUs in use, summed over the instances.
     public var processors = 0.0
-    /// The largest `InstanceLoad.memoryWanted` of any of the instances, in bytes.
+    /// The most bytes that any one instance needs for its engine and its working set (`InstanceLoad.memoryWanted`).
     public var memoryBytes = 0.0
     /// The number of open connections, summed over the instances.
     public var connections = 0.0
@@ -60,7 +60,8 @@ public struct LoadHistory: Hashable, Sendable {
 
   /// Adds a measurement that was taken at `load.wallClockSeconds`.
   ///
-  /// All measurements within an interval have the same weight. Values that are out of range are clamped.
+  /// All measurements within an interval have the same weight. The load of each role is capped at 4,096 CPUs, 1 PiB of
+  /// memory and a million connections.
   public mutating func record(_ load: ClusterLoad) {
     var demand = Demand()
     for instance in load.instances {

@@ -67,7 +67,8 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
   public func contains(_ wallClockSeconds: UInt64) -> Bool {
     let week = 7 * Self.minutesOfDay
     let offset = zone.map { $0.offset(Int(min(wallClockSeconds, 1 << 40))).seconds / 60 } ?? utcOffsetMinutes
-    // 1970 began on a Thursday.
+    // `minute` counts from a Monday, so three days are added, because 1970 began on a Thursday. Adding a whole week
+    // keeps the difference below from becoming negative.
     let minute = Int(wallClockSeconds / 60 % UInt64(week)) + 3 * Self.minutesOfDay + offset + week
     let length = to > from ? to - from : to - from + Self.minutesOfDay
     return days.contains { (minute - $0.rawValue * Self.minutesOfDay - from) % week < length }

@@ -1,10 +1,10 @@
 import BorealisSystem
 
-/// Divides the memory of a process among the caches of its instances, so that their sum stays within its limit.
+/// Divides the memory of a process among the caches of its instances, so that their sum stays within the memory limit.
 ///
 /// A database server's own buffers, such as `shared_buffers`, are fixed or slow to change, so they are granted first,
 /// from up to two thirds of the budget. Each instance also has a cache of volume pages in this process. These page
-/// caches share the rest in proportion to the sizes of their instances.
+/// caches share the rest in proportion to the sizes that they request.
 package struct CacheBudget: Sendable {
   package static let own = Guarded(CacheBudget(memoryBytes: SystemInfo.memoryBytes))
   /// The minimum sizes of a page cache and of a server's buffer pool, in bytes.
@@ -48,8 +48,9 @@ package struct CacheBudget: Sendable {
 
   /// Reserves memory for the buffers of a server in place of its earlier reservation, and returns the granted bytes.
   ///
-  /// A server gets at most half of the unreserved memory for buffers, so that later servers get buffers too. It can
-  /// always get `buffersMin`, even if that exceeds the budget.
+  /// Two thirds of the budget are available for buffers. A server gets at most half of what other servers have left of
+  /// that amount, so that later servers get buffers too. It can always get `buffersMin`, even if that exceeds the
+  /// budget.
   package mutating func reserveBuffers(_ wanted: UInt64, for owner: ObjectIdentifier) -> UInt64 {
     buffers[owner] = nil
     let (all, taken) = (bytes / 3 * 2, buffers.values.reduce(0, +))

@@ -1,8 +1,8 @@
 /// Identifies one attempt to commit a transaction, so that its outcome can be determined after a failover.
 ///
 /// A client has one row in the SQLite table `borealis_commits`, and each transaction stores its attempt number there.
-/// Storing the number (a *claim*) succeeds only if the row has a lower one. `resolve` stores the number too, so an
-/// attempt that reaches the writer after its outcome was queried cannot commit.
+/// Storing the number (a *claim*) succeeds only if the row is absent or has a lower number. `resolve` stores the number
+/// too, so an attempt that reaches the writer after its outcome was queried cannot commit.
 package struct CommitTicket: Hashable, Sendable {
   /// The statement that creates the table, which has no rowids so that its inserts do not change `last_insert_rowid()`.
   private static let createTable = """
@@ -22,7 +22,8 @@ package struct CommitTicket: Hashable, Sendable {
   /// The ticket that a tentative transaction claims on its snapshot, where the claim is never committed.
   ///
   /// The writer claims a ticket before it replays the transaction's statements. Making a claim on the snapshot too lets
-  /// the statements start from the same connection state in both runs.
+  /// the statements start from the same connection state, such as the result of `changes()`, in both runs. The attempt
+  /// number 2 skips `expire`, which only the claim of a first attempt runs.
   package static let tentative = CommitTicket(client: 0, attempt: 2)
 
   let client: Int64

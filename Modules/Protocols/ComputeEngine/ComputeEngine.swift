@@ -29,7 +29,7 @@ import BorealisVolumeHost
 ///
 /// `ComputeEngineConformance` tests this contract.
 public protocol ComputeEngine: Sendable {
-  /// The engine's name: `sqlite`, `postgresql`.
+  /// The engine's name, such as `sqlite` or `postgresql`.
   var name: String { get }
   /// Starts an instance.
   func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance
@@ -66,7 +66,7 @@ public struct InstanceStart: Sendable {
   ///
   /// Each event also makes the endpoints look up the instance's address again.
   package var onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void = { _, _, _ in }
-  /// The cgroup and the memory budget of the instance, or nil if no cluster has started it.
+  /// The cgroup and the memory budget of the instance, or nil if the instance is started without a cluster.
   package var resources: InstanceResources?
   package var features = EngineFeatures()
 
@@ -119,7 +119,7 @@ public enum EngineStorage: Sendable {
 
 /// Where a server listens.
 public struct EngineAddress: Hashable, Sendable, CustomStringConvertible {
-  /// A name or an address.
+  /// A host name or an IP address.
   public let host: String
   /// The port.
   public let port: UInt16
@@ -159,7 +159,9 @@ public protocol EngineInstance: AnyObject, Sendable {
   func setBounds(_ bounds: ClosedRange<InstanceCapacity>)
   /// Measures the CPU and memory usage; the cluster calls it four times per second.
   func measure() async -> EngineUsage
-  /// Returns whether clients other than those of `connect` are connected or connecting, or true if that is unknown.
+  /// Returns whether any client is connected or connecting, not counting connections that `connect` has opened.
+  ///
+  /// The result is true if the engine cannot find out.
   func hasOtherClients() async -> Bool
   /// Opens a connection for use in this process.
   func connect() async throws(SQLError) -> any SQLConnection
@@ -169,7 +171,7 @@ public protocol EngineInstance: AnyObject, Sendable {
   func prepareHandover() async
   /// Rejects new transactions, waits for the open ones, and returns whether they all finished within the timeout.
   func drain(timeoutMilliseconds: UInt64) async -> Bool
-  /// Leaves the volume in a state that needs no recovery, if that is possible within the timeout.
+  /// Leaves the volume in a state in which the next writer's engine needs no crash recovery, if the timeout allows.
   ///
   /// The cluster calls it after `drain`, and then calls `attach` or stops the instance.
   func finishHandover(timeoutMilliseconds: UInt64) async

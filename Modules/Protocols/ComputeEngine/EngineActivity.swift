@@ -51,9 +51,10 @@ package struct EngineActivity: Sendable {
 
 /// An instance whose sessions can be sampled for Performance Insights.
 package protocol ActivityReportingEngineInstance: EngineInstance {
-  /// Takes a sample without counting as a client, or returns nil if that is not possible at the moment.
+  /// Takes a sample, or returns nil if none can be taken at the moment.
   ///
-  /// The call has no timeout, so it waits for as long as the engine is unresponsive. After the call, statements that
-  /// take at least `slowQueryTime` are collected for the `EngineActivity.log` of the next sample.
+  /// The call does not count as a client of the instance. It has no timeout, so it waits for as long as the engine is
+  /// unresponsive. After the call, statements that take at least `slowQueryTime` are collected for the
+  /// `EngineActivity.log` of the next sample.
   func activity(slowQueryTime: Duration) async -> EngineActivity?
 }

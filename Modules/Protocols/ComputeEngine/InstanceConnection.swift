@@ -6,7 +6,7 @@ import Synchronization
 /// The engine defines how that thread is created, used and stopped. When a reader follows a new writer, the connection
 /// survives by creating a new thread between two transactions.
 ///
-/// An engine calls `InstanceState.admitConnection` before it creates a connection, `open` afterwards, and `close` in
+/// An engine calls `InstanceState.admitConnection`, creates the connection, and then calls `open`. It calls `close` in
 /// the connection's `deinit`.
 package protocol InstanceConnection: SQLConnection {
   associatedtype Attachment: EngineAttachment
@@ -103,7 +103,8 @@ extension InstanceConnection {
       if state.generation == generation || state.isInTransaction && attachment.keepsTransactions {
         return (state.thread, state.isLost)
       }
-      // The reader follows a new writer. An open transaction has seen the old writer's state, so it cannot continue.
+      // Either this is the first call, or the reader now follows a new writer. In the second case, an open transaction
+      // is lost, because the previous attachment no longer serves it.
       return (nil, state.isLost || state.isInTransaction)
     }
     if isLost {
@@ -124,7 +125,7 @@ extension InstanceConnection {
   }
   /// Returns the result of `current()` for a query whose start `begin` has already registered.
   ///
-  /// If that fails, it calls `settle` to register the query as failed, and throws.
+  /// If `current()` fails, this method calls `settle` to register the query as failed, and throws.
   package func currentForQuery(wasIn: Bool) async throws(SQLError) -> Thread {
     do throws(SQLError) { return try await current() } catch {
       settle(wasIn: wasIn, isIn: false, isQuery: true, failed: true)
@@ -150,8 +151,9 @@ extension InstanceConnection {
       state.isInTransaction = isIn
       return true
     }
-    // `end` decrements the instance's count of busy connections unless `isInTransaction` is true. If the connection was
-    // closed during a transaction, `close` has already done that, and passing `wasIn` prevents a second decrement.
+    // `InstanceState.end` decrements the instance's count of busy connections unless `isInTransaction` is true. If the
+    // connection was closed during a transaction, `close` has already done that, and passing `wasIn` prevents a second
+    // decrement.
     instanceState.end(
       isInTransaction: isOpen ? isIn : wasIn, isQuery: isQuery, failed: failed, commitNanoseconds: commitNanoseconds)
   }

@@ -4,11 +4,11 @@ import BorealisSystem
 
 /// The CPU limit, the memory limit and the cache memory of one instance, which outlast restarts of its engine.
 package final class InstanceResources: Sendable {
-  /// The lowest memory limit, below which a server cannot serve the connections of even the smallest class.
+  /// The lowest memory limit; with less, a server could not serve the connections of even the smallest instance class.
   private static let memoryMin: UInt64 = 512 << 20
   private struct State: Sendable {
     var capacity = InstanceCapacity(acu: 0)
-    /// The limits that are in effect; `processors` is nil while there is no CPU limit.
+    /// The CPU limit that is in effect, as a number of processors, or nil while there is none.
     var processors: Double?
     var memoryBytes: UInt64 = 0
     var memoryKills: UInt64 = 0
@@ -22,7 +22,7 @@ package final class InstanceResources: Sendable {
   package init(cluster: String, instance: InstanceIdentifier) { group = .named("\(cluster).\(instance)") }
   deinit { CacheBudget.own.withLock { [owner = ObjectIdentifier(self)] in $0.release(owner) } }
 
-  /// Frees the cache memory and removes the cgroup of an instance whose engine has stopped.
+  /// Gives a stopped instance's cache memory back to the budget that all instances share, and removes its cgroup.
   package func release() {
     CacheBudget.own.withLock { $0.release(ObjectIdentifier(self)) }
     group?.remove()
@@ -34,7 +34,7 @@ package final class InstanceResources: Sendable {
   package func reserveBuffers(_ wanted: UInt64) -> UInt64 {
     CacheBudget.own.withLock { $0.reserveBuffers(wanted, for: ObjectIdentifier(self)) }
   }
-  /// Returns the size of the page cache that an instance of this capacity gets if no other instance needs memory.
+  /// Returns the size of the volume page cache for an instance of this capacity, if no other instance needs memory.
   package static func cacheBytes(of capacity: InstanceCapacity) -> ByteCount {
     ByteCount(max(CacheBudget.pagesMin, min(capacity.cacheBytes.value, max(64 << 20, SystemInfo.memoryBytes / 4))))
   }
@@ -57,6 +57,7 @@ package final class InstanceResources: Sendable {
   package func begin(_ capacity: InstanceCapacity, within bounds: ClosedRange<InstanceCapacity>) {
     group?.prepare()
     state.withLock { state in
+      // `processors` starts at 0 instead of nil, so that `setProcessors` sees a change and removes any earlier limit.
       state = State(processors: 0, memoryKills: group?.memoryKills ?? 0)
       setProcessors(nil, &state)
     }

@@ -47,7 +47,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
     package private(set) var isIsolated = false
     /// Whether `EngineFault.terminateDuringNextCommit` is pending.
     package var isArmed = false
-    /// The counters for the connections of this process.
+    /// The counters for connections that are made through this process, and not directly to a database server.
     package var statistics = EngineStatistics()
     /// The engine-specific state.
     package var own: Own
@@ -142,7 +142,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
       state.statistics.lastUse = now
     }
   }
-  /// Rejects new transactions of this process, and returns whether the open ones finish before the deadline.
+  /// Makes `begin` reject new transactions, and returns whether the open ones finish before the deadline.
   package func drain(until deadline: Instant) async -> Bool {
     values.withLock { $0.isDraining = true }
     while values.withLock({ $0.busy > 0 && !$0.isTerminated }) {

@@ -3,8 +3,9 @@ import Synchronization
 
 /// Streams batches of rows from a connection's thread to one task, with backpressure.
 ///
-/// If another job is queued on the connection, for example from inside the loop over the rows, all remaining rows are
-/// buffered in memory. The job and the stream would otherwise deadlock.
+/// The connection's thread runs one job, such as a statement, at a time. If another job is queued while the thread
+/// waits for the consumer, all remaining rows are buffered in memory. Without that buffering, a task that runs a second
+/// statement inside its loop over the rows would deadlock.
 package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
   /// The buffer in which the connection's thread collects rows.
   package struct Sink {
@@ -29,7 +30,7 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
     case failure(Failure)
   }
   private struct State: Sendable {
-    /// The undelivered results, of which there is at most one unless all rows are being buffered.
+    /// The undelivered results, of which there is normally at most one unless all rows are being buffered.
     var ready: [Answer] = []
     var waiting: CheckedContinuation<Answer, Never>?
     var isOver = false
@@ -43,8 +44,8 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
   /// Queues a statement on the connection's thread.
   ///
   /// Rows are delivered `batch` at a time, because a thread switch costs as much as tens of rows. The statement fails
-  /// with `closed` if the connection is closed, and with `cancelled` if the task is cancelled before it starts.
-  /// `interruption` stops it if the consuming task is cancelled later.
+  /// with `closed` if the connection is closed, and with `cancelled` if the consuming task is cancelled before the
+  /// statement starts. If the task is cancelled later, `interruption` stops the statement.
   ///
   /// `produce` runs the statement, and the rows that it leaves in the sink are delivered afterwards. `finished` is
   /// called once on the connection's thread before the last result, with the session (nil if closed) and the

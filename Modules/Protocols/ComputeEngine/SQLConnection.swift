@@ -101,7 +101,7 @@ public struct SQLRows: AsyncSequence, Sendable {
 
   /// Creates a sequence that calls `start` at the beginning of each iteration.
   public init(_ start: @escaping @Sendable () async throws(SQLError) -> any SQLRowSource) { self.start = start }
-  /// Runs the statement at the first `next`.
+  /// Returns an iterator whose first call of `next` runs the statement.
   public func makeAsyncIterator() -> Iterator { Iterator(start: start) }
 
   /// An iterator over the rows of one execution of the statement.

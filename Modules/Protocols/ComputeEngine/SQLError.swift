@@ -39,8 +39,8 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
   public var instance: String?
   /// Whether the transaction may have been committed despite the error.
   ///
-  /// The commit had been submitted when the instance stopped. Check whether the transaction's changes exist before you
-  /// repeat the transaction.
+  /// If this is true, the commit may already have been sent when the instance stopped or the connection was lost. Check
+  /// whether the transaction's changes exist before you repeat the transaction.
   public let isOutcomeUnknown: Bool
   /// Whether a retry cannot succeed, because the cluster was stopped or the calling task was cancelled.
   public let isFinal: Bool

@@ -20,7 +20,7 @@ package struct ServerSecrets: Sendable {
   package static let unknownMark = "superuser-password-unknown"
   /// The name of the file with the superuser's password.
   package static let passwordName = "superuser-password"
-  /// The files with a password that is being set, and with the schedule and the state of rotations.
+  /// The names of the file with a password that is being set, and of the file with the schedule and state of rotations.
   package static let (pendingName, rotationName) = ("superuser-password-pending", "password-rotation")
   /// The files that an encrypted cluster encrypts.
   private static let confidential = [passwordName, pendingName, "cluster-password", "ca.key"]
@@ -37,7 +37,7 @@ package struct ServerSecrets: Sendable {
   private let servers: String
   package var folder: SecretFolder { SecretFolder(servers) }
 
-  /// Refers to the directory that contains `secrets` and a subdirectory for each instance.
+  /// Creates access to the secrets in `servers`, a directory with the folder `secrets` and a folder for each instance.
   package init(in servers: String) { self.servers = servers }
 
   private func path(_ name: String) -> String { "\(servers)/secrets/\(name)" }
@@ -104,7 +104,8 @@ package struct ServerSecrets: Sendable {
     for name in [Self.passwordName, Self.unsetMark] where keepingPassword { secrets[name] = found[name] }
     guard found != secrets else { return }
     if found["ca.crt"] != secrets["ca.crt"] {
-      // The instances' certificates were signed by the previous authority, which clients do not trust.
+      // The certificate authority is being replaced. The instances' certificates are removed, because the previous
+      // authority signed them and clients will no longer trust it.
       for instance in Files.names(in: servers) {
         let certificates = "\(servers)/\(instance)/certificates"
         guard Files.exists(certificates) else { continue }

@@ -1,13 +1,16 @@
 /// Classifies SQL text conservatively by whether it can commit a transaction.
 package enum StatementKind: Hashable {
   case commit
-  /// A statement that commits no transaction, except for SQLite's `RELEASE`, which the static `mayCommit` handles.
+  /// A statement that normally commits no transaction.
+  ///
+  /// This includes `RELEASE`, which commits in SQLite if its savepoint began the transaction. Only the static
+  /// `mayCommit` methods allow for that.
   case harmless
   /// Any other single statement, which commits only in autocommit mode.
   case single
   /// A procedure, a block or a maintenance command, which may commit and then continue.
   case procedure
-  /// Several statements, any of which may be a COMMIT.
+  /// Several statements, any of which may be a COMMIT, or a text whose first keyword is uncertain.
   case several
 
   package init(_ sql: String) {
@@ -32,7 +35,7 @@ package enum StatementKind: Hashable {
   package static func firstWord(of sql: String) -> String {
     sql.withoutLeadingComments.prefix(while: { $0.isLetter }).lowercased()
   }
-  /// Whether the text commits atomically, which several statements or a procedure may not.
+  /// Whether the text is certain to commit atomically; several statements or a procedure can commit in parts.
   package var isWhole: Bool { self != .several && self != .procedure }
   /// Returns whether the statement may commit; outside a transaction, even a SELECT can call a function that writes.
   package func mayCommit(isInTransaction: Bool) -> Bool {
@@ -57,7 +60,8 @@ package enum StatementKind: Hashable {
   }
   /// Returns whether statements that run one after the other may commit.
   ///
-  /// On a server engine, only queries and changes of rows are known not to, because MySQL commits before DDL.
+  /// Inside a transaction on a server engine, any statement whose first keyword is not listed in `safe` is assumed to
+  /// commit, because MySQL commits implicitly before statements such as DDL.
   package static func mayCommit(_ statements: [String], isInTransaction: Bool, isServer: Bool) -> Bool {
     statements.contains { sql in
       guard isInTransaction else { return mayCommit(sql, isInTransaction: false) }

@@ -18,7 +18,9 @@ public protocol ConnectionProxy: Sendable {
   var connectionLimitQuery: String { get }
   /// Starts a pool.
   func start(_ start: ProxyStart) async throws(ProxyError) -> any ConnectionPool
-  /// Parses a server log line that reports session state that pooling has discarded, or returns nil for other lines.
+  /// Parses a server log line which reports that a client has lost session state, or returns nil for other lines.
+  ///
+  /// A client loses state if a pooler resets a server connection in order to give it to another client.
   func discardedState(in line: String) -> (role: String, state: String)?
 }
 

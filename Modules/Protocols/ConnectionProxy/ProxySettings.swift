@@ -6,7 +6,7 @@ public struct ProxySettings: Hashable, Sendable {
     case transaction
     /// Like `transaction`, but a custom pooler may pass a connection to the next client with its session state.
     ///
-    /// The built-in pooler treats both modes alike.
+    /// The built-in pooler treats this mode exactly like `transaction`.
     case shared
     /// Until the client disconnects; a failover closes the connection.
     case session
@@ -17,7 +17,7 @@ public struct ProxySettings: Hashable, Sendable {
   public var port: UInt16 = 0
   /// The port that routes to the reader endpoint, 0 for any free port, or nil for none.
   public var readerPort: UInt16?
-  /// The address of `readerPort` if that is not `host`.
+  /// The address on which `readerPort` is opened, or nil to use `host`.
   package var readerHost: String?
   /// The pooling mode of all roles that are not in `sessionRoles`.
   public var mode = Mode.transaction

@@ -63,11 +63,11 @@ public enum Endpoint: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// An endpoint for a list of instances, or for all but a list.
+/// An endpoint that routes either to the listed instances, or to all instances except the listed ones.
 public struct CustomEndpoint: Hashable, Sendable {
-  /// Roles that an instance must have to be connected to.
+  /// The roles of the instances to which the endpoint routes.
   public enum Kind: String, Hashable, Sendable, Codable {
-    /// Readers only: an instance of the list that becomes the writer drops out.
+    /// Readers only; an instance gets no new connections through the endpoint while it is the writer.
     case reader
     /// Readers and the writer.
     case any

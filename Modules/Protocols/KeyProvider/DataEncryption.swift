@@ -14,7 +14,7 @@ package protocol DataEncryption: EnvelopeOpener {
   func prepare() throws(KeyProviderError)
   /// Gives a folder of secret files a data key unless it has one; blocks.
   ///
-  /// Until `SecretFolder.release()`, key checks and rotations include that data key.
+  /// Until the folder's `release()` is called, each check or rotation of the user's key also covers that data key.
   func protect(_ folder: SecretFolder) throws(KeyProviderError)
   /// Returns a new cipher, and the envelope from which `cipher(of:)` derives it again; blocks.
   func newCipher() throws(KeyProviderError) -> (envelope: [UInt8], cipher: any MessageCipher)
@@ -26,11 +26,11 @@ package protocol DataEncryption: EnvelopeOpener {
 
 /// A sink that stores its wrapped data keys beside the objects.
 package protocol KeyedBackupSink: BackupSink {
-  /// Makes sure that the destination has the key with which this sink writes, and stores it again if it was deleted.
+  /// Makes sure that the destination has the wrapped data key with which this sink writes, and restores it if deleted.
   ///
   /// - Returns: False, without any change, if there are objects but no key that could decrypt them.
   func maintainKey() async throws(BackupSinkError) -> Bool
-  /// Wraps all data keys again with the current key, and deletes the previous copies.
+  /// Wraps all data keys again with the user's current key, and deletes their previous envelopes.
   func rewrapKeys() async throws(BackupSinkError)
 }
 
@@ -40,8 +40,9 @@ package enum EncryptedFormat {
   package static let nodeMagic = Array("BLENCKEY".utf8)
   /// The folder of an encrypted sink that holds its wrapped data keys.
   package static let keyFolder = "zz.keys/"
-  /// The bytes that follow the header of an encrypted file in which a storage node has saved acknowledged commits that
-  /// a recovery voided.
+  /// The bytes after the header of a `LostCommits` file that mark the file as encrypted.
+  ///
+  /// In such a file, a storage node saves acknowledged commits that a recovery has voided.
   package static let lostCommitsMagic = Array("BLENCLOG".utf8)
 }
 

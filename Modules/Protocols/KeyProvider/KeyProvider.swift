@@ -14,7 +14,9 @@
 /// 4. Calls may block and may come from several threads at once. They never run on Swift's cooperative pool.
 /// 5. `name` has 1 to 1,024 bytes, is the same in every process, and contains no secret.
 public protocol KeyProvider: Sendable {
-  /// The name of the key in messages and beside each wrapped key, such as `file:/etc/borealis/orders.key`.
+  /// The name of the key, such as `file:/etc/borealis/orders.key`.
+  ///
+  /// It appears in messages, and is stored with each data key that this key has wrapped.
   var name: String { get }
   /// Encrypts a data key with the newest version of this key.
   func wrap(_ dataKey: [UInt8]) throws(KeyProviderError) -> [UInt8]

@@ -18,7 +18,7 @@ public struct VolumeMetadata: Sendable, Hashable {
   public var allocationLimit: UInt64
   /// Whether the creation is unfinished, in which case the volume has no data and the next writer creates it again.
   public var isBeingCreated = false
-  /// The active format level, from 1.
+  /// The active format level, which is at least 1.
   ///
   /// Nothing that needs a higher level is sent or stored for this volume.
   public var formatLevel = 1
@@ -54,8 +54,8 @@ public protocol MetadataStore: Sendable {
   func load() throws(MetadataStoreError) -> VolumeMetadata?
   /// Records a new volume, and throws `.conflict` if one exists.
   ///
-  /// An unfinished creation is replaced instead: the metadata is the new one and the epoch is incremented, so the
-  /// earlier creator cannot finish.
+  /// If the existing volume still has `isBeingCreated` set, the call replaces its metadata instead of throwing. It also
+  /// increments the stored epoch, so that the earlier creator's `finishCreation` fails.
   func create(_ metadata: VolumeMetadata) throws(MetadataStoreError)
   /// Clears `isBeingCreated`, and throws `.conflict` if the epoch differs or the creation is already finished.
   func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError)

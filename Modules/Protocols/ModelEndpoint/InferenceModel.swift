@@ -22,8 +22,8 @@ public struct InferenceModel: Sendable {
   ///
   /// - Parameters:
   ///   - name: The name in SQL.
-  ///   - endpoint: The model.
-  ///   - timeout: The time for one batch including its retries, from 1 ms to 1 hour.
+  ///   - endpoint: The server or other implementation that computes the model's results.
+  ///   - timeout: The maximum time for one request with a batch of inputs, including retries, from 1 ms to 1 hour.
   ///   - allowsApplications: Whether SQLite clients that authenticate with an application's bundle may call the model.
   ///     On PostgreSQL, `GRANT` controls access instead.
   public init(

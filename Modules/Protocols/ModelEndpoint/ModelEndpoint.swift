@@ -1,8 +1,8 @@
 /// A machine learning model that SQL can call, as Aurora calls SageMaker and Comprehend.
 ///
-/// Give one a name with `InferenceModel`, and test it with `ModelEndpointConformance`. An implementation needs only the
-/// methods for the `ModelTask` values that it supports. The cluster divides the rows into batches, retries
-/// `.unavailable`, and enforces the timeout.
+/// Use `InferenceModel` to give an implementation the name by which SQL calls it, and test the implementation with
+/// `ModelEndpointConformance`. An implementation needs only the methods for the `ModelTask` values that it supports.
+/// The cluster divides the rows into batches, retries calls that throw `.unavailable`, and enforces the timeout.
 ///
 /// ## Contract
 ///

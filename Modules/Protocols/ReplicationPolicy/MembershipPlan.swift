@@ -144,9 +144,9 @@ extension GroupConfiguration {
   /// Returns the next configuration, in which the pending rule is in force and only its members remain.
   ///
   /// The caller must ensure that every new member and a write quorum of the pending rule have all records up to
-  /// `hydrationTarget`. P18 §4.1 switches to the new rule in one membership epoch. In Borealis, the writer precedes the
-  /// returned configuration with a handover epoch, in which both rules apply, so that a recovery after a crash during
-  /// the switch still knows both the old and the new members.
+  /// `hydrationTarget`. P18 §4.1 switches to the new rule in one membership epoch. In Borealis, the writer first
+  /// proposes a handover, in which both rules apply, and removes the old members only afterwards. A recovery after a
+  /// crash during the switch therefore still knows both the old and the new members.
   ///
   /// - Throws: `.noTransition` or `.epochExhausted`.
   public func committing(by epoch: VolumeEpoch) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -159,7 +159,9 @@ extension GroupConfiguration {
     return next
   }
 
-  /// Ends the transition with the old rule in force, one membership epoch later; safe at any time.
+  /// Ends the transition with the old rule in force, one membership epoch later.
+  ///
+  /// This is safe at any point of a transition, because every durable record is on a write quorum of the old rule.
   ///
   /// - Throws: `.noTransition`, `.epochExhausted`.
   public func reverting(by epoch: VolumeEpoch) throws(ReplicationPolicyError) -> GroupConfiguration {

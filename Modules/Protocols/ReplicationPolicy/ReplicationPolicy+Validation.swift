@@ -39,7 +39,7 @@ extension ReplicationPolicy {
   /// stays) or *reverted* (the old rule stays). Errors name the members A, B, C and so on in the order of `slots`, and
   /// replacements get the following letters.
   ///
-  /// It takes about 2^(copies + 2) · copies² / 2 steps, which is a few milliseconds for six copies.
+  /// The whole check takes about 2^(copies + 2) · copies² / 2 steps, which is a few milliseconds for six copies.
   ///
   /// - Throws: `.readMissesWrite` or `.writeMissesWrite` with the two sets and the step, `.malformedRule`, or
   ///   `.malformedSlots`.
@@ -112,7 +112,9 @@ extension ReplicationPolicy {
     }
   }
 
-  /// Validates the loss of `zone` and its return with new or the same nodes, combined with replacements.
+  /// Validates the loss of `zone` and its return, with new nodes or with its former ones.
+  ///
+  /// It also validates replacements after each of these changes, and the loss of the zone during a replacement.
   private func validateLoss(of zone: ZoneID, from steady: GroupConfiguration) throws(ReplicationPolicyError) {
     let survivors = steady.activeMembers.filter(steady.members) { $0.zone != zone }
     guard zoneLostRule(for: survivors, of: steady.members) != nil else { return }
@@ -151,7 +153,8 @@ extension ReplicationPolicy {
   ) throws(ReplicationPolicyError) -> R {
     do throws(ReplicationPolicyError) { return try body() } catch {
       var named = error
-      // Member letters replace the node IDs: "replacing n5 by n6, committed" becomes "replacing F by G, committed".
+      // Use `name`, which has member letters instead of node IDs, and keep only the phase after the last comma:
+      // "replacing n5 by n6, committed" becomes "replacing F by G, committed".
       let phase = error.step.split(separator: ",").last.map { "," + $0 } ?? ""
       named.step = name + phase
       throw named

@@ -5,7 +5,7 @@ public import BorealisWire
 public enum ReplicationPayload: String, Sendable, Hashable {
   /// Redo log records: the changed bytes of a page. Source: P17 §3.2.
   case logRecords
-  /// Each changed page in full, as in the conventional mirroring with which P17 compares Aurora.
+  /// Each changed page in full, as in the conventional disk mirroring with which P17 compares Aurora.
   case pageImages
 }
 
@@ -41,8 +41,9 @@ public struct NodePlacement: Sendable, Hashable {
 
 /// Defines the number of copies of a protection group, their zones, their quorums and what is sent to them.
 ///
-/// Only `name`, `slots` and `rule` are mandatory, and `QuorumPolicy` builds a policy from numbers alone. Install one
-/// with `Storage(location, replication: MyPolicy())`, and test it with `ReplicationPolicyConformance`. The policy of a
+/// Only `name`, `slots` and `rule` have no default implementation. `QuorumPolicy` is a ready-made policy that needs
+/// only a name, the slots and the sizes of the quorums. Install a policy with
+/// `Storage(location, replication: MyPolicy())`, and test it with `ReplicationPolicyConformance`. The policy of a
 /// volume is fixed when the volume is created.
 ///
 /// ## Contract

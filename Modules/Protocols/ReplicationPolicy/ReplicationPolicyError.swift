@@ -34,8 +34,8 @@ public struct ReplicationPolicyError: Error, Sendable, Hashable, CustomStringCon
   public var code: Code
   /// The membership change and its phase that failed the check, or an empty string.
   ///
-  /// An example is `replacing F by G, committed`, in which letters stand for the members in their order. It is `steady`
-  /// if the policy's rule fails the check without any membership change.
+  /// An example is `replacing F by G, committed`, in which letters stand for the members in their order. The value is
+  /// `steady` if the policy's rule fails the check without any membership change.
   public var step: String
   /// The two disjoint quorums, with the read quorum first for `readMissesWrite`; empty for other failures.
   public var sets: [MemberSet]

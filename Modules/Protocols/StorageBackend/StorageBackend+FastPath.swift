@@ -14,8 +14,8 @@
 public protocol LogLane: AnyObject, Sendable {
   /// Reports that the job is complete and durable, or reports its first failure.
   ///
-  /// Call it once for each job. It does not block for long, so it may be called on a thread that serves other nodes
-  /// too.
+  /// Call either this method or `returned` exactly once for each job. This method does not block for long, so it may be
+  /// called on a thread that serves other nodes too.
   func ended(_ job: StorageJob, error: StorageBackendError?)
   /// Reports, instead of `ended`, that the queue cannot run the job after all.
   ///
@@ -29,12 +29,13 @@ public protocol LogLane: AnyObject, Sendable {
 
 /// Lets a thread that waits for a flush perform it, as the leader of a group commit.
 ///
-/// Without it, a single client has to wake a writing thread, and be woken by that thread in turn.
+/// Without this protocol, even a lone committing thread has to wake the backend's writing thread, and be woken by that
+/// thread in turn.
 public protocol FlushLeadership: AnyObject, Sendable {
   /// Makes the calling thread the leader, so that the jobs that it passes to `begin` wait until it calls `lead`.
   ///
-  /// The result is false if there is a leader already or jobs are in progress; the next flush then covers all waiting
-  /// jobs.
+  /// The result is false if there is a leader already or jobs are in progress; the caller's jobs are then queued as
+  /// usual, and it must not call `lead`.
   func take() -> Bool
   /// Performs the leader's jobs, blocks until they are complete, and ends the leadership.
   func lead()
@@ -47,7 +48,7 @@ extension StorageBackend {
   }
   /// Reports that there is no queue to drive.
   public var leadership: (any FlushLeadership)? { nil }
-  /// Reports that no jobs are queued.
+  /// Reports that the backend has no asynchronous queue for log jobs.
   public var queuesLogJobs: Bool { false }
   /// Declines every job.
   public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool { false }

@@ -124,10 +124,9 @@ public protocol StorageBackend: Sendable {
   /// It may be called on any thread. After false, the node performs the job with the mandatory calls. The default
   /// returns false.
   func begin(_ job: StorageJob, for lane: any LogLane) -> Bool
-  /// The object that lets a thread that waits for a commit perform the jobs that `begin` has queued; the default is
-  /// nil.
+  /// The object through which a thread that waits for a commit can itself perform the jobs that `begin` has queued.
   ///
-  /// Backends that share a queue return the same object.
+  /// Backends that share a queue return the same object. The default is nil.
   var leadership: (any FlushLeadership)? { get }
 }
 
@@ -167,7 +166,8 @@ public struct StorageBackendError: Error, Sendable, CustomStringConvertible {
   public let detail: String
   /// Advice for this particular failure, or nil to use the general advice for its code.
   public let advice: String?
-  /// Whether the data is intact but its key is wrong or unavailable, so that the node must not count as lost.
+  /// Whether the data is intact but its encryption key is wrong or unavailable, so that the node must not count as
+  /// lost.
   package var isKeyProblem = false
 
   /// Creates an error for a failed operation.

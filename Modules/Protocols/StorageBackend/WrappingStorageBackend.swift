@@ -2,8 +2,11 @@ public import BorealisCore
 
 /// A backend that forwards every call that it does not implement to another backend.
 ///
-/// Use it to count, delay or transform some of the calls. The wrapper is responsible for the contract of
-/// `StorageBackend`. As an exception, `readIfReady` is not forwarded, so that no read bypasses the wrapper's `read`.
+/// Use it to count, delay or transform some of the calls. The calls that the wrapper implements must still satisfy the
+/// contract of `StorageBackend`.
+///
+/// `readIfReady`, the optional non-blocking read, is not forwarded. It returns false by default, so every read goes
+/// through the wrapper's `read`.
 public protocol WrappingStorageBackend: StorageBackend {
   /// The wrapped backend.
   var base: any StorageBackend { get }

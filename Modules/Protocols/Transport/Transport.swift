@@ -9,8 +9,8 @@ public protocol MessageReceiver: AnyObject, Sendable {
   func receive(_ bytes: [UInt8])
   /// Signals that all messages that were sent together have been delivered, so the receiver can wake its worker.
   ///
-  /// It is called after `receive`, on the same thread. A worker that is woken in `receive` instead could preempt the
-  /// sender before the other receivers have their copies.
+  /// It is called after `receive`, on the same thread. That can be the sender's thread. If `receive` woke the worker
+  /// thread instead, the worker could preempt the sender before the other receivers have their messages.
   func endOfBurst()
 }
 
@@ -46,11 +46,11 @@ public protocol Transport: Sendable {
   ///
   /// A peer that hangs or is unreachable counts as listening. The call never waits.
   func isListening(_ peer: PeerID) -> Bool
-  /// Calls `body`, which sends records, on a thread that would otherwise only wait for them to become durable.
+  /// Calls `body`, which sends records to storage nodes, and lets the calling thread help to make them durable.
   ///
-  /// If the nodes run in this process, share one disk and are not already flushing, the calling thread writes and
-  /// flushes their logs before it returns. This saves the commit a switch to the nodes' thread and back. The default
-  /// only calls `body`.
+  /// It is meant for a caller that would otherwise only wait. If the nodes run in this process, share one disk and are
+  /// not already flushing, the calling thread writes and flushes their logs before it returns. This saves the commit a
+  /// switch to the nodes' thread and back. The default only calls `body`.
   func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T
 }
 

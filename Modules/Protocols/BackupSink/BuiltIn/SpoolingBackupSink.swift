@@ -5,8 +5,8 @@
 /// has an object without the ones that were written before it.
 ///
 /// While `far` is unreachable, writes continue until `near` is full, and the objects in `near` can be read. Lists and
-/// deletes fail, because they need both sinks. `near` belongs to one spool at a time, which keeps its queue there under
-/// `zz.spool/`.
+/// deletes fail, because they need both sinks. Only one spool at a time may use `near`. The spool records the order of
+/// the writes there, in *marker* objects under `zz.spool/`.
 public final class SpoolingBackupSink: BackupSink {
   private let spool: Spool
 
@@ -23,7 +23,9 @@ public final class SpoolingBackupSink: BackupSink {
   /// The warnings of `far`, and warnings about objects that were discarded because `far` already had different contents
   /// under the same name.
   public var warnings: [String] { spool.far.warnings + spool.warnings }
-  /// The bytes that `far` does not have yet, including those of an earlier process once `near` has been listed.
+  /// The number of bytes that `far` does not have yet.
+  ///
+  /// Objects that an earlier process left in `near` are counted only after the spool has listed them.
   public var backlogBytes: UInt64 { spool.backlogBytes }
   /// Why the last attempt to forward failed, or nil if it succeeded.
   public var forwardingFailure: BackupSinkError? { spool.failure }
@@ -67,10 +69,11 @@ public final class SpoolingBackupSink: BackupSink {
   /// Waits until `far` has everything that was written before this call.
   ///
   /// - Throws: A failure that retrying cannot fix, such as `.denied`; `.unavailable` if the task is cancelled;
-  ///   `.exists`, once, if `far` has kept different bytes under a name.
+  ///   `.exists` if an object was discarded because `far` had different bytes under its name. That error is thrown
+  ///   only once.
   public func drain() async throws(BackupSinkError) { try await spool.drain() }
 
-  /// Forwards everything that was written before this call, and throws the first failure instead of waiting.
+  /// Forwards everything that was written before this call; unlike `drain`, it throws even a transient failure.
   package func forward() async throws(BackupSinkError) { try await spool.forwardWritten() }
   /// The final destination of the objects.
   package var far: any BackupSink { spool.far }

@@ -3,10 +3,10 @@ public import BorealisCore
 
 /// Adds readers ahead of load that recurs at the same time every day.
 ///
-/// `ClusterLoad.history` predicts the peak load within the next `lead` from earlier days. Within its range, the scaler
-/// keeps at least enough readers that their mean load at that peak would not exceed the target, which is a CPU
-/// utilization or a number of connections. Apart from that minimum it is a `TargetTrackingScaler`, so it also reacts to
-/// load that was not expected, and it removes readers one at a time.
+/// `ClusterLoad.history` uses the load of earlier days to predict the peak between now and `lead` from now. Within its
+/// range, the scaler keeps at least enough readers that their mean load at that peak would not exceed the target, which
+/// is a CPU utilization or a number of connections. Apart from that minimum it is a `TargetTrackingScaler`, so it also
+/// reacts to load that was not expected, and it removes readers one at a time.
 public struct PredictiveReaderScaler: ReaderScaler, Hashable {
   /// How long before the expected load the readers are added, from zero to one hour.
   public let lead: Duration

@@ -1,7 +1,7 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// A serverless instance that grows before its daily load arrives.
+/// A scaler that enlarges a serverless instance ahead of load that recurs at the same time every day.
 ///
 /// The scaler follows the rules of `ServerlessScaler`, but applies them to the higher of two loads: the measured one,
 /// and the peak that `ClusterLoad.history` expects within the lead time. An unexpected load therefore still makes the
@@ -41,7 +41,7 @@ public struct PredictiveScaler: CapacityScaler, Hashable {
       let sharers = instance.role == .writer ? 1 : max(1, cluster.readers.count)
       load.processorsUsed = max(load.processorsUsed, expected.processors / Double(sharers))
       load.memoryWanted = max(load.memoryWanted, ByteCount(UInt64(expected.memoryBytes)))
-      // Expected connections or CPU use prevent a pause. Less than 0.1 processors is ignored, because even an idle
+      // Expected connections or CPU use prevent a pause. CPU use below 0.1 processors is ignored, because even an idle
       // server uses a little CPU, which would otherwise keep the cluster from ever pausing.
       if expected.connections >= 0.5 || expected.processors >= 0.1 { load.idleNanoseconds = 0 }
     }

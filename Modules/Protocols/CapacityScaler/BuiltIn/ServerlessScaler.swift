@@ -1,7 +1,7 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// An instance that grows immediately with its load, shrinks gradually and can pause, like Aurora Serverless v2.
+/// A scaler that grows an instance immediately, shrinks it gradually and can pause it, like Aurora Serverless v2.
 ///
 /// The *demand* is the capacity that the load would fill, by CPU or by memory. An instance may use more CPU than its
 /// current capacity provides, so the measured use is not cut off at that capacity, and one measurement shows how far it
@@ -80,7 +80,7 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
     // restarts.
     if size > lastHalves { shrinkAt = nil }
     size = follow(instance, from: max(1, size), now: now)
-    // Source: Aurora user guide, "How Aurora Serverless v2 works".
+    // The rule for tiers 0 and 1 comes from the Aurora user guide, "How Aurora Serverless v2 works".
     if instance.role == .reader, instance.tier <= 1, let writer = cluster.writer {
       size = max(size, Self.halves(writer.capacity.acu))
     }

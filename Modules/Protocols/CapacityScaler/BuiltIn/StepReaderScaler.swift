@@ -10,8 +10,9 @@ public import BorealisCore
 /// the highest applies for adding and the lowest for removing. After the number of readers has changed, the next step
 /// waits for `scaleOutCooldown` or `scaleInCooldown`.
 ///
-/// Readers are removed only if the remaining ones stay at or below the lowest threshold for adding, so a constant
-/// load does not make their number oscillate. In a cluster without readers, the metric is that of the writer.
+/// Readers are removed only if the mean load of the remaining ones would stay at or below the lowest threshold for
+/// adding, so a constant load does not make their number oscillate. In a cluster without readers, the metric is that of
+/// the writer.
 public struct StepReaderScaler: ReaderScaler, Hashable {
   /// The quantity that is compared with the thresholds, as the mean over all readers.
   public struct Metric: Hashable, Sendable {
@@ -87,7 +88,7 @@ public struct StepReaderScaler: ReaderScaler, Hashable {
     return ("would add and remove readers at the same load", "use lower thresholds for removing than for adding")
   }
 
-  /// The minimum and maximum number of readers at any time.
+  /// The smallest range that contains `range` and all ranges of the schedule.
   public var bounds: ClosedRange<Int> { schedule.hull(with: range) }
 
   /// Returns the current number of readers, changed by the step that applies.

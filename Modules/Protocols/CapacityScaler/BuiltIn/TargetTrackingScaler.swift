@@ -29,7 +29,7 @@ public struct TargetTrackingScaler: ReaderScaler, Hashable {
   public let scaleOutCooldown: Duration
   /// The minimum time between a change and the removal of a reader.
   public let scaleInCooldown: Duration
-  /// Ranges that replace `range` at certain times, and take effect immediately.
+  /// Ranges that replace `range` at certain times, and take effect without waiting for a cooldown.
   public let schedule: Schedule<Int>
 
   private var count: Int?
@@ -70,6 +70,8 @@ public struct TargetTrackingScaler: ReaderScaler, Hashable {
     let demand = (readers.isEmpty ? cluster.instances : readers).reduce(0) { $0 + share(of: $1) }
     // Without readers, the writer serves the reads, and counts as one reader.
     aboveSince = demand > Double(max(1, readers.count)) ? aboveSince ?? now : nil
+    // `rest` is the load that could be served at the target with one reader fewer. Without the last reader, that is
+    // what the writer can take in addition to its own load.
     let rest = readers.count == 1 ? 1 - (cluster.writer.map(share) ?? 0) : Double(readers.count - 1)
     belowSince = demand < 0.9 * rest ? belowSince ?? now : nil
     var wanted = readers.count

@@ -5,7 +5,7 @@ public import BorealisWire
 /// A write quorum is any four segments or all three full ones. A read quorum is any three that include a full one. The
 /// policy needs about half the space of six full copies. Source: P18 §4.2.
 public struct FullAndTailPolicy: ReplicationPolicy {
-  /// Whether this value was created by `.standard`, and so yields to the `aurora` policy of an existing volume.
+  /// Whether this value was created by `.standard`, so that `resolved(existing:)` may replace it.
   fileprivate var isStandard = false
   /// Creates the policy.
   public init() {}
@@ -15,7 +15,7 @@ public struct FullAndTailPolicy: ReplicationPolicy {
   public var slots: [CopySlot] {
     (0..<3).flatMap { [CopySlot(zone: $0, kind: .full), CopySlot(zone: $0, kind: .tail)] }
   }
-  /// Returns a write quorum of any four or all full segments, and a read quorum of three that include a full one.
+  /// Returns the rule with the write and read quorums that this type's documentation describes.
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     let full = active.filter(members) { $0.kind == .full }
     var write = [Threshold(4, of: active)]
@@ -40,7 +40,8 @@ extension ReplicationPolicy where Self == FullAndTailPolicy {
   public static var fullAndTail: FullAndTailPolicy { FullAndTailPolicy() }
   /// The default policy of a cluster.
   ///
-  /// It is the same as `fullAndTail`, except that an existing volume that was created with `aurora` keeps that policy.
+  /// It is the same as `fullAndTail`, except that an existing volume that was created with `aurora`, the policy of six
+  /// full segments, keeps that policy.
   public static var standard: FullAndTailPolicy {
     var policy = FullAndTailPolicy()
     policy.isStandard = true

@@ -35,9 +35,9 @@ public struct QuorumPolicy: ReplicationPolicy {
   public var slots: [CopySlot]
   /// What each copy is sent.
   public var payload: ReplicationPayload
-  /// The clauses of a write quorum, which must meet at least one requirement of every clause.
+  /// The write clauses: a set of copies is a write quorum if it meets at least one requirement of every clause.
   public var write: [[QuorumRequirement]]
-  /// The clauses of a read quorum, which must meet every requirement of at least one clause.
+  /// The read clauses: a set of copies is a read quorum if it meets every requirement of at least one clause.
   public var read: [[QuorumRequirement]]
   /// The write clauses while a zone is lost; empty where the policy has no rule for that.
   public var zoneLostWrite: [[QuorumRequirement]]

@@ -5,7 +5,7 @@ import Synchronization
 ///
 /// Tests and the simulator use it with `InMemoryStorageBackend`, but any backend works. Each change reaches the wrapped
 /// backend, `base`, immediately, so reads see it. The previous contents of its sectors are kept until a sync, and
-/// `crash` restores them in the sectors whose changes it loses. The wrapper remains usable afterwards.
+/// `crash` restores them in some of those sectors, to simulate lost changes. The wrapper remains usable after a crash.
 ///
 /// With one thread, the same seed and calls produce the same results. Concurrent calls are allowed, and are serialized
 /// for each file.
@@ -60,7 +60,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       throw StorageBackendError(.injected, operation: "write", file: file, detail: "torn after \(length) bytes")
     }
   }
-  /// Syncs the base; the file's changes can no longer be lost.
+  /// Syncs the base, unless a fault applies, so that `crash` can no longer lose the file's changes.
   public func sync(_ file: StorageFile) throws(StorageBackendError) {
     try perform(.sync, file) { (tracked, effect) throws(StorageBackendError) in
       switch effect {
@@ -117,14 +117,16 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
   }
   /// The free space of the base, or zero while a full disk is simulated.
   public var freeBytes: ByteCount? { isFull ? ByteCount(0) : base.freeBytes }
-  /// Returns the loss that `setLost` simulates, or otherwise that of the base.
+  /// Reports that the files have been deleted if `setLost` simulates that, and otherwise asks the base.
   public func findLoss() -> StorageBackendError? {
     if control.withLock({ $0.isLost }) {
       return StorageBackendError(.lost, operation: "look", file: nil, detail: "set lost")
     }
     return base.findLoss()
   }
-  /// Makes every later call throw `.closed` until `reopen`; unsynced changes stay unsynced and can still be lost.
+  /// Makes every later operation on a file throw `.closed` until `reopen`.
+  ///
+  /// Unsynced changes stay unsynced and can still be lost.
   public func close() { control.withLock { $0.isClosed = true } }
 
   // MARK: crash and reopen
@@ -136,7 +138,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       control.isClosed = false
     }
   }
-  /// Simulates a power loss, in which `crash` determines which unsynced sectors survive.
+  /// Simulates a power loss, in which the argument `crash` determines which unsynced sectors survive.
   ///
   /// The backend stays open or closed, and injected faults remain. Without unsynced changes, the call takes constant
   /// time and does not use the generator. It traps if the base fails while old contents are restored.
@@ -169,8 +171,8 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
 
   /// Adds a fault rule.
   ///
-  /// If several rules select a call, the one that was added first applies. The call still counts toward
-  /// `StorageFault.skipping` of every rule that matches it.
+  /// If several rules select a call, the one that was added first applies. A rule ignores its first
+  /// `StorageFault.skipping` matching calls, and a call counts toward that number even if another rule applies to it.
   public func inject(_ fault: StorageFault) {
     control.withLock { $0.rules.append(FaultControl.Rule(fault: fault, skipping: fault.skipping, left: fault.times)) }
   }
@@ -314,7 +316,9 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
     tracked.size = size
     return size
   }
-  /// The bytes of the first `sectors` sectors that a write touches; at least one sector is left out.
+  /// Returns how many bytes of a torn write are stored, namely those in the first `sectors` sectors that it touches.
+  ///
+  /// If `sectors` is nil, the number of sectors is random. The write's last sector is never stored.
   private func tornLength(offset: UInt64, count: Int, sectors: Int?) -> Int {
     let size = Int(UnsyncedChanges.sectorSize)
     let lead = Int(offset % UnsyncedChanges.sectorSize)

@@ -3,7 +3,7 @@ import Synchronization
 
 /// A storage backend in memory, for tests, the simulator and volumes that need not outlive their process.
 ///
-/// Files are sparse. Memory is allocated in blocks of 64 KiB on the first write, so reservations cost almost nothing.
+/// Files are sparse. Memory is allocated in blocks of 64 KiB on the first write, so `reserve` needs almost no memory.
 /// One lock makes every call atomic, and a failed write changes nothing.
 ///
 /// The contents last as long as the object, and `close` and `reopen` simulate a process restart. Every write counts as
@@ -272,7 +272,7 @@ private struct SparseFile {
       let within = position % SparseFile.blockSize
       let count = min(buffer.count - done, Int(SparseFile.blockSize - within))
       let target = UnsafeMutableRawBufferPointer(rebasing: buffer[done..<done + count])
-      // `clear` ensures that the bytes of a block beyond `size` are zero.
+      // No check against `size` is needed, because a block's bytes beyond the end of the file are always zero.
       if !overflow, case .memory(let memory) = self[position / SparseFile.blockSize] {
         target.copyMemory(from: UnsafeRawBufferPointer(start: memory + Int(within), count: count))
       } else {

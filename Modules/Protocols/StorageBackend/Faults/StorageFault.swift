@@ -29,15 +29,21 @@ public enum StorageOperationKind: UInt8, CaseIterable, Sendable, Hashable, Custo
 public struct StorageFault: Sendable, Hashable {
   /// What happens to a call that the rule picks.
   public enum Effect: Sendable, Hashable {
-    /// Throws this code without any effect, so a later sync can still make the unsynced changes durable.
+    /// Throws this code without performing the call.
+    ///
+    /// If the call is a sync, a later sync can still make the unsynced changes durable.
     case fail(StorageBackendError.Code)
-    /// Writes only the first sectors (a random number for nil, and never all), and then throws `.injected`.
+    /// Writes only the first sectors of a write, and then throws `.injected`.
+    ///
+    /// If `sectors` is nil, their number is random. The write is never applied completely.
     case tear(sectors: Int?)
     /// Reports success without any effect: a change is not applied, a sync makes nothing durable, and a read returns
     /// zeros.
     case lie
-    /// Fails a sync as Linux does: throws `.inputOutput`, and a later successful sync does *not* make the changes
-    /// durable, although reads show them; only writing them again does.
+    /// Fails a sync with `.inputOutput`, and forgets that the changes are unsynced, as Linux does.
+    ///
+    /// Reads still show the changes, but a later successful sync does *not* make them durable unless they have been
+    /// written again.
     case failAndForget
   }
 
@@ -83,7 +89,7 @@ public struct StorageFault: Sendable, Hashable {
   ) -> StorageFault {
     StorageFault(label, file: file, operation: .sync, skipping: nth - 1, times: times, effect: .fail(code))
   }
-  /// Lets syncs return without making anything durable, until the rule is removed or `times` are used up.
+  /// Lets syncs return without making anything durable, until the rule is removed or has been applied `times` times.
   public static func lieAboutSync(_ label: String, file: StorageFile?, times: Int? = nil) -> StorageFault {
     StorageFault(label, file: file, operation: .sync, times: times, effect: .lie)
   }

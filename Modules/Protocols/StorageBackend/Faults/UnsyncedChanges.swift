@@ -42,6 +42,8 @@ struct UnsyncedChanges {
   private var arena: [UInt8] = []
   private var used = 0
   /// The first `forgotten` changes were lost by a failed sync: a later sync does not make them durable.
+  ///
+  /// They remain readable until a crash, as on Linux, which marks cached pages as clean when writing them has failed.
   private var forgotten = 0
   /// The ranges that were written again and synced after the failed sync, and are therefore durable.
   private var rewritten = ByteRanges()
@@ -57,6 +59,9 @@ struct UnsyncedChanges {
 
   // MARK: recording (before the change is applied)
 
+  /// Saves the sectors that a write is about to overwrite.
+  ///
+  /// Here and below, `size` is the file's size before the change, and `blank` has the ranges that are known to be zero.
   mutating func recordWrite<Base: StorageBackend>(
     _ file: StorageFile, at offset: UInt64, length: Int, size: UInt64, blank: borrowing ByteRanges, base: Base
   ) throws(StorageBackendError) {
@@ -138,7 +143,7 @@ struct UnsyncedChanges {
 
   // MARK: crashing
 
-  /// Applies a loss of power to `base`; returns the file's size afterwards.
+  /// Applies a loss of power to `base`; returns the file's size afterwards, or nil if no change was unsynced.
   mutating func crash<Base: StorageBackend>(
     _ file: StorageFile, _ crash: StorageCrash, base: Base, using generator: inout DeterministicGenerator,
     report: inout StorageCrashReport

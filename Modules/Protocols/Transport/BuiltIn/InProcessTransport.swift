@@ -64,8 +64,8 @@ public final class InProcessTransport: Transport {
 
   /// Sets the queue through which all storage nodes flush their logs if they share one disk, or nil if they do not.
   ///
-  /// A sender may flush that queue on its own thread. With separate disks, the nodes flush their own logs, because a
-  /// sender that did so would wait for every disk although a write quorum suffices.
+  /// A sender may flush that queue on its own thread. With separate disks, each node flushes its own log instead,
+  /// because a sender that flushed them all would wait for every disk, although a write quorum suffices.
   package func share(_ flush: (any FlushLeadership)?) { sharedFlush.withLock { $0 = flush } }
   /// Calls `body`, which sends log records, and then flushes the nodes' shared queue unless another thread is doing so.
   public func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T {
@@ -95,6 +95,8 @@ public final class InProcessTransport: Transport {
   }
 
   /// Delivers all messages before it calls `endOfBurst` on any receiver.
+  ///
+  /// A receiver wakes its worker in `endOfBurst`, and that worker could otherwise preempt the remaining deliveries.
   public func send(_ messages: [Outgoing]) {
     if messages.count == 1 { return send(messages[0].bytes, to: messages[0].to) }
     let isDelivered = InProcessTransport.nested {
