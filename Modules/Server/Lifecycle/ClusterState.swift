@@ -36,7 +36,7 @@ public struct ClusterState: Equatable, Sendable {
   public var endpoints: [String: Status] = [:]
   /// Whether the servers have not loaded the current values of the parameter groups yet.
   public var isApplyingParameters = false
-  /// The times that can be restored, or nil if there are none or they were not checked recently.
+  /// The restorable window in nanoseconds since the Unix epoch, or nil if there is none or it was not checked recently.
   public var restorableTimes: ClosedRange<UInt64>?
   /// The size of the database in bytes, if it is known.
   public var dataBytes: UInt64?

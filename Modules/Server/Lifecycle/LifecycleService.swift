@@ -16,14 +16,15 @@ public final class LifecycleService: Sendable {
     public var program = SystemInfo.sibling(named: "borealis")
     /// The memory that all instances of a fixed class may use together; instance classes are scaled down to fit.
     ///
-    /// On several machines, the budget is the sum of this setting over all machines except the largest.
+    /// On several machines, the budget is the sum of this setting over all machines except the one with the highest
+    /// value, so that the instances still fit after the loss of any machine.
     public var memory = ByteCount(SystemInfo.memoryBytes / 4 * 3)
     /// A directory or `s3://bucket/prefix` for the backups of the catalog and of new clusters.
     ///
     /// The default is the folder `backups`. If the service's directory is new and the destination has a catalog, the
     /// service is rebuilt from that catalog.
     public var backupDestination: String?
-    /// The IPv4 network, of size /24 or larger, of which each new cluster gets 256 addresses.
+    /// The IPv4 network from which each new cluster gets 256 addresses; its prefix length must be at most 24.
     ///
     /// The default is a /16 network on the loopback interface that is derived from the directory's path.
     public var addresses: String?
@@ -53,7 +54,7 @@ public final class LifecycleService: Sendable {
     /// The machine's agent (`borealis serve`) must be running. The process that opens the `LifecycleService` is the
     /// leader until it calls `close()`. If that process is your own program, no process serves the RDS API meanwhile.
     public var machine: String?
-    /// The time after which the copies of a machine that does not respond are rebuilt on another one of its zone.
+    /// How long a machine may be unresponsive before its copies of volumes are rebuilt on another machine in its zone.
     public var replaceAfter = Duration.seconds(600)
 
     /// The name of the default key.
@@ -134,7 +135,7 @@ public final class LifecycleService: Sendable {
 
   /// Stops supervising the clusters, which keep running.
   public func close() async { await supervisor.stop(withClusters: false) }
-  /// Stops supervising the clusters and ends their processes; the next service starts them again.
+  /// Stops supervising the clusters and ends their processes; they start again when the service is next opened.
   public func stopClusters() async { await supervisor.stop(withClusters: true) }
 
   /// The current catalog.

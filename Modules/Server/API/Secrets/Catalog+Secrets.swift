@@ -83,15 +83,17 @@
         owner(of: stored)?.pendingPassword != pending.password
       else { return stored }
       var secret = stored
-      // `move` fails only for invalid or too many labels, and a master secret has just the three standard ones.
+      // `move` fails only for invalid or too many labels, and a master secret has only the standard labels
+      // `AWSCURRENT`, `AWSPENDING` and `AWSPREVIOUS`.
       try? secret.move(Secret.current, to: pending.id)
       try? secret.move(Secret.pending, to: nil)
       return secret
     }
     /// Requests that the master secret's current password is set in the database again after a backtrack.
     ///
-    /// The backtrack may have restored an older password. `backtrack` is its ID, which is recorded so that the request
-    /// is made only once. If it is nil, no request is made.
+    /// The backtrack may have restored an older password. `backtrack` is its ID, which is recorded so that the caller
+    /// makes the request only once. Nil means that the cluster lists no completed backtrack, and only clears the
+    /// recorded ID.
     mutating func reapplyMasterSecret(of cluster: ClusterRecord, after backtrack: String?) {
       guard var secret = managedSecret(of: cluster), let password = secret.version(labeled: Secret.current)?.password
       else { return }

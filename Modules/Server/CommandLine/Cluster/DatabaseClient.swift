@@ -29,7 +29,7 @@ struct ClientTarget {
   /// Whether results are printed as CSV.
   var isCSV = false
 
-  /// Returns nil if the endpoint has no address.
+  /// Returns nil if the endpoint has no address, or if the engine is not a server engine.
   init?(_ file: ClusterFile, in directory: String, endpoint: String) throws {
     var status: ClusterStatus?
     try ControlClient(directory: directory).ask(ControlRequest("status")) { reply in
@@ -60,7 +60,10 @@ struct ClientTarget {
 
 /// Prepares this process's standard input, which a client program inherits.
 enum ClientInput {
-  /// Returns false if the script on standard input begins with a dot command, such as `.tables`, that the client lacks.
+  /// Returns false if the client lacks one of the dot commands with which the script on standard input begins.
+  ///
+  /// Dot commands, such as `.tables`, are the commands of the built-in `SQLShell`. Only the first 4 KiB are examined,
+  /// and no input is consumed.
   ///
   /// - Parameter translates: Returns whether the client has an equivalent of a dot command.
   static func isForClient(translates: (String) -> Bool) throws -> Bool {
@@ -119,9 +122,10 @@ enum ClientInput {
     for end in ends { close(end) }
     return feed
   }
-  /// Waits for the feed after the client has exited, and returns whether the script was complete.
+  /// Waits for the feed after the client has exited, and returns whether the feed has succeeded.
   static func finish(_ feed: ForegroundProcess) -> Bool {
-    // This closes the pipe, which ends a feed whose client has not read everything.
+    // Replacing standard input closes the pipe's last read end. Otherwise the feed could block forever while it writes
+    // input that the client has not read.
     try? take(file: "/dev/null")
     return feed.wait()
   }

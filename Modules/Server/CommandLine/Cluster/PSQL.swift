@@ -83,8 +83,8 @@ struct PSQL: DatabaseClient {
           + "connect over TCP instead: \(target.line)"
       )
     }
-    // The user's settings for other servers could redirect the connection, or require an authentication method that the
-    // socket does not use.
+    // The user may have set these variables for other servers. They could redirect the connection, or require an
+    // authentication method that the socket does not use.
     for name in ["PGHOSTADDR", "PGSERVICE", "PGCHANNELBINDING", "PGREQUIREAUTH", "PGREQUIREPEER"] { unsetenv(name) }
     // The appended host and port override those of the endpoint.
     return "\(endpointTarget) host=\(ConnectionTarget.quoted(folder)) port=\(port)"
@@ -96,7 +96,7 @@ struct PSQL: DatabaseClient {
     let given = ProcessInfo.processInfo.environment["PGPASSWORD"]
     for password in [try? engine.password(), given].compactMap({ $0 }) {
       let trial = Program.inheriting(psql, [endpointTarget, "-X", "-w", "-c", ""], adding: ["PGPASSWORD=" + password])
-      // A failure means that the endpoint does not accept this password.
+      // Any failure of this trial login is treated as a rejection of the password.
       guard (try? ChildProcess.run(trial, milliseconds: 60_000, failing: SystemError.self)) != nil else { continue }
       setenv("PGPASSWORD", password, 1)
       return endpointTarget

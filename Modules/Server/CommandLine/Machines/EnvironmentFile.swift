@@ -2,7 +2,7 @@ import Foundation
 
 /// A file of variables for systemd, in which single values can be changed while everything else stays as it is.
 struct EnvironmentFile {
-  /// The lines; one that ends with a backslash is joined with the next.
+  /// The lines of the file; a line that ends with a backslash is joined with the next, unless it is a `#` comment.
   private var lines: [String] = []
 
   init(_ text: String) {
@@ -28,7 +28,7 @@ struct EnvironmentFile {
   /// All assignments as `NAME=value`, in order.
   var variables: [String] { lines.compactMap(Self.assignment).map { "\($0.name)=\($0.value)" } }
 
-  /// The value of the last assignment of a variable, which is the one that counts.
+  /// The value of the last assignment of a variable, which is the value that systemd uses.
   subscript(name: String) -> String? {
     get { lines.compactMap(Self.assignment).last { $0.name == name }?.value }
     set {

@@ -166,9 +166,10 @@ struct MachineCommand: ParsableCommand {
       (try? TCPAddress(machine.address))?.host ?? machine.address
     }
 
-    /// Returns the setup with which this machine takes over the etcd member of `leaving`, or nil if there is no member.
+    /// Returns the setup with which this machine takes over the etcd member of `leaving`, or nil if `leaving` has none.
     ///
-    /// If there is a member, it throws unless this machine is in service, is in the same zone, and is not `leaving`.
+    /// If `leaving` has an etcd member, the call throws unless this machine is in service, is in the same zone, and is
+    /// not `leaving`.
     private func etcdSuccessor(of leaving: FleetEditor.Machine, _ file: ClusterFile, _ editor: FleetEditor) throws
       -> MachineSetup?
     {

@@ -13,14 +13,15 @@ struct Invitation: Codable, Equatable {
   struct Machine: Codable, Equatable {
     var name: String
     var address: String
-    /// The zone of a machine that was added later, or nil for the first three, whose zones are named after them.
+    /// The zone of a machine that was added later, or nil for the first three, each of which has a zone with the
+    /// machine's own name.
     var zone: String?
 
     var effectiveZone: String { zone ?? name }
     func at(_ port: UInt16) -> String { TCPAddress(host: address, port: port).description }
   }
   private static let mark = "borealis-invitation "
-  /// The ports of the storage nodes, the host, and etcd's clients and members.
+  /// The ports of the storage nodes, the host, etcd's client API, and the traffic between etcd members.
   static let (node, host, etcd, etcdPeers): (UInt16, UInt16, UInt16, UInt16) = (7400, 7401, 7402, 7403)
 
   /// The file format: 3 for a service on several machines, 2 if release 0.2.0 would misread the file, and otherwise 1.
@@ -97,7 +98,7 @@ struct Invitation: Codable, Equatable {
 
   /// Sets the options that identify the machine and the cluster, and adds defaults for those that are missing.
   ///
-  /// Everything else in the file is the operator's, and stays as it is.
+  /// `file` is the machine's systemd environment file. Everything else in it is the operator's, and stays as it is.
   func apply(to file: inout EnvironmentFile, in folder: String, etcdData data: String, hasRevocations: Bool) {
     defer { applyEtcd(to: &file, in: folder, data: data, hasRevocations: hasRevocations) }
     guard isService != true else {
@@ -128,7 +129,7 @@ struct Invitation: Codable, Equatable {
   private func applyEtcd(to file: inout EnvironmentFile, in folder: String, data: String, hasRevocations: Bool) {
     let (bundle, authority) = (folder + "/bundle.pem", folder + "/authority.crt")
     let revocations = hasRevocations ? folder + "/revoked.crl" : nil
-    // etcd can listen only on IP addresses, so a machine with a host name listens on all of them.
+    // etcd can listen only on IP addresses, so a machine with a host name listens on all of its addresses.
     let bound = Machine(
       name: "", address: own.address.contains { $0.isLetter } && !own.address.contains(":") ? "0.0.0.0" : own.address)
     let fixed: KeyValuePairs<String, String?> = [

@@ -7,7 +7,7 @@ import Foundation
 
 /// A step of replacing a certificate authority while the cluster runs.
 enum RotationStep: String, CaseIterable, ExpressibleByArgument {
-  /// A new authority is created, and trusted in addition.
+  /// A new authority is created, and is trusted in addition to the old one.
   case start
   /// The new authority signs the certificates.
   case `switch`
@@ -18,7 +18,7 @@ enum RotationStep: String, CaseIterable, ExpressibleByArgument {
 /// The directory of `borealis certs`, with the certificate authority, the bundles, and a record of what was issued.
 ///
 /// Each bundle belongs to a holder, which is a machine, a host or an application. The record is saved before the files
-/// that depend on it, so repeating an interrupted command completes it.
+/// that depend on it, so an interrupted command can be completed by running it again.
 struct KeyDirectory {
   enum Role: String, Codable { case machine, host, application }
   struct Issued: Codable {
@@ -31,7 +31,8 @@ struct KeyDirectory {
   /// The file `certificates.json`.
   struct Record: Codable {
     var format = 1
-    /// The description of the cluster, as the invitation of any of its machines.
+    /// The description of the cluster, from which `publish` makes each machine's invitation by adding the machine's
+    /// name.
     var cluster: Invitation?
     /// Every certificate, including those that a renewal has replaced and that are still valid.
     var issued: [Issued] = []
@@ -47,7 +48,9 @@ struct KeyDirectory {
   private var previous: String { path + "/authority.previous.pem" }
   func file(of name: String) -> String { "\(path)/\(name).pem" }
 
-  /// Reads the record, and adds to it any unlisted bundles in the directory, such as those from release 0.2.0.
+  /// Reads the record, and adds the directory's bundles that a trusted authority has signed but the record lacks.
+  ///
+  /// Bundles that release 0.2.0 created are an example.
   init(_ path: String) throws {
     self.path = path
     if Files.exists(recordFile) {
@@ -162,6 +165,7 @@ struct KeyDirectory {
     let lists =
       try revoked.isEmpty ? [] : authorities.map { try ClusterAuthority(at: $0.path).revocationList(of: revoked) }
     if let known = invitation {
+      // Format 3 marks a service on several machines, and format 2 a file that release 0.2.0 would misread.
       let isPlain = known.serverNames == nil && known.key == nil && known.machines.allSatisfy { $0.zone == nil }
       invitation?.format = known.isService == true ? 3 : isPlain && lists.isEmpty && authorities.count == 1 ? 1 : 2
     }

@@ -30,7 +30,7 @@ struct LocalEtcdMember {
       (0..<2).contains { _ in (try? member.members()) != nil }
     }
 
-    /// Makes this machine a member in place of the one on `former`, which may be this machine itself.
+    /// Makes this machine a member in place of the member on the machine `former`, which may be this machine itself.
     ///
     /// Nothing changes if this machine already has a working member. Otherwise the old member is removed and a new one
     /// is added, as etcd requires after a loss of data. That also replaces a partly created member, so the call can be
@@ -100,7 +100,10 @@ struct LocalEtcdMember {
       }
     }
 
-    /// Repeats a step, because etcd refuses changes until its members have been connected for five seconds.
+    /// Repeats a step that fails with an error from etcd, for up to `time`.
+    ///
+    /// Such errors are expected, because etcd refuses membership changes until its members have been connected for five
+    /// seconds.
     private func retrying<T>(_ purpose: String, for time: Duration = .seconds(60), _ step: () throws -> T) throws -> T {
       let deadline = ContinuousClock.now + time
       while true {

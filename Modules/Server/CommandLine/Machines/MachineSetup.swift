@@ -68,6 +68,8 @@ struct MachineSetup {
       _ = try TCPTransport(TCPOptions(cluster: cluster, security: .mutualTLS(bundle: trial)))
     } catch { throw ControlError("the keys in \(path) cannot be used: \(error.detail)") }
     let (certificates, lists) = (Certificate.all(in: text), PEM.blocks("X509 CRL", in: text))
+    // A complete bundle has one private key, the machine's certificate, at least one authority's certificate, and any
+    // revocation lists.
     guard certificates.count > 1,
       text.split(separator: "\n").count(where: { $0.hasPrefix("-----BEGIN ") })
         == 1 + certificates.count + lists.count
@@ -93,8 +95,8 @@ struct MachineSetup {
       try Files.write("", to: noEtcdMark, mode: 0o644)
     }
     try Files.write(authorities, to: folder + "/authority.crt", mode: 0o644)
-    // etcd reads only one revocation list. The first suffices, because each authority's list has all revoked
-    // certificates.
+    // A bundle can have several authorities, each with a revocation list, but etcd reads only one list. The first
+    // suffices, because every list names all revoked certificates.
     if let list = lists.first { try Files.write(list, to: folder + "/revoked.crl", mode: 0o644) }
     try Files.move(trial, to: bundle)
     var file = environment
@@ -155,7 +157,9 @@ struct MachineSetup {
       failing: SystemError.self)
     return true
   }
-  /// Throws if the disk that used to hold a data directory is not mounted, so that its data is not taken for lost.
+  /// Throws if the disk that used to hold a data directory is not mounted.
+  ///
+  /// The directory would then look empty, and the caller would wrongly treat its data as lost.
   func checkMount(of directory: String) throws(ControlError) {
     let record = "\(prefix)/etc/borealis/mounts.d/\(directory.split(separator: "/").last ?? "root")"
     if Files.exists(record), let problem = MountGuard(directory, record: record).problem() {

@@ -10,7 +10,7 @@ package struct BlueGreenRecord: Codable, Equatable, Sendable {
     case following
     /// A switch was requested, and blue is still production.
     case switching
-    /// Green is production, and does not accept clients at its new addresses yet.
+    /// Green is production, but does not yet accept clients at the addresses that it takes over from blue.
     case moving
     case switched
     /// The replication to green could not be set up.

@@ -25,9 +25,10 @@ public struct Catalog: Codable, Equatable, Sendable {
   var keys: [String: String]?
   /// The references to replaced keys, which old backups may still need.
   var formerKeys: [String]?
-  /// The random label that makes the service's DNS names unique, or nil if it has never run with `--hosts-file`.
+  /// The random label that makes the service's DNS names unique, or nil if the service has never run with
+  /// `--hosts-file`.
   var nameLabel: String?
-  /// The pattern of the DNS names, or nil for the form of RDS.
+  /// The pattern of the endpoints' DNS names, or nil if they have the same form as in Amazon RDS.
   var nameTemplate: String?
   /// The backups of deleted clusters that still exist.
   var retainedBackups: [RetainedBackup] = []
@@ -78,6 +79,8 @@ struct RetainedBackup: Codable, Equatable, Sendable {
 
 extension Catalog {
   /// Requests that a master password is set in the database again, unless another password is pending.
+  ///
+  /// This is needed after a backtrack, which can revert the database's password along with the data.
   package mutating func reapply(password: String, toCluster id: String) {
     update(cluster: id) {
       if $0.pendingPassword == nil { ($0.pendingPassword, $0.pendingOverlapSeconds) = (password, nil) }

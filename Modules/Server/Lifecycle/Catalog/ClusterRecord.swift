@@ -26,7 +26,9 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
     var backupLocation: String
     /// The point to restore; a snapshot is named by its resource ID.
     var point: PointInTime
-    /// Whether all pages are copied in the background; a clone keeps reading them from the backup.
+    /// Whether all pages are copied from the backup in the background.
+    ///
+    /// It is false for a clone, which keeps reading its unchanged pages from the backup.
     var isCopied: Bool
   }
   /// How far the creation of the database has come.
@@ -68,13 +70,13 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   public internal(set) var port: UInt16
   /// The location of the cluster's own backup.
   let backupLocation: String
-  /// The location of the volume in Ceph, or nil if it is in the cluster's directory.
+  /// The location of the volume in Ceph, or nil if the cluster does not use Ceph.
   var storage: String?
   /// The name of the master user.
   public internal(set) var masterUsername: String
   /// The name of the database that is created with the cluster.
   public internal(set) var databaseName: String?
-  /// A password of the master user that the database does not have yet.
+  /// A new password of the master user, which has been requested but not yet set in the database.
   package internal(set) var pendingPassword: String?
   /// For how long the previous password stays valid after `pendingPassword` has been set, in seconds.
   var pendingOverlapSeconds: Int?
@@ -131,13 +133,15 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   var commands: [ClusterCommand] = []
   /// The settings for replication between Regions, which are kept even after the cluster has left its global cluster.
   var replication: RegionReplication?
-  /// Why the cluster could not be created.
+  /// Why the cluster has failed and is no longer started, for example because its restore has failed.
   var failure: String?
   /// Whether the directory was lost, and the cluster has not yet run on the data of its backup; nil for no.
   var isRecovering: Bool?
   /// Whether the last attempts to start the cluster have failed, or it was stopped for being unresponsive; nil for no.
   var cannotStart: Bool?
-  /// The machines that store and run the cluster, or nil unless it has a volume in a service on several machines.
+  /// The machines that store and run the cluster, in a service on several machines.
+  ///
+  /// It is nil in any other service, and while the cluster has no volume.
   var placement: ClusterPlacement?
 
   /// The backup from which the cluster is created, or nil if it starts empty or copies a primary cluster.
@@ -216,7 +220,7 @@ public struct BacktrackRecord: Codable, Equatable, Sendable {
   public let id: String
   /// The time of the request.
   public let created: UInt64
-  /// The time to which the cluster is rewound.
+  /// The time whose state the cluster is to have after the backtrack.
   public let target: UInt64
   /// The progress.
   public internal(set) var status = Status.pending

@@ -43,7 +43,9 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
     /// Whether the storage nodes verify all data at full speed.
     let isScrub: Bool
   }
-  /// The name of the placeholder instance that acts as the writer while a cluster without instances has to run.
+  /// The name of the placeholder instance that acts as the writer of a cluster without instances.
+  ///
+  /// It is used while such a cluster has to run, as it does for maintenance.
   static let storageInstance = "storage"
 
   /// The name of the volume, which changes when a lost cluster is restored from its backup.
@@ -68,9 +70,9 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
   var activity = Activity.stopped
   var isPaused = false
   var maintenance: Maintenance?
-  /// Whether a copy may be missing or outdated.
+  /// Whether one of the machines' copies of the volume may be missing or outdated.
   var isDegraded = false
-  /// The time of the last complete scrub.
+  /// The time of the last complete scrub, or initially of the placement, in nanoseconds since the Unix epoch.
   var scrubbed: UInt64
   /// The earliest time of the next maintenance, after one has failed.
   var notBefore: UInt64?
@@ -81,7 +83,7 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
   ///
   /// It is nil whenever the backup may lack commits.
   var end: UInt64? = 0
-  /// The restorable times when the cluster stopped.
+  /// The restorable window at the time when the cluster stopped.
   var restorable: ClosedRange<UInt64>?
 }
 

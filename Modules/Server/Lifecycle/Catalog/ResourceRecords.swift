@@ -25,9 +25,10 @@ public struct SnapshotRecord: Codable, Equatable, Sendable {
 
   /// The resource ID of the snapshot of which this is a copy.
   var original: String?
-  /// The identifier of the backup history that has the snapshot, once it is available.
+  /// The identifier of the backup history that contains the snapshot, or nil until the snapshot is available.
   var history: String?
-  /// Whether the cluster had no database yet, so that a restore creates an empty one from `source`.
+  /// Whether the cluster had no database yet, so that a restore creates an empty database with the settings of
+  /// `source`.
   var isEmpty = false
   /// The backup of the primary cluster, which has the snapshot if `source` was a secondary cluster.
   var primaryBackup: BackupReference?

@@ -13,9 +13,12 @@ final class ClusterViews: Sendable {
     var file: ClusterFile?
     var backup: [String?] = []
     var tunnel: ControlTunnel?
-    /// The host whose logs are at the top of the directory; those of the other hosts are in `hosts/NAME`.
+    /// The host whose logs are copied to the directory itself, normally the writer's host.
+    ///
+    /// The logs of the other hosts are copied to `hosts/NAME`.
     var mirrored: String?
-    /// The version of each copied file, by host and path, with which a machine recognizes unchanged files.
+    /// The version of each copied file, by host and path, which is sent to the machine so that it omits unchanged
+    /// files.
     var stamps: [String: [String: String]] = [:]
     var mirroredAt: ContinuousClock.Instant?
     /// The time since which the cluster has not responded although it should be running.
@@ -86,7 +89,8 @@ final class ClusterViews: Sendable {
   func observe(_ id: String) -> ClusterObservation {
     guard let record = store.current.cluster(id: id) else { return ClusterObservation(process: .changing) }
     var seen = ClusterObservation(withoutProcess: record)
-    // If the directory or its control socket cannot be created, the cluster is reported as unresponsive below.
+    // An error is ignored. Without the directory or its control socket, no status can be read below, so the cluster is
+    // eventually reported as unresponsive.
     try? update(id)
     if let host = leadHost(of: id), record.placement?.activity == .running,
       case .description(let file, let network)? = try? fleet.reports.ask(host.machine, .describe(host: host.name))
@@ -96,7 +100,8 @@ final class ClusterViews: Sendable {
       seen.network = network
     }
     if var status = seen.status {
-      // While an instance moves, two hosts report it. The first entry is kept, because the writer is listed first.
+      // While an instance moves to another machine, two hosts report it. The status lists the writer first, so keeping
+      // the first entry of each name never drops the writer.
       var names: Set<String> = []
       status.instances.removeAll { !names.insert($0.identifier).inserted }
       seen.process = .running(status)

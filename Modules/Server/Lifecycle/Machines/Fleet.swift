@@ -35,7 +35,7 @@ final class Fleet: Sendable {
   let changed = ThreadSignal()
   /// Answers an HTTP request that a machine has received.
   let onHTTP = Callback<@Sendable (Data) async -> Data>()
-  /// Called once when another process has become the leader, or etcd cannot be reached.
+  /// Called once if the lease is lost, because another process has become the leader or etcd cannot be reached.
   let onLoss = Callback<@Sendable () -> Void>()
   private let lease: LeaderLease
   private let namedVersion: String?
@@ -132,8 +132,8 @@ final class Fleet: Sendable {
       files["catalog.json"] =
         catalog ?? old?.files["catalog.json"] ?? Files.text(of: directory + "/catalog.json", bytesMax: 1 << 30)
       guard files != old?.files else { return }
-      // The new version must also exceed the version that etcd names. The named version can be above that of `old` if
-      // its replica was lost and the catalog came from the backup.
+      // The new version must also exceed `namedVersion`, which etcd named when this process became the leader. That
+      // version can be above `old.version` if the replica that it names was lost and the catalog came from the backup.
       let last = max(old?.version ?? "", namedVersion ?? "")
       let number = (UInt64(last.prefix(16), radix: 16) ?? 0) + 1
       let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)
@@ -153,6 +153,7 @@ final class Fleet: Sendable {
     -> [String: String]
   {
     var files: [String: String] = [:]
+    // `dropLast` leaves out `catalog.json`.
     for name in ServiceReplica.fileNames.dropLast() {
       do { files[name] = try Files.textIfPresent(of: "\(directory)/\(name)") } catch {
         guard let previous else { throw LifecycleError(.unavailable, nil, "\(error)") }

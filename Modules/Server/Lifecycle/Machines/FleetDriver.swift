@@ -33,6 +33,7 @@ struct FleetDriver: Sendable {
   }
 
   private func round() throws {
+    // A machine reports the access keys only if an operator has edited them there. The leader adopts that edit.
     if let edited = fleet.reports.recent().compactMap(\.report.credentials).first {
       try Files.write(edited, to: fleet.directory + "/credentials", mode: 0o600)
     }
@@ -89,7 +90,7 @@ struct FleetDriver: Sendable {
     return view
   }
 
-  /// Posts each problem of the machines once.
+  /// Posts an event for each problem that is new since the previous call; `own` lists the problems of the leader.
   private func report(_ own: [String]) {
     let catalog = supervisor.store.current
     let problems = own + status(of: catalog, countsClusters: false).machines.flatMap(\.problems)
@@ -158,8 +159,8 @@ struct FleetDriver: Sendable {
 
   /// Sends one machine its orders and new events, until this process stops leading.
   ///
-  /// It also sends the catalog replica to an agent that has an older one, but only once per agent process, because
-  /// `Fleet.publish` distributes each new replica. A failed send of orders or of the replica is retried within a
+  /// It also sends the catalog replica to an agent that has an older one. Once per agent process is enough, because
+  /// `Fleet.publish` distributes all later replicas. A failed send of orders or of the replica is retried within a
   /// second. Events are not retried, because they are only informational.
   private func send(to name: String, _ signal: ThreadSignal) {
     var sent: (peer: PeerID?, orders: String?, replica: String?)

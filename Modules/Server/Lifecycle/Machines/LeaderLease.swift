@@ -26,11 +26,14 @@ final class LeaderLease: Sendable {
       revision = old?.revision
     }
   }
-  /// The environment variable in which an agent passes the expired value of the key to the leader that it starts.
+  /// The environment variable in which an agent passes the key's value to a new leader process that it starts.
+  ///
+  /// This is the value that the agent has seen expire. The new leader passes it to `acquire(ifStill:)`, so that it does
+  /// not take a lease that has been renewed or taken over since.
   static let expectationVariable = "BOREALIS_EXPIRED_LEASE"
   /// The time without a renewal after which another machine takes over.
   static let duration = Duration.seconds(3)
-  /// The time for which a leader tries to reach etcd before it gives up.
+  /// The time for which `renew` tries to reach etcd before it treats the lease as lost.
   private static let renewalTimeout = Duration.seconds(5)
 
   private let store: any ClusterStore
@@ -80,7 +83,9 @@ final class LeaderLease: Sendable {
       record.version = version ?? record.version
       record.revision = revision ?? record.revision
       let (new, deadline) = (StoredJSON.encode(record), ContinuousClock.now + Self.renewalTimeout)
-      // A swap whose reply was lost may have happened, so each failure is followed by a read.
+      // A swap whose reply was lost may have happened, so each failure is followed by a read. The swap is retried
+      // unless the key names another process or the deadline has passed. A missing key, as after a reset of etcd, is
+      // recreated.
       while (try? store.replace(key, expecting: expected, with: new)) != true {
         let found = try? read()
         if found == new { break }

@@ -9,7 +9,7 @@ package struct MachineIdentity: Codable, Equatable, Sendable {
     package let address: String
     /// The zone: `a`, `b` or `c`.
     package let zone: String
-    /// Whether the machine is one of the first three, which start etcd.
+    /// Whether the machine is one of the service's first three machines, which form the initial etcd cluster.
     package let isFounder: Bool
 
     package init(name: String, address: String, zone: String, isFounder: Bool) {

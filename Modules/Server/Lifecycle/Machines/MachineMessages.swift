@@ -11,8 +11,10 @@ struct MachineOrders: Codable, Equatable, Sendable {
     let port: UInt16
     /// Whether the volume is being created, so that missing data is not a loss.
     let isNew: Bool
-    /// The addresses of the volume's other machines, if this one is to take over the copies of its zone.
+    /// The addresses of the volume's other machines if this machine must rebuild its zone's copies of the volume, or
+    /// else nil.
     let rebuildFrom: [String]?
+    /// Whether the storage nodes must verify all their data at full speed.
     let isScrub: Bool
   }
   struct Host: Codable, Equatable, Sendable {
@@ -24,7 +26,8 @@ struct MachineOrders: Codable, Equatable, Sendable {
     var addresses: ManagedNetwork?
     /// Whether the database already has a superuser password, so that a new host must not generate one.
     var keepsPassword = false
-    /// Whether the machine must keep reporting the host after it has stopped, with `wasKilled` and `backup`.
+    /// Whether the machine must keep reporting the host after it has stopped, so that the leader learns `wasKilled` and
+    /// `backup` of its `MachineReport.Host`.
     var reportsEnd = false
   }
   /// An address on which the gateway listens.
@@ -76,7 +79,7 @@ struct MachineReport: Codable, Equatable, Sendable {
   }
   enum Volume: Codable, Equatable, Sendable {
     case open, missing
-    /// The machine has taken over all copies of its zone from other machines.
+    /// The machine has finished the rebuild that was ordered with `rebuildFrom`.
     case complete
     case failed(String)
   }
@@ -89,7 +92,7 @@ struct MachineReport: Codable, Equatable, Sendable {
   var totalBytes: UInt64?
   var isStopping = false
   var runsEtcd = false
-  /// The addresses of the machines that this one knows.
+  /// The addresses of the machines that the reporting machine knows.
   var peers: [String] = []
   /// The highest leader term that the machine has seen; this number increases with each new leader of the service.
   var term: UInt64 = 0
@@ -158,7 +161,9 @@ enum MachineRequest: Codable, Sendable {
   case control(host: String, line: String)
   case describe(host: String)
   case sample(host: String)
-  /// Asks for those log and metrics files of a host whose sizes or modification times differ from `known`.
+  /// Asks for a host's logs, metrics, secrets and similar files, if they have changed.
+  ///
+  /// `known` has the `stamp` (inode, size and modification time) of each file that the leader already has.
   case files(host: String, known: [String: String])
   // Any machine accepts these requests, and forwards them to the leader.
   case http(Data)

@@ -10,7 +10,7 @@ final class MachineReports: Sendable {
     let peer: PeerID
     let report: MachineReport
     let time: ContinuousClock.Instant
-    /// Since when the machine has reported without a gap.
+    /// The time since which reports have arrived from `peer` at intervals shorter than `FleetView.hostTimeout`.
     let since: ContinuousClock.Instant
     var silence: Duration { .now - time }
   }
@@ -37,7 +37,9 @@ final class MachineReports: Sendable {
   func recent(_ age: Duration = FleetView.hostTimeout) -> [Received] {
     all.values.filter { $0.silence < age }.sorted { $0.report.machine.name < $1.report.machine.name }
   }
-  /// The client addresses of the etcd members.
+  /// The client addresses of the etcd members, one for each zone.
+  ///
+  /// A zone in which no machine has recently reported that it runs etcd uses its first machine in `identity.members`.
   var etcdEndpoints: [String] {
     let running = recent().map(\.report).filter(\.runsEtcd).map(\.machine)
     let zones = ["a", "b", "c"].compactMap { zone in (running + identity.members).first { $0.zone == zone } }
@@ -57,7 +59,7 @@ final class MachineReports: Sendable {
     if old != report { onChange.current?(old, report) }
   }
 
-  /// Sends a request to a machine, and returns its reply unless that is a refusal; blocks.
+  /// Sends a request to a machine and returns its reply, or throws if the machine refuses or does not respond; blocks.
   @discardableResult
   func ask(_ machine: String, _ request: MachineRequest) throws(LifecycleError) -> MachineReply {
     let reply: MachineReply? = all[machine].flatMap { received in

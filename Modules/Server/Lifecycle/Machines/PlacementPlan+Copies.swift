@@ -44,6 +44,7 @@ extension PlacementPlan {
     if maintenance.isScrub {
       let elapsed = view.now - min(view.now, maintenance.began)
       guard elapsed < Self.scrubTimeMax else { return postponeMaintenance(&placement) }
+      // The maintenance ends once every node has finished a scrub since the maintenance began.
       guard let age = copies.scrubAge, age.nanoseconds < elapsed else { return }
       placement.scrubbed = view.now
     }

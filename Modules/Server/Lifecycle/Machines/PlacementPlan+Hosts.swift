@@ -4,7 +4,7 @@ import BorealisClusterDirectory
 extension PlacementPlan {
   mutating func placeHosts(of cluster: ClusterRecord, _ placement: inout ClusterPlacement) {
     var wanted = cluster.instances.filter { !$0.isDeleting }.map { (id: $0.id, zone: $0.zone) }
-    // The other instances get no host until the first instance has created the database, which they need.
+    // Only the first instance gets a host until it has created the database, without which the others cannot start.
     if cluster.phase != .created { wanted = Array(wanted.prefix(1)) }
     switch placement.activity {
     case .stopping: return noteEnd(&placement)
@@ -61,9 +61,9 @@ extension PlacementPlan {
       view.report(of: machine.name)?.isStopping != true
     else { return false }
     guard !isWriter else { return true }
-    // A reader leaves a machine that it shares with another instance, once another machine has been up for a minute in
-    // a zone in which the cluster has no host. The reader stays if users have requested its current zone for at least
-    // as many instances as run there.
+    // A reader leaves a machine that it shares with another instance, if a zone without a host of this cluster has a
+    // machine that has been up for a minute. Only the last reader of the shared machine leaves. It stays if its current
+    // zone runs no more of the cluster's instances than users have requested there.
     guard placement.hosts.count(where: { $0.machine == host.machine }) > 1,
       placement.hosts.last(where: { $0.machine == host.machine && view.report(of: $0)?.ports?.writer == nil }) == host
     else { return true }
@@ -80,8 +80,9 @@ extension PlacementPlan {
 
   /// Chooses the machine for a new host of an instance that was requested in `zone`.
   ///
-  /// The first choice is a machine in that zone that runs no other host of the cluster. The next criteria are the
-  /// fewest hosts of the cluster, and then the fewest running hosts of all clusters relative to the machine's memory.
+  /// The first choice is a machine in that zone that runs fewer hosts of the cluster than were requested in the zone.
+  /// The next criteria are the fewest hosts of the cluster, and then the fewest running hosts of all clusters relative
+  /// to the machine's memory.
   private func best(of candidates: [MachineRecord], zone: String, besides hosts: [ClusterPlacement.Host])
     -> MachineRecord?
   {

@@ -5,7 +5,7 @@ struct FleetView: Sendable {
   struct Machine: Sendable {
     /// The last report, or nil if this leader has had none.
     var report: MachineReport?
-    /// The time since that report, or since the leader began.
+    /// The time since that report, or since this process became the leader if there is no report.
     var silence: Duration
     /// For how long the machine has reported without a gap.
     var uptime = Duration.zero
@@ -23,11 +23,11 @@ struct FleetView: Sendable {
   var now: UInt64
   /// The machines in the catalog and those that have reported, by name.
   var machines: [String: Machine] = [:]
-  /// The time since the last client of each running cluster, by its network.
+  /// The time since each running cluster last had a client, keyed by its cluster network.
   var idleTimes: [String: Duration] = [:]
   /// The networks of the clusters that have had a writer in the last 20 seconds.
   var recentWriters: Set<String> = []
-  /// The copies of the running clusters, by resource ID.
+  /// The state of the copies of each running cluster's volume, keyed by the cluster's resource ID.
   var copies: [String: Copies] = [:]
 
   func isLost(_ machine: String) -> Bool { machines[machine].map { $0.silence >= Self.hostTimeout } ?? true }
@@ -69,7 +69,8 @@ struct PlacementPlan {
     let departing = catalog.machines.filter(isDeparting).map(\.name)
     let isSettled = departing.isEmpty && catalog.machines.allSatisfy { $0.state != .draining }
     for index in catalog.clusters.indices {
-      // Most clusters of a large service are stopped and need nothing.
+      // Skip a stopped cluster unless a client wants it or a machine's instances or copies must move. This saves time
+      // in a large service, where most clusters are stopped.
       let isStopped = catalog.clusters[index].placement?.activity == .stopped
       if isStopped, isSettled, !used.contains(catalog.clusters[index].network) { continue }
       let cluster = catalog.clusters[index]
@@ -101,6 +102,7 @@ struct PlacementPlan {
   private mutating func registerMachines() {
     for report in view.machines.keys.sorted().compactMap(view.report(of:)) {
       let (own, known) = (report.machine, catalog.machine(report.machine.name))
+      // A machine that has been removed joins as a new machine if it reports a different disk.
       guard let known, known.state != .removed || known.disk == report.disk else {
         catalog.machines.removeAll { $0.name == own.name }
         catalog.machines.append(
@@ -123,7 +125,10 @@ struct PlacementPlan {
     }
   }
 
-  /// Gives each zone one etcd member, and moves it only while the other two work.
+  /// Assigns one etcd member to a machine of each zone.
+  ///
+  /// A member moves to another machine only while the members of the other two zones run, so that etcd keeps its
+  /// majority.
   private mutating func assignEtcdMembers() {
     for zone in ["a", "b", "c"] {
       let machines = catalog.machines.filter { $0.zone == zone }

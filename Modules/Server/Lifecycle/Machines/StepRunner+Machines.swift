@@ -7,7 +7,7 @@ import BorealisSystem
 // The reconciliation steps that differ in a service on several machines. They change the cluster's placement in the
 // catalog, and the agents then start and stop the processes.
 extension StepRunner {
-  /// Carries out a step, or returns false if it is the same as on one machine.
+  /// Carries out a step, or returns false if the caller must carry it out as in a service on one machine.
   func runOnMachines(_ step: ClusterStep, _ driver: FleetDriver, _ views: ClusterViews) throws -> Bool {
     switch step {
     case .prepare:
@@ -19,8 +19,9 @@ extension StepRunner {
     case .start: try startHosts(views)
     case .stop, .kill: try stopHosts(driver)
     case .setSettings where !plan.hasOtherAccess:
-      // The current reader scaling is passed back unchanged, because hosts receive changes of that setting with their
-      // machine's orders instead.
+      // The request repeats the reader scaling that the cluster already has, because hosts receive changes of that
+      // setting with their machine's orders instead. A change of the allow-list or the IAM credentials
+      // (`hasOtherAccess`) is made as on one machine.
       try process.perform(
         ManagedOperation.settings(
           readerScaling: plan.seen.file?.readerScaling, backupDays: record.backupRetentionDays,
@@ -95,8 +96,9 @@ extension StepRunner {
       _ = try? ControlClient(directory: directory).ask(ControlRequest(.archive), within: 30)
     }
     let status = plan.seen.status == nil ? nil : ClusterObservation(process: process.observe()).status
-    // Wait until the gateways know of the pause, because from then on they make new clients wait. A client that has
-    // connected earlier makes `isUsed` true, in which case the cluster is not stopped.
+    // If the hosts stop because the idle cluster pauses, first wait until the gateways know of the pause, because from
+    // then on they make new clients wait. A client that has connected earlier makes `isUsed` true, in which case the
+    // cluster does not pause.
     if target.isPaused, !waitUntil(seconds: 10, { driver.areOrdersInEffect }) { return }
     let isUsed = driver.fleet.reports.recent().contains { $0.report.used.contains(record.network) }
     try supervisor.change { catalog in

@@ -63,8 +63,9 @@ final class CatalogStore: Sendable {
   {
     let folder = SecretFolder(layout.path)
     var local: Catalog?
-    // `prepare` encrypts the directory's files with the key in `options`. If there is no catalog yet, it is called only
-    // after that key has decrypted the catalog's backup, so that no file is encrypted with a wrong key.
+    // `prepare` encrypts the directory's files with the key in `options`. If there is no local catalog, `prepare` is
+    // called only after that key has decrypted any backup of the catalog, so that no file is encrypted with a wrong
+    // key.
     if Files.exists(path) {
       try layout.prepare(options)
       guard let text = try folder.text(of: path, bytesMax: 1 << 30) else {
@@ -124,7 +125,8 @@ final class CatalogStore: Sendable {
         throw LifecycleError(.unavailable, nil, "The request could not be stored, so nothing was changed: \(error)")
       }
       backup.update(after)
-      // If the DNS names cannot be written, `Supervisor` reports that and tries again.
+      // `hosts` lists the endpoints' names in a file like `/etc/hosts`. If that file cannot be written, `Supervisor`
+      // reports that and tries again.
       hosts?.update(after)
       catalog.withLock { [after] in $0 = after }
       return value

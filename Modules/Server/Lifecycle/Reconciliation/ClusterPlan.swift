@@ -26,7 +26,7 @@ enum ClusterStep: Equatable, Sendable {
   case setNames
   case rotateKey
   case setProxy
-  /// Records the version that runs, after a backtrack or a restore has undone a major upgrade.
+  /// Records the running engine version in the catalog, after a backtrack or a restore has undone a major upgrade.
   case recordVersion(String)
   case addInstance(InstanceRecord)
   case modifyInstance(InstanceRecord, needsReboot: Bool)
@@ -41,6 +41,7 @@ enum ClusterStep: Equatable, Sendable {
   case snapshot(String)
   /// Takes a blue/green deployment to its next phase.
   case advance(BlueGreenRecord)
+  /// Ends the cluster's part in a blue/green deployment that no longer replicates or no longer exists.
   case leaveDeployment
   case perform(ClusterCommand)
   /// Fails a queued command, such as a reboot, because the cluster is not meant to run.
@@ -90,11 +91,14 @@ struct ClusterPlan {
     if case .promote = command { return target.staysUp }
     return target.shouldRun || command == .detach
   }
+  /// Whether the cluster's next command removes it from its global cluster.
   private var isLeaving: Bool { record.commands.first == .detach }
+  /// Whether the cluster has to run for a repair or a scrub of its volume.
   private var isMaintained: Bool { record.placement?.maintenance != nil && record.deletion == nil }
   var needsRecovery: Bool { seen.isLost && record.phase != .new && record.deletion == nil && record.failure == nil }
 
-  /// Whether the cluster has to run, either for clients or temporarily, for example for a snapshot or a repair.
+  /// Whether the cluster has to run, either for clients or replication (`staysUp`), or temporarily, for example for a
+  /// snapshot or a repair.
   private var needsProcess: Bool {
     // A secondary cluster that is leaving its global cluster need not run if its first copy of the primary is
     // unfinished and the primary is down, because the copy could not finish.
@@ -119,7 +123,8 @@ struct ClusterPlan {
       // A killed cluster starts once even if it is not needed, to remove its stale mounts and archive its last commits.
       steps.append(.start)
     }
-    // The remaining steps do not wait for a start that is failing, so that such a cluster can still be deleted.
+    // The following steps wait for the step chosen above, unless such a step is failing. A cluster that cannot start
+    // can therefore still be deleted.
     let isSettled = steps.isEmpty || isStartFailing
     if isSettled, !(needsProcess && !isStartFailing) { steps += dependencies.snapshots.map(ClusterStep.snapshot) }
     if isSettled {
@@ -139,8 +144,9 @@ struct ClusterPlan {
       return (isReady ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
     }
     let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
-    // After a blue/green switch, leaving the deployment makes the cluster writable. That must precede the restart at
-    // its new addresses, where clients expect to write.
+    // After a blue/green switch, leaving the deployment makes the cluster writable. The switch also gives it the
+    // production addresses, which take effect at a restart. It must leave before that restart, because clients of those
+    // addresses expect to write.
     if needsProcess, hasToLeaveDeployment, !seen.failing.contains(.deployment) { return [.leaveDeployment] }
     guard needsProcess, !needsRestart else { return snapshots.isEmpty ? [.stop] : snapshots }
     var steps = record.isRecovering == true ? [ClusterStep.confirmRecovery] : []
@@ -180,8 +186,8 @@ struct ClusterPlan {
         return record.placement == nil ? .addInstance(instance) : nil
       }
       guard !isModified(instance) else {
-        // A server reads its memory settings only when it starts, so a new size needs a reboot, unless both the old and
-        // the new size are serverless ranges.
+        // A new size causes a reboot, because a server reads its memory settings only when it starts. A change from one
+        // serverless range to another is made without a reboot, so those settings stay until the next start.
         let size = target.size(of: instance)
         let isRange = [size, found.size].allSatisfy { $0.hasPrefix("serverless") }
         return .modifyInstance(instance, needsReboot: size != found.size && !isRange)
@@ -192,6 +198,7 @@ struct ClusterPlan {
     let unwanted = status.instances.filter { found in
       record.placement == nil && found.isScaled != true && !wanted.contains { $0.id == found.identifier }
     }
+    // The writer, or the last instance, is removed only when an instance that will remain accepts clients.
     let removable = unwanted.filter { $0.role != "writer" && status.instances.count > 1 || hasSuccessor }
     let gone = record.instances.filter { $0.isDeleting && seen.instance($0.id) == nil }
     return (
@@ -205,7 +212,7 @@ struct ClusterPlan {
     return unwanted.map { .removeEndpoint($0.name) } + record.endpoints.compactMap { step(for: $0, status) }
   }
 
-  // MARK: Differences, which also determine the reported state
+  // MARK: Differences from the target, which also determine the status that the API reports
 
   /// Whether the target differs in a setting that the process reads only when it starts.
   var needsRestart: Bool {

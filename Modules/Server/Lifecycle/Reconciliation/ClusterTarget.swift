@@ -20,7 +20,7 @@ struct ClusterTarget: Equatable, Sendable {
   ///
   /// Such a cluster has to run for replication even if it has no instances.
   let isReplicating: Bool
-  /// Whether the cluster is paused with all its processes ended, which happens only on several machines.
+  /// Whether the cluster is paused with all its processes ended, which happens only in a service on several machines.
   let isPaused: Bool
   private let storageLimit: UInt64?
   /// The machines and the hosts, if the service has several machines.
@@ -42,7 +42,8 @@ struct ClusterTarget: Equatable, Sendable {
         machines: machines.filter { $0.state != .removed }.map(\.address),
         hosts: record.placement?.hosts.map(\.name) ?? [])
     }
-    // On several machines, the gateways enforce the security groups, so a host admits only the service's machines.
+    // On several machines, the gateways enforce the security groups, so the list is empty. A host then admits only the
+    // service's machines, which need no entry.
     allow = service == nil ? catalog.allowedNetworks(of: record).map { $0 + standby } : []
     isPaused = catalog.isPaused(record)
     storageLimit = record.storageLimit ?? catalog.storageLimit
@@ -132,7 +133,8 @@ struct ClusterTarget: Equatable, Sendable {
   }
   /// Returns the `cluster.json` for the next start.
   ///
-  /// A process cannot run without instances, so a cluster that has none keeps one server, which no client can reach.
+  /// A cluster's process needs at least one instance. If the catalog lists none, the file therefore gets the
+  /// placeholder instance `storage`, which no client can reach.
   func applied(to old: ClusterFile) -> ClusterFile {
     var file = old
     let wanted = instances

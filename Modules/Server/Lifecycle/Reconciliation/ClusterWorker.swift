@@ -7,7 +7,7 @@ import BorealisSystem
 final class ClusterWorker: Sendable {
   /// The consecutive failures of the steps for one part of the cluster (a `ClusterStep.Subject`).
   private struct Failures {
-    /// The number of failures from which the status shows the problem, and `StepRunner.giveUp` may abandon the step.
+    /// The number of failures after which the status shows the problem and `StepRunner.giveUp` may abandon the step.
     static let limit = 4
     var count = 0
     var nextAttempt = ContinuousClock.now
@@ -65,7 +65,9 @@ final class ClusterWorker: Sendable {
     wake()
   }
 
-  /// Reconciles the cluster until it is deleted, it is stopped and has no pending work, or the service stops.
+  /// Reconciles the cluster until it is deleted or the service stops.
+  ///
+  /// In a service on several machines, it also returns once the cluster is stopped or paused and has no pending work.
   func run() {
     var last: (target: ClusterTarget, dependencies: ClusterDependencies, until: ContinuousClock.Instant)?
     while !supervisor.isStopped, case let catalog = supervisor.store.current, let record = catalog.cluster(id: id) {
@@ -95,7 +97,7 @@ final class ClusterWorker: Sendable {
     return plan.seen.isAbsent || plan.seen.status?.isPaused == true ? .seconds(20) : .seconds(2)
   }
 
-  /// Performs the first step that is not waiting after a failure, and returns whether there was one.
+  /// Attempts the first step that is not waiting for a retry, and returns whether the plan has such a step.
   private func performStep(of plan: ClusterPlan) -> Bool {
     let steps = plan.steps
     let step = state.withLock { state in
@@ -134,7 +136,7 @@ final class ClusterWorker: Sendable {
     }
     let reason = step.subject == .deployment ? StepRunner.explanation(of: error) : "\(error)"
     if shouldReport { runner.post("\(step.subject.title) has failed: \(reason)", "failure") }
-    // If the catalog cannot be changed, the step stays planned, and its next failure leads here again.
+    // If `giveUp` cannot change the catalog, the step stays planned, and `giveUp` is called again at its next failure.
     if count >= Failures.limit { try? runner.giveUp(step, error) }
   }
 

@@ -126,7 +126,9 @@ final class ServiceDirectory: Sendable {
     try KeyName.keyring(key, others: options.otherKeys).protect(folder)
     for name in ["catalog.json", "authority/ca.key"] { try folder.encryptInPlace("\(folder.path)/\(name)") }
   }
-  /// Records the keys of `options` in the catalog, keeping those that they replace, and opens the audit trail.
+  /// Records the encryption keys of `options` in the catalog, and opens the audit trail.
+  ///
+  /// Keys that were used before stay in the catalog as `formerKeys`, so that older data can still be decrypted.
   func openAudit(_ options: LifecycleService.Options, _ store: CatalogStore) throws(LifecycleError) -> AuditTrail {
     do {
       if let lost = store.current.clusters.first(where: { $0.keyName.map { options.keys[$0] == nil } == true }) {
@@ -166,8 +168,8 @@ final class ServiceDirectory: Sendable {
   func hasVolume(_ cluster: ClusterRecord) -> Bool { Self.mayHaveVolume(in: directory(of: cluster.id)) }
   /// Returns false only if a cluster directory is known to have no volume.
   ///
-  /// A directory without a volume is deleted and restored from its backup. The result is therefore true if the
-  /// directory exists but cannot be listed.
+  /// The service deletes a directory without a volume and restores the cluster from its backup, so a wrong answer of
+  /// false would destroy data. The result is therefore true if the directory exists but cannot be listed.
   static func mayHaveVolume(in directory: String) -> Bool {
     guard let stream = opendir(directory) else { return errno != ENOENT && errno != ENOTDIR }
     defer { closedir(stream) }
@@ -185,7 +187,7 @@ final class ServiceDirectory: Sendable {
   }
   func directory(of cluster: String) -> String { "\(path)/clusters/\(cluster)" }
   func backupLocation(of cluster: String) -> String {
-    // The location of a bucket can end with options.
+    // The URL of a bucket can end with options after a `?`, so the cluster's folder is inserted before them.
     let address = backups.prefix { $0 != "?" || !backups.contains("://") }
     return address + (address.hasSuffix("/") ? "" : "/") + cluster + backups.dropFirst(address.count)
   }
@@ -221,7 +223,8 @@ final class ServiceDirectory: Sendable {
   {
     guard let text else {
       let name = try machine.map(MachineIdentity.init(in:))?.service
-      // The default network is derived from an FNV-1a hash, so that two services on one machine seldom share a network.
+      // The default pool is a range of loopback addresses that depends on an FNV-1a hash of the service's name or path,
+      // so that two services on one machine seldom get the same pool.
       let hash = (name ?? path).utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
       guard name == nil else { return (127 << 24 | (1 + hash % 14) << 20, 4096) }
       return (127 << 24 | (1 + hash % 254) << 16, 256)

@@ -48,11 +48,12 @@ extension StepRunner {
     post("The \(command.title) was not carried out: \(failure)", "failure")
   }
 
-  /// Backtracks at most once, because a repetition would undo the commits since the first time.
+  /// Backtracks at most once, because a repetition would undo the commits made since the first backtrack.
   ///
   /// - Returns: The reason of a failure, or nil.
   private func backtrack(_ id: String) throws -> String? {
     guard let entry = record.backtracks.first(where: { $0.id == id }) else { return "its record is missing" }
+    // Any other status means that an earlier attempt was interrupted. The cluster's events show whether it succeeded.
     guard entry.status == .pending else {
       awaitChanges()
       let events = try ManagedEvents(process.perform(ManagedOperation.events(after: entry.created))).entries
@@ -85,10 +86,11 @@ extension StepRunner {
       post("The upgrade to version \(version) is being rehearsed on a clone", "maintenance")
       do {
         let (catalog, id) = (supervisor.store.current, Catalog.newID(for: name))
+        // Check before the upgrade that the catalog would accept the snapshot that is added below.
         _ = try catalog.newSnapshot(name, in: record.region, source: record, time: 0)
         let report = try upgrade.run(snapshot: id)
-        // `upgrade.run` has taken a snapshot just before the upgrade. Add it to the catalog with the time of its
-        // commit.
+        // `upgrade.run` has taken a snapshot just before the upgrade. Add it to the catalog with the time of the commit
+        // that it captures, advanced to the next microsecond because the API reports whole microseconds.
         let source = try BackupSource(directory, named: nil)
         let time = try source.resolve(.snapshot(id)).described.time / 1000 * 1000 + 1000
         var snapshot = try catalog.newSnapshot(name, id: id, in: record.region, source: record, time: time)
@@ -120,16 +122,16 @@ extension StepRunner {
       if let primary { try awaitCommits(of: primary) }
       try process.send(.global(.detach(record.region)))
     } else if let primary {
-      // This cluster either is not running or no longer lists another Region, so it is not asked to detach itself. The
-      // primary may still list this cluster's Region, and is asked instead. An error is ignored, because the removal
-      // must also succeed if the primary is down or does not know the Region.
+      // This cluster is not running, has not received the database yet, or no longer lists another Region, so it is not
+      // asked to detach itself. The primary may still list this cluster's Region, and is asked instead. An error is
+      // ignored, because the removal must also succeed if the primary is down or does not know the Region.
       try? ClusterProcess(directory: supervisor.layout.directory(of: primary.id)).send(.global(.detach(record.region)))
     }
     guard regions == nil else {
       return post("The DB cluster was removed from its global cluster", "configuration change")
     }
-    // The cluster was not running, so it has not recorded its removal, and would follow its former primary if it
-    // started. It is therefore marked as failed.
+    // The cluster was not running or had not received the database, so it has not recorded its removal, and would
+    // follow its former primary if it started. It is therefore marked as failed.
     if record.phase != .created { try removeDirectory() }
     let when = record.phase == .created ? "while it could not run" : "before it had received the database"
     try update { $0.failure = $0.failure ?? "the cluster was removed from its global cluster \(when)" }
@@ -139,7 +141,8 @@ extension StepRunner {
     let (began, source) = (ContinuousClock.now, ClusterProcess(directory: supervisor.layout.directory(of: primary.id)))
     while !supervisor.isStopped, process.exists, .now - began < .seconds(600) {
       // If the replication lag is shorter than the time since this wait began, all commits from before the wait have
-      // arrived. The reported lag may have been measured up to 500 ms ago, so that time is subtracted.
+      // arrived. The reported lag may have been measured up to 500 ms ago, so 500 ms are subtracted from the time
+      // waited.
       let waited = (ContinuousClock.now - began) / .milliseconds(1) - 500
       if case .running(let status) = source.observe() {
         let own = status.regions?.first { $0.name == record.region && $0.state == "following" }

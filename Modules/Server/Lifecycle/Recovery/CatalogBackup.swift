@@ -9,7 +9,9 @@ import BorealisSystem
 /// takes over a lost service by adopting its identity with a higher generation number.
 final class CatalogBackup: Sendable {
   private struct Progress {
-    /// The highest catalog revision that this service can have stored; a higher one must come from another service.
+    /// The highest catalog revision (the number of a change) that this service can have stored.
+    ///
+    /// A higher revision in the destination must come from another service.
     var revision: UInt64
     /// The revision and the access keys of the last copy that this process has stored.
     var stored: (revision: UInt64, credentials: String?)?
@@ -37,11 +39,13 @@ final class CatalogBackup: Sendable {
   /// The error message if another service has taken over the backup, after which this one must change nothing.
   var takeover: String? { failure.withLock { $0.takeover } }
 
-  /// Stores a changed catalog, unless the destination is failing; `maintain` then tries again.
+  /// Stores a changed catalog, unless the last attempt has failed, in which case retrying is left to `maintain`.
   func update(_ catalog: Catalog) {
     if failure.withLock({ $0.problem }) == nil { attempt(catalog, withHeartbeat: false) }
   }
   /// Stores the catalog if necessary and a heartbeat if one is due, and returns an error message or nil.
+  ///
+  /// A heartbeat is an object in the destination that shows other machines that this service is still running.
   func maintain(_ catalog: Catalog) -> String? {
     attempt(catalog, withHeartbeat: true)
     return failure.withLock { $0.problem }
@@ -184,7 +188,8 @@ extension CatalogBackup {
     guard copy.machine != CatalogCopy.localMachine else {
       let files = "/proc/\(copy.process)/fd/"
       let isServing = Files.names(in: files).contains { Files.target(of: files + $0)?.contains("/serve.lock") == true }
-      // Cluster processes that remain at the same path do not count, because this service ends them itself.
+      // If this service reuses the old directory's path, it ends any remaining cluster processes itself, so they do not
+      // prevent the takeover.
       let others = copy.directory == directory ? [] : ClusterProcess.all { $0.hasPrefix(copy.directory + "/clusters/") }
       guard let pid = isServing && copy.process != getpid() ? copy.process : others.first else { return }
       throw refusal("whose process \(pid) is still running")

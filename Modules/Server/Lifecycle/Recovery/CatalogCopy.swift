@@ -29,11 +29,12 @@ struct ServiceIdentity: Codable, Equatable, Sendable {
 
 /// One version of a catalog as the backup destination stores it.
 ///
-/// If the service has a key, the contents are complete and encrypted. Otherwise they omit all passwords and keys.
+/// If the service has an encryption key, the contents are complete and encrypted. Otherwise they omit all passwords and
+/// keys.
 struct CatalogCopy: Codable, Sendable {
   struct Contents: Codable, Sendable {
     var catalog: Catalog
-    /// The texts of `fileNames` by name.
+    /// The contents of the files in `fileNames`, by file name.
     var files: [String: String] = [:]
     /// The Regions and names of the Secrets Manager entries that were left out, or nil if the contents are complete.
     var omittedSecrets: [String]?
@@ -48,6 +49,8 @@ struct CatalogCopy: Codable, Sendable {
   let directory: String
   let location: String
   /// The value of `localMachine` and the process ID of the service that wrote the copy.
+  ///
+  /// A service that is rebuilt from the copy uses them to check whether the old service still runs on the same machine.
   let machine: String
   let process: Int32
   private var plain: Contents?
@@ -94,6 +97,8 @@ struct CatalogCopy: Codable, Sendable {
 
 extension CatalogCopy.Contents {
   /// The placeholder for a pending master password that was left out; no real password is empty.
+  ///
+  /// A password is *pending* if it has been requested, but the database does not have it yet.
   private static let omittedPassword = ""
 
   fileprivate init(withoutSecretsOf complete: Catalog) {

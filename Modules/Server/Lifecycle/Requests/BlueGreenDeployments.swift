@@ -13,7 +13,7 @@ package struct GreenSettings: Sendable {
 }
 
 extension LifecycleService {
-  /// Creates a deployment together with its green cluster, which has the instances and the endpoints of blue.
+  /// Creates a deployment together with its green cluster, which gets copies of blue's instances and endpoints.
   package func createDeployment(
     _ name: String, of source: ClusterRecord, _ settings: GreenSettings, tags: [String: String]
   )
@@ -65,7 +65,10 @@ extension LifecycleService {
     }
   }
 
-  /// Deletes a deployment; unless `deletingGreen`, a green cluster that has not taken over becomes an ordinary one.
+  /// Deletes a deployment.
+  ///
+  /// If the switch has not happened, the green cluster is deleted too if `deletingGreen` is set, and otherwise becomes
+  /// an independent, writable cluster.
   package func deleteDeployment(_ deployment: BlueGreenRecord, deletingGreen: Bool) async throws(LifecycleError) {
     try await submit { [self] catalog in
       let deployment = try catalog.deployment(id: deployment.id)
@@ -148,7 +151,7 @@ extension LifecycleService {
     green.origin = blue.backup.origin(at: .time(green.created), isCopied: true)
     let writer = state(of: blue).instances.first(where: \.isWriter)?.record.id
     var ids: [String: String] = [:]
-    // The first instance becomes the writer.
+    // Blue's writer is copied first, because the first instance of green becomes its writer.
     for old in blue.instances.filter({ $0.id == writer }) + blue.instances.filter({ $0.id != writer }) {
       let identifier = old.identifier.ending(with: suffix)
       var new = InstanceRecord(

@@ -1,7 +1,7 @@
 import Borealis
 import BorealisSystem
 
-/// When a change that restarts a server is applied.
+/// When a change of the engine version or of an instance class is applied.
 package enum ChangeTiming: Sendable {
   case immediate
   /// The change is validated and stored, and waits for the maintenance window.
@@ -26,7 +26,9 @@ public struct ClusterSettings: Sendable {
   public var instanceParameterGroup: String?
   /// The backup retention period, from 1 to 35 days.
   public var backupRetentionDays: Int?
-  /// How far back a backtrack may go: at most 72 hours and the retention period, or 0 to disable backtracks.
+  /// How far back a backtrack may go, or 0 to disable backtracks.
+  ///
+  /// It must exceed neither 72 hours nor the backup retention period.
   public var backtrackWindowSeconds: Int?
   /// Whether storage is billed as I/O-Optimized instead of Standard.
   public var isIOOptimized: Bool?
@@ -45,9 +47,9 @@ public struct ClusterSettings: Sendable {
   /// For how long the previous master password stays valid after a change, in seconds.
   package var passwordOverlapSeconds: Int?
   package var timing = ChangeTiming.immediate
-  /// A further edit of the catalog, which the API module supplies.
+  /// A further edit of the catalog, which the API module supplies to go with these settings.
   ///
-  /// The closure receives the changed cluster, and both changes are stored atomically.
+  /// The closure receives the cluster with the settings applied. Its edit and the settings are stored atomically.
   package var edit: (@Sendable (inout Catalog, ClusterRecord) throws -> Void)?
 
   /// Creates settings.

@@ -152,7 +152,7 @@ extension LifecycleService {
     }
   }
 
-  /// Changes the catalog like `change`, and reports every failure as a `LifecycleError`.
+  /// Applies `body` to the catalog atomically and durably, and reports every failure as a `LifecycleError`.
   func submit<Value: Sendable>(_ body: @escaping @Sendable (inout Catalog) throws -> Value)
     async throws(LifecycleError) -> Value
   {
@@ -180,7 +180,7 @@ extension LifecycleService {
 }
 
 extension Catalog {
-  /// Returns the cluster with an identifier, in upper or lower case.
+  /// Returns the cluster that has an identifier in a Region, ignoring the identifier's letter case.
   public func cluster(_ identifier: String, in region: String) throws(LifecycleError) -> ClusterRecord {
     let identifier = identifier.lowercased()
     guard let cluster = clusters.first(where: { $0.identifier == identifier && $0.region == region }) else {
@@ -244,7 +244,7 @@ extension Catalog {
 }
 
 extension ClusterRecord {
-  /// Returns an `.invalidState` error whose message continues after the cluster's name.
+  /// Returns an `.invalidState` error whose message is the cluster's name followed by `predicate`.
   func stateError(_ predicate: String) -> LifecycleError {
     LifecycleError(.invalidState, .cluster, "Cluster \(identifier) \(predicate)")
   }

@@ -101,7 +101,7 @@ extension Catalog {
   {
     let cluster = try cluster(identifier, in: region)
     guard global.members.contains(cluster.id) else {
-      // Terraform's provider recognizes the words "is not found in global cluster".
+      // The words "is not found in global cluster" must not change, because Terraform's AWS provider matches them.
       throw LifecycleError(
         .invalidValue, .cluster,
         "Cluster \(identifier) of \(region) is not found in global cluster \(global.identifier)."
@@ -162,7 +162,7 @@ extension LifecycleService {
     }
   }
 
-  /// Changes the settings of a global cluster that are not nil.
+  /// Changes the settings of a global cluster; a nil argument leaves its setting unchanged.
   ///
   /// A new engine version must have the same major version as the old one, and a server for it must be installed. The
   /// version is recorded for the members as well.

@@ -14,6 +14,7 @@ public struct InstanceSettings: Sendable {
   public var tags: [String: String]?
   /// The settings that only the API module interprets, which are merged into the existing ones.
   package var attributes: [String: String] = [:]
+  /// Whether a change of the instance class is applied at once or deferred to the maintenance window.
   package var timing = ChangeTiming.immediate
 
   /// Creates settings.
@@ -78,8 +79,9 @@ extension LifecycleService {
         throw LifecycleError(
           .quotaExceeded, .instance, "A cluster can have one writer and 15 readers. Delete an instance first.")
       }
-      // On several machines, a tie goes to the zone with the fewest instances of all clusters. A cluster's first
-      // instance always ties and becomes its writer, so this spreads the writers over the zones.
+      // If zones have equally few instances of this cluster, a service on several machines chooses the zone with the
+      // fewest instances of all clusters. All zones are equal for a cluster's first instance, which becomes the writer,
+      // so this rule spreads the writers over the zones.
       let all = options.machine == nil ? [] : catalog.clusters.flatMap(\.instances)
       let counts = zones.map { zone in
         (zone: zone, count: (others.count { $0.zone == zone && !$0.isDeleting }, all.count { $0.zone == zone }))
@@ -122,7 +124,7 @@ extension LifecycleService {
     return changed
   }
 
-  /// Restarts the server of an instance, which applies a deferred class and the parameters that need a reboot.
+  /// Restarts the server of an instance, which applies a deferred class change and the parameters that need a reboot.
   public func rebootInstance(_ instance: InstanceRecord, of cluster: ClusterRecord) async throws(LifecycleError) {
     try await submit { [self] catalog in
       var cluster = try catalog.started(cluster)
@@ -160,7 +162,7 @@ extension LifecycleService {
     }
   }
 
-  /// Returns the instance with the class `name`, and without a class change that waits for the maintenance window.
+  /// Returns a copy of the instance that has the class `name` and no deferred class change.
   private func resized(_ instance: InstanceRecord, to name: String, in cluster: ClusterRecord, catalog: Catalog)
     throws(LifecycleError) -> InstanceRecord
   {
@@ -184,8 +186,9 @@ extension LifecycleService {
   /// Validates the class of an instance, and returns its memory limit in MiB, or nil if it gets all the class's memory.
   ///
   /// All instances share the service's memory budget. An instance gets as much memory as the instance `model`, if that
-  /// is given, or else as much as the other instances of its class in the cluster. The first instance of a class gets a
-  /// quarter of the unused budget at most, or 256 MiB if that is more, so that further instances still fit.
+  /// is given, or else as much as another instance of its class in the cluster. The first instance of a class is
+  /// limited to a quarter of the unused budget, so that further instances still fit, and to `options.memory`. That
+  /// limit is never below 256 MiB. The call throws if the unused budget is too small.
   func memoryLimit(
     of instance: InstanceRecord, in cluster: ClusterRecord, catalog: Catalog, like model: InstanceRecord? = nil
   )

@@ -81,7 +81,7 @@ public struct LogFile: Equatable, Sendable {
     } else if ends.count >= lines || start + bytes.count < size {
       range = 0..<(ends.prefix(max(1, lines)).last ?? bytes.count)
     }
-    // An encrypted line that is still being written can be read only when it is complete.
+    // An encrypted log is decrypted line by line, so a last line that is still being written is left for a later call.
     if secrets.isEncrypted, let end = ends.last, end < range.upperBound { range = min(range.lowerBound, end)..<end }
     let next = start + range.upperBound
     let text: String

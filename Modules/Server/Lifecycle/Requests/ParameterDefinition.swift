@@ -4,7 +4,9 @@ import BorealisMySQL
 import BorealisPostgreSQL
 import BorealisSystem
 
-/// A parameter of an installed server.
+/// A parameter of an installed database server.
+///
+/// Users set parameters in a *parameter group*, the RDS API's named set of parameter values.
 public struct ParameterDefinition: Equatable, Sendable {
   /// The name in lower case.
   public let name: String
@@ -13,7 +15,9 @@ public struct ParameterDefinition: Equatable, Sendable {
   public var defaultValue: String?
   /// Whether Borealis overrides the server's built-in default.
   public var isPreset = false
-  /// Whether a new value is known to take effect only when the server starts; MySQL does not report this.
+  /// Whether a new value is known to take effect only when the server starts.
+  ///
+  /// MySQL does not report this, so the property is true for only a few well-known MySQL parameters.
   public var isStatic = false
   /// Whether a parameter group may set the parameter.
   public var isModifiable = true
@@ -82,7 +86,8 @@ extension ParameterDefinition {
     guard fields.count >= 8, fields[1] != "internal" else { return nil }
     self.init(name: fields[0].lowercased(), isStatic: fields[1] == "postmaster", description: fields[7])
     dataType = ["BOOLEAN": "boolean", "INTEGER": "integer", "REAL": "float"][fields[3]] ?? "string"
-    // Only the defaults of strings are used, because the program prints zero or false for numbers and Booleans.
+    // Only the defaults of strings are used, because the program prints zero or false instead of the real default of a
+    // number or a Boolean.
     if dataType == "string", !fields[4].isEmpty { defaultValue = fields[4] }
     if !fields[5].isEmpty { allowedValues = "\(fields[5])-\(fields[6])" }
     // Most string parameters that ordinary users cannot set are commands or paths, which would give access to the

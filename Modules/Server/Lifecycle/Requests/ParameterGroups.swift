@@ -38,7 +38,8 @@ extension Catalog {
     throws(LifecycleError) -> String?
   {
     let group = try parameterGroup(name, kind: kind, region: cluster.region)
-    // One installed server runs all versions of aurora-mysql, so their families have the same parameters.
+    // `majorVersion` is nil except for PostgreSQL, so a cluster of aurora-mysql accepts every family of that engine.
+    // One installed server runs all its versions, so those families have the same parameters.
     let family = InstalledEngine.rdsName(of: cluster.engine) + (cluster.majorVersion.map(String.init) ?? "")
     guard group.family.hasPrefix(family) else {
       throw LifecycleError(
@@ -161,7 +162,7 @@ extension LifecycleService {
     try await change { try $0.setParameters(values, ofGroup: name, kind: kind, region: region) }
   }
 
-  /// Throws `.invalidValue` unless the server of a group accepts `values` and callers of the service may set them.
+  /// Throws `.invalidValue` if users may not set `values`, or if the server of the group's family rejects them.
   package func checkParameters(
     _ values: [String: String?], ofGroup name: String, kind: ParameterGroupRecord.Kind, in region: String
   ) async throws {

@@ -16,7 +16,7 @@ public struct SecurityGroupRecord: Codable, Equatable, Sendable {
   /// The rules of a group that was created through the EC2 API, or nil for any other group.
   package var rules: [Rule]?
 
-  /// A network that may connect to the clusters whose port is in a range.
+  /// A rule that admits a network to a cluster of the group if that cluster's port is in `ports`.
   package struct Rule: Codable, Equatable, Sendable {
     let network: String
     let ports: ClosedRange<Int>

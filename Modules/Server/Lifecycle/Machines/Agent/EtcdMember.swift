@@ -117,6 +117,8 @@
       func url(_ host: String) -> String { "https://" + address(host, MachineIdentity.Port.etcdPeers) }
       let (ownURL, replaced) = (url(own.address), (machines + [own.address]).map { [url($0)] })
       var remaining = members
+      // A member with this machine's URL and no name was added by an earlier attempt and has never started, so it is
+      // reused.
       for member in members
       where replaced.contains(member.peerURLs ?? []) && !(member.peerURLs == [ownURL] && member.name == nil) {
         try others.remove(member)

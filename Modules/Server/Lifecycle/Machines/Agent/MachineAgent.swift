@@ -78,6 +78,9 @@
     private var own: MachineIdentity.Member { reports.identity.own }
 
     /// Waits up to a minute for the leader to move the instances to other machines, and then stops everything; blocks.
+    ///
+    /// That wait ends early if the machines that keep running are in fewer than two zones, because the service needs
+    /// two.
     package func stop() {
       state.withLock { $0.isStopping = true }
       changed.raise()
@@ -223,7 +226,7 @@
       (try? await Task.sleep(for: .milliseconds(milliseconds))) != nil && .now < deadline
     }
 
-    /// Starts a leader process whenever the lease has not been renewed for `LeaderLease.duration`.
+    /// Starts a leader process whenever there is no lease, or it has not been renewed for `LeaderLease.duration`.
     private func watch(_ lease: LeaderLease, arguments: [String]) {
       var seen: (text: String?, since: ContinuousClock.Instant) = (nil, .now)
       while !state.withLock({ $0.isStopping }) {
@@ -231,7 +234,7 @@
         // No leader is started while the lease cannot be read. `EtcdMember` reports the problems of etcd.
         let text = try? lease.read()
         if text != seen.text { seen = (text, .now) }
-        // Each machine waits for a different time, so that usually only one of them starts a process.
+        // Each machine adds a different delay, so that usually only one machine starts a leader process.
         let rank =
           reports.recent(.seconds(2)).filter { !$0.report.isStopping }.firstIndex { $0.report.machine == own } ?? 0
         let delay = (text?.isEmpty == true ? .zero : LeaderLease.duration) + .seconds(rank) * 1.5

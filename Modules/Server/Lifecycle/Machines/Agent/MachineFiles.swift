@@ -33,7 +33,7 @@
     private var versions: [String] { Files.names(in: replicas).filter { !$0.contains(".") }.sorted() }
     var newestReplica: String? { versions.last }
 
-    /// Stores a replica durably, and deletes all earlier ones except the version `current`.
+    /// Stores a replica durably, and deletes all earlier ones except `current`, the version that is still in effect.
     func store(_ replica: ServiceReplica, keeping current: String?) throws {
       guard replica.version.allSatisfy({ $0.isHexDigit || $0 == "-" }) else {
         throw ControlError("the version is invalid")
@@ -57,7 +57,8 @@
     /// Writes the files that the orders contain, updates the endpoints' names in the hosts file, and returns any
     /// errors.
     ///
-    /// `id` is nil if the orders are the same as in the previous call.
+    /// `id` identifies new orders, and is nil if they are the same as in the previous call. The hosts file, such as
+    /// `/etc/hosts`, is then checked against the previous names.
     func apply(_ orders: MachineOrders, id: String?) -> [String] {
       var problems: [String] = []
       for (name, text) in orders.files.sorted(by: <) {

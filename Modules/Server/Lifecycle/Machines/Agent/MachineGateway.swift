@@ -7,7 +7,8 @@
 
   /// Listens on the addresses of all endpoints, and connects each client to a host on any machine.
   ///
-  /// It finds the hosts in the machines' own reports, so a failover needs no leader.
+  /// It finds the hosts in the machines' own reports, so it can route clients to a new writer even while the service
+  /// has no leader.
   final class MachineGateway: Sendable {
     private struct Table: Sendable {
       var routes: [EngineAddress: MachineOrders.Route] = [:]
@@ -44,7 +45,7 @@
 
     /// Listens on the endpoints in the orders, and returns up to three failures; blocks.
     ///
-    /// With nil, it keeps the previous endpoints and retries those that have failed.
+    /// If `orders` is nil, it keeps the previous endpoints and retries those on which it could not listen.
     func apply(_ orders: MachineOrders?) -> [String] {
       let found = reports.recent().map(\.report.machine.address).map { ($0, NetworkRange.addresses(of: $0)) }
       let own = NetworkRange.loopback + NetworkRange.ofThisMachine + found.flatMap(\.1)
@@ -110,7 +111,8 @@
             reason: reason, isDenied: isDenied, bundle: reports.bundle)
         }
       }
-      // A client on this machine may connect from the endpoint's own address.
+      // A client on this machine may have the endpoint's own address as its source address, so that address is exempt
+      // from the allow-list.
       if let allow = route.allow, client.address != route.address {
         let source = NetworkRange(client.address)
         guard let source, (own + allow.compactMap(NetworkRange.init)).contains(where: { $0.contains(source) }) else {
@@ -137,7 +139,8 @@
           guard let open = host.ports else { continue }
           for target in targets where !excludesWriter || open.writer != target {
             guard let port = open.ports[target] else { continue }
-            // Any host can relay to any instance. Prefer the host that runs the wanted instance, which saves a hop.
+            // Any host can relay to any instance. Prefer the host that runs the wanted instance, which saves a hop. A
+            // lower rank is better. If the route has several targets, all candidates rank equally.
             let isWriter = open.writer != nil
             let isBest = targets.count > 1 || open.hasInstance && isWriter != prefersReaders
             all.append((report.machine.address, port, isBest ? 0 : open.hasInstance ? 1 : 2))

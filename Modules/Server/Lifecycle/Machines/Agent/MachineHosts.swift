@@ -8,9 +8,9 @@
 
   /// Starts, updates and stops the host processes of one machine, as the leader's orders say.
   ///
-  /// Each host has a directory in `hosts`, and a thread while it runs or is being stopped. An order with a `file`, the
-  /// host's `cluster.json`, means that the host must run, and one without means that it must stop. A host without an
-  /// order is deleted.
+  /// Each host has a directory in the agent's folder `hosts`. One thread of the agent manages the host while it runs or
+  /// is being stopped. If the host's order has a `file`, which is its `cluster.json`, the host must run, and otherwise
+  /// it must stop. A host without an order is deleted.
   final class MachineHosts: Sendable {
     private struct State: Sendable {
       var orders: [String: MachineOrders.Host] = [:]
@@ -147,6 +147,7 @@
         try file.save(in: directory)
       }
       // The number of concurrent starts is limited, because their load would delay the heartbeats of the running hosts.
+      // A start counts towards the limit only during its first three seconds.
       _ = waitUntil(seconds: 600) {
         state.withLock { state in
           let mayStart = state.starts.values.count { .now - $0 < .seconds(3) } < max(2, SystemInfo.processors)
@@ -183,7 +184,8 @@
         // Report the host without ports first, so that the gateways stop sending clients to it.
         let wasWriter = report.ports.take()?.writer != nil
         publish(report)
-        // `reportsEnd` means that the whole cluster is stopping. The writer stops last, so that it does not fail over.
+        // `reportsEnd` means that the whole cluster is stopping. The writer's host stops last, so that no other host
+        // takes over the writer.
         if wasWriter, order?.reportsEnd == true { waitForOtherHosts(of: report) }
         // If the kill fails, the process still exists at the next call, which kills it again.
         if !process.stop(seconds: 120) { try? process.kill() }
@@ -229,7 +231,10 @@
       .description(try ClusterFile.load(from: directory(of: name)), try ManagedNetwork.load(from: directory(of: name)))
     }
 
-    /// Returns the logs and metrics of a host, with the key that decrypts the logs and the credentials for the console.
+    /// Returns the logs and metrics of a host, of which the leader keeps copies.
+    ///
+    /// The reply includes the key that decrypts the logs, and the password and CA certificate with which the service's
+    /// web console connects to the database.
     ///
     /// `known` has the stamp (inode, size and modification time) of each file that the leader has. Unchanged files are
     /// omitted.

@@ -9,6 +9,7 @@
   final class MachineVolumes: Sendable {
     private struct State: Sendable {
       var orders: [String: MachineOrders.Volume] = [:]
+      /// The volumes that the machine is to delete.
       var garbage: [String] = []
       var etcd: [String] = []
       var threads: [String: ThreadSignal] = [:]
@@ -81,6 +82,7 @@
         if order != nil || open?.server.hasClients == true { lastUse = .now }
         // Unused nodes stay open for two seconds, so that gossip can bring the last records to all of them.
         let isUnused = order == nil && (isGarbage || isStopped || .now - lastUse > .seconds(2))
+        // The nodes are also restarted when a scrub begins or ends, because they take `scrubPeriod` at their start.
         if let running = open, isUnused || order.map({ $0.isScrub != running.isScrub }) == true {
           running.server.stop()
           open = nil
@@ -130,7 +132,8 @@
         state.withLock { $0.takeoverFailures[order.name] = nil }
         return isComplete ? .complete : .open
       } catch {
-        // The other machines may only be restarting. `run` calls this again, and a lasting failure is logged once.
+        // The failure may be temporary, for example while the other machines restart. `run` retries every second, so
+        // only the tenth consecutive failure is logged.
         let count = state.withLock { $0.takeoverFailures[order.name, default: 0] } + 1
         state.withLock { $0.takeoverFailures[order.name] = count }
         if count == 10 { log("volume \(order.name): the rebuild of its copies keeps failing: \(error)") }
