@@ -19,7 +19,7 @@ package struct ArchiveCollection: Sendable {
     case nothing
   }
   package enum Step: Sendable {
-    /// The driver reads all snapshots and holds and passes them to `spare`.
+    /// The driver reads all snapshots and holds, and passes them to the method `spare`.
     case readPins
     case announce(String, TrashList)
     case delete(String)
@@ -92,6 +92,7 @@ package struct ArchiveCollection: Sendable {
     }
     // The archiver keeps writing during the collection, so its new objects must not count as obsolete.
     obsolete = obsolete.filter { name in !inProgress.contains { name.hasPrefix($0) } && !all.isBeyond(head, name) }
+    // A base backup that is kept needs all of its parts, including those that it shares with an obsolete one.
     for base in bases where !obsolete.contains(base.name) { obsolete.subtract(all.names(of: base)) }
   }
 
@@ -145,9 +146,9 @@ package struct ArchiveCollection: Sendable {
     (awaitsPins, hasRereadPins) = (false, stage == .announcing && steps.isEmpty)
     steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
     let pinned = pins.filter { $0.pin.expires >= now }.map(\.pin.position)
-    // A pinned position may be in a log file that was stored after the listing, even by a fenced writer's archiver.
-    // Restoring from that file needs the log before it, so the objects that restore the last listed position of the
-    // same run are kept too.
+    // A pinned position may be in a log file that was stored after the listing. That can happen even in an old run,
+    // through a delayed write of a fenced writer's archiver. Restoring from that file needs the log before it, so the
+    // objects that restore the last listed position of the same run are kept too.
     for position in Set(pinned + pinned.compactMap(all.endOfRun(before:))) {
       if let withUnusable, let plan = withUnusable.plan(to: position) {
         obsolete.subtract(withUnusable.names(of: plan))

@@ -114,11 +114,13 @@ package struct TrashList: ArchiveDocument {
   }
 }
 
-/// Records, in a page of the volume, the volume's backup history and the archiver runs that have written to it.
+/// Records, in a page of the volume, the volume's backup history and the archiver runs of that history.
 package struct VolumeLineage: ArchiveDocument {
   package static let kind: UInt16 = 5
   package static let page = PageID(object: ObjectID(.max), index: 0)
   /// The maximum number of recorded runs, chosen so that the document fits in the smallest page.
+  ///
+  /// Beyond this number, the oldest runs are dropped.
   package static let runsMax = 120
   package var history: UInt64
   /// The run numbers, oldest first.

@@ -77,7 +77,7 @@ package struct ArchiveMap: Sendable {
     let at = partitionPoint(run.count) { run[$0].through.lsn >= position.lsn }
     return at < run.count && run[at].after.lsn < position.lsn ? run[at] : nil
   }
-  /// The last archived position of a position's run, if the run ends before that position.
+  /// Returns the end of the log that `position.run` has archived, or nil unless that end is before `position`.
   func endOfRun(before position: ArchivePosition) -> ArchivePosition? {
     runs[position.run]?.last.flatMap { $0.through.lsn < position.lsn ? $0.through : nil }
   }
@@ -95,8 +95,8 @@ package struct ArchiveMap: Sendable {
     var (steps, base): ([Step], ArchiveBase?) = ([], nil)
     for step in self.steps(backFrom: position) {
       steps.append(step)
-      // A base backup is usable only if the chain includes its run's log up to the base backup's end. Otherwise its
-      // pages could contain changes that are not in the chain.
+      // A base backup's pages are read while commits continue, so they can contain changes up to its `end`. It is
+      // therefore usable only if the chain includes the log of the same run up to that LSN.
       base =
         base
         ?? bases[step.layer.through.run]?.last {
@@ -161,8 +161,8 @@ extension ArchiveMap {
       if isRestorable, stretch.steps.allSatisfy({ $0.layer.lastTime < start }) { continue }
       var steps = stretch.steps[...]
       for base in stretch.bases.reversed() {
-        // The log file that contains the end of a base backup has the time of the commit at that end, so the file is
-        // needed even if no record has to be applied.
+        // The log file that contains `base.end` is needed even if none of its records has to be applied, because it
+        // records the time of the commit at that LSN.
         let begin = plantedBug == .collectLogOfBase ? base.end : base.begin
         let first = partitionPoint(steps.count) { steps[$0].upTo > begin || steps[$0].upTo >= base.end }
         let more = names(of: base) + steps[first...].map(\.layer.name)
@@ -197,7 +197,7 @@ extension ArchiveMap {
   /// commits lie at most `span` nanoseconds apart, because the file cannot be deleted until its newest commit has left
   /// the retention period.
   ///
-  /// `sizes` has the uncompressed sizes of log files, which take precedence over their stored sizes.
+  /// A file's size is its uncompressed size from `sizes`, or its stored size if `sizes` does not list its name.
   package func joinable(in run: UInt32, span: UInt64 = .max, sizes: [String: Int] = [:]) -> [LogLayer] {
     let (all, count) = (runs[run] ?? [], 12)
     let weights = all.map { sizes.isEmpty ? $0.size : sizes[$0.name] ?? $0.size }

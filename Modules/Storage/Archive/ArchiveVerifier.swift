@@ -36,13 +36,16 @@ package struct ArchiveVerifier: Sendable {
   private var expected: [String: Int] = [:]
   /// The objects that were written after the current listing began.
   private var written: [String: Int] = [:]
-  /// The list of each base backup, by its name.
+  /// The part list of each base backup, by the name of the base backup.
   private var parts: [String: BaseList] = [:]
   /// The part lists of the incremental base backups, from which `ArchiveMap` learns which parts they reuse.
   package var incrementalLists: [String: BaseList] { parts.filter { $0.value.generation > 0 } }
   /// The sizes of corrupt objects, which stay unusable for as long as they are listed with that size.
   private var corrupt: [String: Int] = [:]
-  /// The objects that the latest collection deletes, and those of all collections that overlap with the listing.
+  /// The objects whose absence from a listing is expected.
+  ///
+  /// `deleting` has those that the latest collection deletes. `removed` has those of every collection that may overlap
+  /// with the current listing.
   private var (deleting, removed): (Set<String>, Set<String>) = ([], [])
 
   package init() {}
@@ -102,8 +105,8 @@ package struct ArchiveVerifier: Sendable {
     expected = usable.sizes.filter { $0.key.hasPrefix("log/") || $0.key.hasPrefix("base/") }
 
     // A stretch is a range of archived log without gaps, and the newest comes first. Its `bases` are the base backups
-    // whose end lies in one of its log files. A restore needs such a file, because only log files list the commits
-    // among which its target is looked up.
+    // whose end lies in one of its log files. A base backup without such a log file cannot be restored, because a
+    // restore looks up its target commit in the log files.
     let stretches = usable.stretches(upTo: head)
     let plan = stretches.first?.bases.isEmpty == false ? head.flatMap(usable.plan) : nil
     return Report(

@@ -13,7 +13,8 @@ package struct CommitSearch: Sendable {
   }
   /// A sequence of log files that is searched from its end for a matching commit.
   ///
-  /// `earliest` is the end of the oldest base backup in that range of the log, before which no commit can be restored.
+  /// The files belong to one of the `stretches`. `earliest` is the LSN at which the oldest base backup of that stretch
+  /// was completed. No earlier commit of the stretch can be restored.
   private struct Candidate: Sendable {
     var steps: ArraySlice<ArchiveMap.Step>
     let earliest: LSN
@@ -41,6 +42,7 @@ package struct CommitSearch: Sendable {
           stretch.steps(
             at: time,
             until: max(
+              // `complete` describes the end of the archived log, so it applies only to the newest stretch.
               stretch.steps.last == all.first?.steps.last ? complete ?? 0 : 0, stretch.completeTime(by: map.checkpoint))
           )
         }
@@ -86,7 +88,8 @@ extension ArchiveMap.Stretch {
       guard i + 1 < steps.count else { return time <= max(steps[i].layer.lastTime, complete) }
       let (last, next) = (steps[i].layer.lastTime, steps[i + 1].layer.firstTime)
       // If the next writer resumed archiving from the middle of a log file, the times of the two files overlap although
-      // the clock was not set back.
+      // the clock was not set back. In that case `upTo`, the LSN from which the next file continues, is below the end
+      // of this file.
       let isSetBack = next < last && steps[i].upTo == steps[i].layer.through.lsn
       return time < next || isSetBack && time <= last
     }

@@ -8,7 +8,7 @@ import BorealisWire
 /// are missing, after a crash or because the consumer is slow, are pulled from the storage nodes. Each record has a
 /// back-link to its predecessor in the volume's log, so this type detects every gap and never skips a record.
 package struct DurableLog: Sendable {
-  /// The buffer size in bytes at which the writer's batches are dropped; their records are pulled later.
+  /// The buffer size in bytes at which further batches from the writer are ignored; their records are pulled later.
   private static let waitingMax = 64 << 20
   /// The time without progress before the first pull, and the length of a retry round, in nanoseconds.
   private static let pullAfter: UInt64 = 50_000_000
@@ -16,7 +16,8 @@ package struct DurableLog: Sendable {
   ///
   /// The lower number applies once a node has replied that it has already discarded the records.
   private static let (refusedRounds, unansweredRounds) = (40, 1200)
-  /// The minimum number of requests before records count as lost, so that each of six members has been asked.
+  /// The minimum number of requests before records count as lost, so that each of a group's six members (by default)
+  /// has been asked and has had time to reply.
   private static let requestsMin = 7
   /// The maximum number of rounds to wait for a reply before another node is asked.
   private static let waitRoundsMax = 40
@@ -107,6 +108,7 @@ package struct DurableLog: Sendable {
       (waitRounds, memberIndex) = (min(Self.waitRoundsMax, 2 * waitRounds), memberIndex + 1)
     }
     (requests, requestRound) = (requests + 1, rounds)
+    // Any group may hold the next record, so all are asked, except those already pulled beyond `reached`.
     for group in groups where pulled[group.group] ?? .zero <= reached {
       var header = envelope
       header.group = group.group

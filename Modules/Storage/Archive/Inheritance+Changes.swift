@@ -2,9 +2,13 @@ import BorealisCore
 import BorealisVolume
 
 // Builds the mini-transactions of a volume that inherits pages from a backup. The caller must commit each result before
-// any other mini-transaction, because the result depends on the current ownership bitmaps. A page is owned once the
-// volume has changed it, and is then read from the storage nodes. The background copy writes the other pages to the
-// nodes, and stores its position in a cursor page.
+// any other mini-transaction, because the result depends on which pages the volume currently owns. A page is owned once
+// the volume has changed it, and is then read from the storage nodes. Each object has an ownership bitmap with one bit
+// per page. A background copy writes the other pages to the nodes, and stores its position in a cursor page.
+//
+// The cursor page and each bitmap page begin with the `generation`, a number that identifies the clone, restore or
+// backtrack. A page with another number counts as empty. In an object's first bitmap page, a nonzero byte at offset 8
+// marks all pages of the object as owned.
 //
 // Invariant I21: a read returns either the volume's own version of a page or the inherited one. A page that was
 // discarded (freed) never shows its inherited contents again, and the background copy never overwrites a later write.
@@ -20,8 +24,9 @@ extension Inheritance {
     try transaction.forEach { page, _, bytes throws(VolumeError) in
       if plantedBug == .discardFallsThrough, bytes == nil { return }
       guard try maps.own(page, read), let bytes, plantedBug != .deltaOnInheritedPage else { return }
-      // Any version on the nodes is discarded first, so that the page gets a log record and a new LSN even if the write
-      // leaves the nodes' bytes unchanged.
+      // The nodes may have a version of the page that reads have ignored so far, for example from before a backtrack. A
+      // write that leaves that version unchanged might produce no log record, although it changes what reads return.
+      // Discarding the page first ensures that it gets a record and a new LSN.
       whole.discard(page)
       if bytes.count < pageSize, let image = try inherited(page) { whole.write(page, at: 0, image) }
     }
@@ -48,7 +53,7 @@ extension Inheritance {
   }
   /// Returns whether the cursor of the background copy has been stored.
   ///
-  /// A clone also stores the cursor to record that a user has asked it to copy its inherited pages.
+  /// A clone copies its inherited pages only at a user's request, and records that request by storing the cursor.
   package func hasCursor(_ read: RawRead) throws(VolumeError) -> Bool {
     try Self.whole(Self.cursorPage, size: pageSize, read).bytes.withUnsafeBytes {
       UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)) == generation

@@ -4,10 +4,11 @@ import BorealisVolume
 /// Tracks which pages a cloned, restored or backtracked volume owns, and which it still inherits from a backup.
 ///
 /// The state is stored in ordinary pages, so the volume protocol needs no special case for it. A header page identifies
-/// the source. Each object has an ownership bitmap (`map`) with one bit per page, which is set by the mini-transaction
-/// that first changes the page. The header page and each bitmap page store a number, the *generation*. A bitmap page
-/// whose generation differs from the header's counts as all zeros, so a single commit that writes a header with a new
-/// generation makes a volume inherit every page. Modules/Storage/Formats-Archive.md specifies the format.
+/// the origin, which is the backup and commit from which pages are inherited. Each object has an ownership bitmap
+/// (`map`) with one bit per page, which is set by the mini-transaction that first changes the page. The header page and
+/// each bitmap page store a number, the *generation*. A bitmap page whose generation differs from the header's counts
+/// as all zeros, so a single commit that writes a header with a new generation makes a volume inherit every page.
+/// Modules/Storage/Formats-Archive.md specifies the format.
 package struct Inheritance: Sendable {
   /// Reads a page from the nodes without regard to inheritance, and returns the LSN of its last change.
   package typealias RawRead = (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
@@ -22,7 +23,7 @@ package struct Inheritance: Sendable {
   static let mapHeaderSize = 16
 
   package let generation: UInt64
-  /// The encoded source of the inherited pages, which is opaque to this type.
+  /// The encoded origin of the inherited pages, which is opaque to this type.
   package let origin: [UInt8]
   package let pageSize: Int
   package var plantedBug: PlantedBug?
@@ -76,6 +77,8 @@ package struct Inheritance: Sendable {
     let (map, byte, mask) = bit(of: page)
     _ = try read(map, scratch)
     if isCurrent(UnsafeRawBufferPointer(scratch)), scratch[byte] & mask != 0 { return true }
+    // Byte 8 of an object's first bitmap page is set if the whole object was discarded, after which none of its pages
+    // is inherited.
     if map.index > 0 { _ = try read(Self.map(of: page.object, 0), scratch) }
     return isCurrent(UnsafeRawBufferPointer(scratch)) && scratch[8] != 0
   }
@@ -104,7 +107,8 @@ package struct Inheritance: Sendable {
     /// The inheritance ended at this LSN, so the page is read from the nodes.
     case ended(LSN)
   }
-  /// Returns the source of a page; `since` is the LSN that the header page had when the caller decoded it.
+  /// Returns where to read a page from; `since` is the header page's LSN at the time when the caller decoded the
+  /// header.
   package func source(of page: PageID, since: LSN, scratch: UnsafeMutableRawBufferPointer, _ read: RawRead)
     throws(VolumeError) -> Source
   {

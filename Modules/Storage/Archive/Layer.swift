@@ -20,7 +20,7 @@ package struct LayerWriter: Sendable {
   private var open: (page: PageID, start: Int)?
   private let pageSize: Int
   private let compressor: Zstandard?
-  /// The finished frames, their table, their number, and their total size before compression.
+  /// The finished frames, the table of their end offsets, their count, and their total size before compression.
   private var frames: (stored: [UInt8], table: [UInt8], count: UInt32, size: Int) = ([], [], 0, 0)
 
   /// Starts a layer, in the compressed format (version 2) if `compresses` is true and libzstd is installed.
@@ -68,7 +68,7 @@ package struct LayerWriter: Sendable {
     data.removeAll(keepingCapacity: true)
   }
 
-  /// Returns the whole object.
+  /// Returns the encoded layer: the changes, the table of `commits`, the index of the pages, and the footer.
   package consuming func finish(commits: [ArchivedCommit]) -> [UInt8] {
     endPage()
     endFrame()
@@ -183,7 +183,7 @@ package struct LayerIndex: Sendable {
   /// The compression frames, or an empty array if the layer is not compressed.
   package let frames: [LayerFrame]
 
-  /// Returns the frame that contains an offset of the uncompressed changes, or nil if the layer is not compressed.
+  /// Returns the frame that contains an offset of the uncompressed changes, or nil if there is no such frame.
   package func frame(at position: Int) -> LayerFrame? {
     let at = partitionPoint(frames.count) { frames[$0].contents.upperBound > position }
     return at < frames.count ? frames[at] : nil
@@ -244,7 +244,9 @@ package struct PageChange: Sendable {
   /// The size in bytes of a change without its payload.
   package static let headerSize = 12
 
-  /// Applies `changes`, given newest first, to `old` or to an absent page; returns nil if the result is absent.
+  /// Applies `changes`, given newest first, to the page `old`, or to zeros if `old` is nil.
+  ///
+  /// It returns nil for an absent page: either the newest change is a discard, or there are no changes and no `old`.
   package static func page(from changes: [PageChange], size: Int, onto old: consuming [UInt8]? = nil)
     throws(DecodeError) -> [UInt8]?
   {

@@ -24,7 +24,9 @@ package struct LogArchiver: Sendable {
 
     package var size: Int { payloads.count + 40 * records.count + 16 * commits.count }
     package var isEmpty: Bool { layer.through.lsn == layer.after.lsn }
-    /// Sorts the records by page, which takes milliseconds, and returns the encoded log file.
+    /// Returns the encoded log file, in which the records are sorted by page.
+    ///
+    /// The sorting occupies the calling thread for milliseconds.
     package func encoded(pageSize: Int, compresses: Bool = false) -> [UInt8] {
       var writer = LayerWriter(pageSize: pageSize, capacity: size + LayerFooter.size, compresses: compresses)
       payloads.withUnsafeBytes { raw in
@@ -37,7 +39,9 @@ package struct LogArchiver: Sendable {
   }
   /// The target size of a log file in bytes.
   package static let layerBytes = 16 << 20
-  /// A decrease in commit time of more nanoseconds than this means that the clock was set back, which ends a log file.
+  /// The largest decrease in commit time, in nanoseconds, for which the clock does not count as set back.
+  ///
+  /// A larger decrease starts a new log file, because the commit times within a file must not decrease.
   private static let clockJitter: UInt64 = 1_000_000_000
 
   private var log: DurableLog
@@ -69,7 +73,7 @@ package struct LogArchiver: Sendable {
 
   /// Adds a batch from the writer, all of whose records must be durable.
   package mutating func add(_ batch: RecordBatch) { log.add(batch) }
-  /// Processes a node's reply to a pull.
+  /// Processes a storage node's reply to a request that `pull` has made.
   package mutating func receive(_ bytes: [UInt8], vdl: LSN) { log.receive(bytes, vdl: vdl) }
   /// Requests missing durable records from the nodes.
   ///
@@ -124,7 +128,7 @@ package struct LogArchiver: Sendable {
       cut.commits.append(ArchivedCommit(lsn: record.lsn, time: cut.layer.lastTime))
     }
     cut.layer.through.lsn = record.lsn
-    // The catalog is not archived, because each volume assigns its own extents to protection groups.
+    // The catalog is not archived, because a restored volume builds its own map from extents to protection groups.
     guard record.page.object != .catalog else { return }
     if plantedBug == .archiveLosesRecord, record.kind == .discard { return }
     let start = cut.payloads.count

@@ -3,8 +3,8 @@ import BorealisSystem
 /// The system's libzstd, which is loaded when it is first needed.
 ///
 /// If the library were an optional build dependency, some builds could never restore a compressed backup. Loading it at
-/// run time lets every build do so wherever libzstd is installed. Without the library, backups are written
-/// uncompressed.
+/// run time lets every build restore such a backup wherever libzstd is installed. Without the library, backups are
+/// written uncompressed.
 package struct Zstandard: Sendable {
   private typealias Compress = @convention(c) (UnsafeMutableRawPointer?, Int, UnsafeRawPointer?, Int, Int32) -> Int
   private typealias Decompress = @convention(c) (UnsafeMutableRawPointer?, Int, UnsafeRawPointer?, Int) -> Int
@@ -23,7 +23,7 @@ package struct Zstandard: Sendable {
 
   // `ZSTD_compress` and `ZSTD_decompress` return an error as a size that is negative when read as `Int`.
 
-  /// Returns a Zstandard frame at compression level 1, or nil unless it is shorter than `bytes`.
+  /// Returns a Zstandard frame at compression level 1, or nil if the frame would not be shorter than `bytes`.
   func compressed(_ bytes: ArraySlice<UInt8>) -> [UInt8]? {
     let frame = [UInt8](unsafeUninitializedCapacity: bytes.count) { frame, count in
       count = bytes.withUnsafeBytes { max(0, compress(frame.baseAddress, $0.count - 1, $0.baseAddress, $0.count, 1)) }

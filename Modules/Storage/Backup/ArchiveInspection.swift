@@ -4,8 +4,9 @@ import BorealisCore
 
 // Reads and checks the backup metadata that cannot be derived from the names in a listing.
 extension BackupHistory {
-  /// Lists the usable objects, without the base backups that lack parts, at the cost of one request for each base
-  /// backup.
+  /// Lists the history's objects, without the base backups that lack parts.
+  ///
+  /// This costs one additional request for each base backup, to read its part list.
   package func wholeMap() async throws(BackupError) -> ArchiveMap {
     let map = try await map()
     let lists = Dictionary(try await baseLists(map.allBases.map(\.name))) { first, _ in first }

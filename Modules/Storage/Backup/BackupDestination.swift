@@ -76,7 +76,9 @@ package struct KnownPlaces: Sendable {
   package var places: [BackupDestination]
   package init(_ places: [BackupDestination]) { self.places = places }
 
-  /// Resolves the address in a `VolumeOrigin`; `own` is the destination of the volume that records the origin.
+  /// Returns the destination that has the address recorded in a `VolumeOrigin`.
+  ///
+  /// An empty address stands for `own`, the backup destination of the volume that records the origin.
   package func place(at address: String, own: BackupDestination?) throws(BackupError) -> BackupDestination {
     if address.isEmpty, let own { return own }
     if let found = places.first(where: { $0.location == address || $0.address == address }) { return found }

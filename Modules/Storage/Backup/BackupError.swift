@@ -6,13 +6,13 @@ import BorealisVolume
 public struct BackupError: Error, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   ///
-  /// Include a `default` case when you switch over them.
+  /// Include a `default` case when you switch over them, because later releases may add kinds.
   public enum Code: String, Sendable, Hashable {
     /// The backup or snapshot does not exist, or the name is ambiguous.
     case notFound
-    /// The target cannot be restored.
+    /// The requested time or commit cannot be restored.
     ///
-    /// The description names the targets that can.
+    /// The description says what can be restored instead.
     case notRestorable
     /// The request is not allowed in the current state.
     ///

@@ -7,7 +7,7 @@ package struct CommitSize: Hashable, Sendable, Codable {
   package let commit: RestorePoint
   /// The LSN of the preceding commit, which is the point to restore in order to undo this one.
   package let previousLSN: UInt64
-  /// The size of its log records.
+  /// The total size of the payloads of its log records.
   package let bytes: UInt64
   package let pagesWritten: Int
   package let pagesFreed: Int
@@ -20,7 +20,8 @@ extension BackupHistory {
   /// - Parameters:
   ///   - point: The commit in the middle of the list.
   ///   - count: The maximum number of commits.
-  ///   - times: If given, the result has the largest commits in this range instead of the nearest ones.
+  ///   - times: If given, the result has the largest commits in this range of times, in nanoseconds since 1970, instead
+  ///     of those nearest to `point`.
   ///   - retention: The cluster's retention period, or nil for the one that the backup has recorded.
   package func commitSizes(
     around point: ArchivedPoint, count: Int, largestIn times: ClosedRange<UInt64>? = nil, retention: Duration? = nil
@@ -39,8 +40,8 @@ extension BackupHistory {
             && times?.contains($0.commit.time) ?? true
         }
         guard times != nil else { continue }
-        // For the ranking by size, a freed page counts as much as one kibibyte of changes, because its record has no
-        // payload.
+        // A discard has no payload, so a large deletion would rank last by `bytes` alone. Each freed page therefore
+        // counts as one kibibyte.
         func weight(_ size: CommitSize) -> UInt64 { size.bytes + UInt64(size.pagesFreed) << 10 }
         found = Array(found.sorted { weight($0) > weight($1) }.prefix(count))
       }
@@ -50,7 +51,9 @@ extension BackupHistory {
       return Array(found[first...].prefix(count))
     }
   }
-  /// Returns the log files that contain the requested commits and at least one earlier commit.
+  /// Returns the log files that contain the requested commits and, if there is one, an earlier commit.
+  ///
+  /// The earlier commit is needed because `CommitSizer` omits the first commit that it sees.
   private func steps(_ all: [ArchiveMap.Step], around middle: Int, count: Int, times: ClosedRange<UInt64>?)
     async throws(BackupError) -> ArraySlice<ArchiveMap.Step>
   {
@@ -86,6 +89,7 @@ private struct CommitSizer {
   mutating func add(_ layer: WholeLayer, upTo end: LSN) -> [CommitSize] {
     let commits = layer.commits.filter { $0.lsn <= end }
     var sums = [open] + commits.map { _ in Sum() }
+    // The objects from `firstReserved` on hold the internal state of clones and of the archiver, and are not counted.
     for entry in 0..<layer.index.count where layer.index[entry].page.object < Inheritance.firstReserved {
       let changes = layer.changes(of: layer.index[entry].page).filter { $0.lsn <= end }
       let owners = changes.map { change in partitionPoint(commits.count) { commits[$0].lsn >= change.lsn } }
@@ -99,7 +103,7 @@ private struct CommitSizer {
     open = sums[commits.count]
     var sizes: [CommitSize] = []
     for (commit, sum) in zip(commits, sums) {
-      // A commit that only allocates or releases extents changes nothing that an engine sees.
+      // Commits without counted pages, such as those that only allocate or release extents, are omitted.
       if let previous, sum.written + sum.freed > 0 {
         sizes.append(
           CommitSize(

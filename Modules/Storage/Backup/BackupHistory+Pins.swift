@@ -5,8 +5,8 @@ import BorealisCore
 import BorealisSystem
 
 // Snapshots and holds, together called pins. A pin is written first, and only then is its commit checked to be
-// restorable. Therefore either garbage collection sees the pin, or the check sees the collection's announcement of what
-// it will delete (see `ArchiveCollection`).
+// restorable. Garbage collection first announces what it will delete, and then reads the pins again. Therefore either
+// garbage collection sees the pin, or the check sees the announcement (see `ArchiveCollection`).
 extension BackupHistory {
   /// Keeps a commit restorable until the hold is released or expires.
   ///
@@ -20,6 +20,7 @@ extension BackupHistory {
     let pin = ArchivePin(point.position, time: point.commit.time, expires: expires, owner: owner)
     try await place(pin, at: ArchiveName.hold(name, at: point.position), as: name, places)
   }
+  /// Writes a pin as `object`, checks that its commit is restorable, and holds that commit's source under `name`.
   private func place(_ pin: ArchivePin, at object: String, as name: String, _ places: KnownPlaces)
     async throws(BackupError)
   {
@@ -31,7 +32,8 @@ extension BackupHistory {
       try await places.history(of: origin, own: place).hold(
         point, as: name, for: pin.owner, expires: pin.expires, places)
     } catch {
-      // If this fails too, the pin only retains objects, and `borealis backups` lists it. The first error matters more.
+      // An error of this deletion is ignored, so that the original error is reported. A pin that stays behind only
+      // keeps objects from being deleted, and `borealis backups` lists that pin.
       try? await delete(object)
       throw error
     }
@@ -64,6 +66,8 @@ extension BackupHistory {
   }
 
   /// Holds a commit for a volume that will inherit its pages, and returns the origin to store in that volume.
+  ///
+  /// With `isCopied`, the volume copies the inherited pages in the background until it is independent of the backup.
   package func origin(
     at point: ArchivedPoint, for owner: String, isCopied: Bool, expires: UInt64 = .max, _ places: KnownPlaces
   ) async throws(BackupError) -> VolumeOrigin {
@@ -75,7 +79,8 @@ extension BackupHistory {
   /// Like `origin(at:for:isCopied:expires:_:)`, but continues without a hold if the destination rejects writes.
   ///
   /// Without a hold, a running source cluster may delete objects that are still needed. Reads then fail with an error.
-  /// A permanent clone that never copies its pages would stay exposed to that, so it is refused.
+  /// A clone that neither copies its pages nor expires would run that risk forever, so the call throws for such a
+  /// clone.
   ///
   /// - Returns: The origin, and the reason why no hold was stored, if none was.
   package func readableOrigin(
@@ -102,7 +107,8 @@ extension BackupHistory {
   package static func newHoldName() -> String { hexadecimal(UInt64(UInt32.random(in: 0...UInt32.max)), digits: 8) }
   /// Replaces the hold of an origin with one that expires after `window`.
   ///
-  /// The volume no longer inherits from the origin, but earlier commits in its own backup still do.
+  /// Call it when the volume no longer inherits from the origin. The earlier commits in the volume's own backup still
+  /// need the origin until they leave the restorable window.
   package func retire(_ origin: VolumeOrigin, after window: Duration, for owner: String, _ places: KnownPlaces)
     async throws(BackupError)
   {
@@ -151,7 +157,7 @@ extension BackupHistory {
   ///
   /// - Parameters:
   ///   - name: The name of the snapshot.
-  ///   - sources: The destinations of the volume's source backups, if they need a different type of sink.
+  ///   - sources: The destinations of the volume's source backups, if their type of sink differs from this backup's.
   /// - Throws: `.notFound` if the snapshot does not exist.
   public func deleteSnapshot(_ name: String, sources: [BackupDestination] = []) async throws(BackupError) {
     let (pin, name) = (try await snapshot(name), name.lowercased())
@@ -160,13 +166,13 @@ extension BackupHistory {
   }
   /// Copies a snapshot to another backup destination and returns the new, self-contained history.
   ///
-  /// An interrupted copy leaves objects behind, but no history is listed for it. The copy of an encrypted snapshot is
-  /// encrypted with the same key, unless `target` has a key of its own.
+  /// An interrupted copy leaves objects behind, but is not listed as a history, because its manifest is written last.
+  /// The copy of an encrypted snapshot is encrypted with the same key, unless `target` has a key of its own.
   ///
   /// - Parameters:
   ///   - name: The name of the snapshot.
   ///   - target: The destination of the copy.
-  ///   - sources: The destinations of the volume's source backups, if they need a different type of sink.
+  ///   - sources: The destinations of the volume's source backups, if their type of sink differs from this backup's.
   ///   - progress: Called with the number of bytes copied so far.
   @discardableResult
   public func copySnapshot(

@@ -11,14 +11,14 @@ package struct ArchivedPoint: Hashable, Sendable {
   package var described: RestorePoint { RestorePoint(lsn: commit.lsn, time: commit.time) }
 }
 
-// Finds the commit that a point in time selects.
+// Finds the commit that a point in time selects. All times in this file are in nanoseconds since 1970.
 extension BackupHistory {
   /// Returns the last commit at or before `point`.
   ///
   /// - Parameters:
   ///   - point: The time, LSN or snapshot.
   ///   - head: The end of a running cluster's history, or nil for the furthest position that is archived.
-  ///   - end: An LSN that the cluster is known to have reached.
+  ///   - end: An LSN that the cluster is known to have reached, which reveals a backup that lacks the latest commits.
   ///   - complete: The time up to which nothing was committed after `head` or `end`, if it is known.
   ///   - retention: The cluster's retention period, or nil for the one that the backup has recorded.
   /// - Throws: `.notRestorable`, with the points that can be restored. If the latest commit is in a backup gap,
@@ -74,7 +74,8 @@ struct Timeline {
     retention: Duration? = nil
   ) async throws(BackupError) {
     var map = try await history.wholeMap()
-    // A listing is not atomic, so it can contain a checkpoint but not the log file that was written just before it.
+    // A listing is not atomic, so it can contain a backup checkpoint but not the log file that was written just before
+    // that checkpoint. A second listing includes the file.
     if head == nil, map.checkpoint?.position.lsn ?? .zero > map.head?.lsn ?? .zero {
       map = try await history.wholeMap()
     }
@@ -95,7 +96,7 @@ struct Timeline {
     start = (retention?.nanoseconds ?? map.checkpoint?.retention).map { reference - min(reference, $0) } ?? 0
   }
 
-  /// Returns the commits that match a target: none if it is not restorable, and several if the clock was set back.
+  /// Returns the commits that `moment` selects: none if it is not restorable, and several if the clock was set back.
   private func search(_ moment: CommitSearch.Moment) async throws(BackupError) -> [ArchivedPoint] {
     var search = CommitSearch(for: moment, in: map, upTo: head)
     while let layer = search.wanted { search.take(try await history.commits(of: layer)) }
@@ -121,7 +122,7 @@ struct Timeline {
     case .lsn(let lsn):
       (asked, found) = ("LSN \(lsn)", try await search(moment))
       if let point = found.first, point.commit.time < start {
-        // An older commit is within the period if it was still the latest one at the period's start.
+        // A commit from before the retention period is restorable if it was still the latest one at the period's start.
         isExpired = try await !(search(.time(start, complete: complete)) + search(.latest)).contains(point)
       }
     }

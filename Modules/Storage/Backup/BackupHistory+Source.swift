@@ -32,7 +32,8 @@ extension BackupHistory {
       try await copy.writeState(of: source, at: point, compresses: compresses) { _ in }
       try await copy.writeManifestIfAbsent(try await manifest())
     } catch {
-      // An incomplete copy would take the space that the log needs. If the deletion fails, the next attempt repeats it.
+      // In a full destination, an incomplete copy would occupy space that new log files need. If the deletion fails,
+      // the next attempt repeats it.
       if error.sinkError?.code == .full { try? await deleteCopies() }
       throw error
     }
@@ -43,7 +44,7 @@ extension BackupHistory {
 
   /// Returns the origin in another history from which this history's oldest restorable state inherits pages.
   ///
-  /// The states that snapshots and holds keep count as restorable.
+  /// A state that is kept only by a snapshot or a hold also counts as restorable.
   ///
   /// A volume inherits from another backup only from its creation until its pages are copied. If the oldest state
   /// inherits nothing from another backup, neither does any later state, so only the oldest state is examined.

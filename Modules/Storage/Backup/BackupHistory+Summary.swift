@@ -53,7 +53,7 @@ extension BackupHistory {
   public func summary() async throws(BackupError) -> BackupSummary {
     try await summary(retention: nil, KnownPlaces([place]))
   }
-  /// Summarizes the history for a cluster with a known retention period.
+  /// Summarizes the history; `retention` is the cluster's retention period, or nil if the caller does not know it.
   package func summary(retention: Duration?, _ places: KnownPlaces) async throws(BackupError) -> BackupSummary {
     func described(_ folder: String) async throws(BackupError) -> [BackupSummary.Pin] {
       try await pins(in: folder).map { name, pin in
@@ -82,7 +82,8 @@ extension BackupHistory {
   /// Reads every object that a restorable window, snapshot or hold needs, and verifies its checksums.
   ///
   /// - Parameters:
-  ///   - sources: The destinations of the volume's source backups, if they need a different type of sink.
+  ///   - sources: The destinations of the backups from which the volume was cloned or restored. Only those whose type
+  ///     of sink differs from that of this history must be listed.
   ///   - progress: Called with the number of bytes verified and the total number of bytes.
   /// - Returns: A description of each problem, including gaps in the log. The array is empty if the backup is intact.
   /// - Throws: `BackupError` if the sink cannot be read.
@@ -104,8 +105,8 @@ extension BackupHistory {
     }
     let stretches = map.stretches(upTo: head)
     for (newer, older) in zip(stretches, stretches.dropFirst()) {
-      // An old snapshot or hold keeps only the log up to its commit. The log after it expires normally, which is not
-      // reported as a gap.
+      // An old snapshot or hold keeps only the log up to its commit. The log after that commit is deleted when it
+      // leaves the retention period, so a gap that follows a snapshot or hold is not a problem.
       guard let end = older.steps.last, let begin = newer.steps.first,
         !positions.contains(where: { end.layer.after.lsn < $0.1.lsn && $0.1.lsn <= end.upTo })
       else { continue }
@@ -120,6 +121,8 @@ extension BackupHistory {
       } catch { problems.append("\(error)") }
     }
     layers += map.names(in: Self.sourceFolder).filter { $0.contains("/pages/") || $0.contains("/log/") }
+    // A backup checkpoint beyond the head suggests that log files are missing. The objects are listed again to confirm
+    // this, because a running cluster may have added log files and a checkpoint during the first listing.
     if let record = map.checkpoint, head.lsn < record.position.lsn,
       try await self.map().head?.lsn ?? .zero < record.position.lsn
     {

@@ -41,7 +41,9 @@ public struct BackupHistory: Sendable {
     throw BackupError(
       .notFound, "specify one of the backups in \(place.address) with --backup, or by its name in Swift:\(lines)")
   }
-  /// Returns the error for a destination without backups, which names any folders directly below it that have some.
+  /// Returns the error for a destination without backups.
+  ///
+  /// If folders directly below the destination contain backups, the error names those folders.
   package static func noBackups(in place: BackupDestination) async -> BackupError {
     let search = Task {
       var (folders, after): ([String], String?) = ([], nil)
@@ -122,6 +124,8 @@ public struct BackupHistory: Sendable {
     try await listing(prefix).sizes
   }
   /// The sizes of the objects whose names begin with `prefix`, and the names of those in an archive storage class.
+  ///
+  /// An archive storage class is cold storage, such as S3 Glacier, whose objects cannot be read directly.
   func listing(_ prefix: String = "") async throws(BackupError) -> (sizes: [String: Int], archived: [String]) {
     let objects = try await Self.list("\(identifier)/\(prefix)", in: place)
     let sizes = Dictionary(objects.map { (String($0.name.dropFirst(17)), $0.size) }) { first, _ in first }

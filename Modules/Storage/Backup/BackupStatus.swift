@@ -16,7 +16,8 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var latest: UInt64?
   /// The time of the last successful check of the destination's contents, or nil if there has been none.
   ///
-  /// A running cluster checks about once a minute. While the last check is too old, `earliest` and `latest` are nil.
+  /// A running cluster checks about once a minute. While a successful check is overdue, `earliest` and `latest` are
+  /// nil, because the destination may have lost objects since the last one.
   public var verifiedAt: UInt64?
   /// The number of log bytes that are durable on the volume but not yet archived.
   public var backlogBytes: UInt64 = 0

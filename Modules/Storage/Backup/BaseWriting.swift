@@ -21,7 +21,9 @@ extension PastVolume: PageSource {}
 /// The pages of a running volume on its storage nodes, each in the version that is current when it is read.
 struct LivePages: PageSource {
   let volume: Volume
-  /// The objects at the start of the scan; all pages of objects that are created later are in the log.
+  /// The objects that existed at the start of the scan.
+  ///
+  /// The scan may omit objects that are created later, because a restore gets all their pages from the archived log.
   let objects: [ObjectID]
   /// A reader with its own small cache, so that the scan does not evict pages from the writer's cache.
   ///
@@ -44,7 +46,7 @@ struct LivePages: PageSource {
   }
 }
 
-/// The pages of an archived position up to `last`, which are rebuilt in batches from a base backup and its log.
+/// The pages up to the page `last` as of an archive position, rebuilt in batches from a base backup and its log.
 final class MergedPages: PageSource {
   private typealias Batch = (pages: [PageID], images: [PageID: [UInt8]], next: PageID?)
   private static let batchBytes = 32 << 20
@@ -72,14 +74,16 @@ final class MergedPages: PageSource {
 }
 
 extension PageID {
-  /// The pages that a base backup contains.
+  /// The pages that a base backup covers, which are those of all objects except the catalog (object 0).
   static var backedUp: ClosedRange<PageID> {
     PageID(object: ObjectID(1), index: 0)...PageID(object: ObjectID(.max), index: .max)
   }
 }
 
 extension BackupHistory {
-  /// Writes the pages in `range` as further parts of a base backup, and returns the list that the caller writes last.
+  /// Writes the pages in `range` as further parts of a base backup, and returns `earlier` with those parts added.
+  ///
+  /// The caller must store that part list after the last part.
   func writeParts(
     of base: ArchiveBase, from source: some PageSource, in range: ClosedRange<PageID> = PageID.backedUp,
     after earlier: consuming BaseList = BaseList(), compresses: Bool, progress: (UInt64) -> Void = { _ in }

@@ -7,8 +7,9 @@ import BorealisSystem
 /// Decides for each history of a destination whether it is encrypted, because one destination can hold both kinds.
 ///
 /// The manifest of a history, the object `histories/IDENTIFIER`, says whether it is encrypted. A history without a
-/// manifest is being created, and is encrypted if there is a key for writing. Manifests and all other objects outside
-/// the folders of the histories are never encrypted.
+/// manifest is normally being created. It counts as encrypted if it already has a data key, or if `keys` includes a key
+/// for writing and not only keys for reading existing backups. Manifests and all other objects outside the folders of
+/// the histories are never encrypted.
 final class HistoryEncryption: Sendable {
   let keys: any DataEncryption
   /// The encrypting sink of each known history, or nil for a history in plaintext.
@@ -58,6 +59,8 @@ struct HistorySink: BackupSink {
   var warnings: [String] { base.warnings }
 
   /// Returns the sink for a name or a prefix, and the folder to remove from the name because that sink prepends it.
+  ///
+  /// The folder of a history is recognized by its name, which is an identifier of 16 hexadecimal digits.
   private func route(_ name: String) async throws(BackupSinkError) -> (sink: any BackupSink, folder: String) {
     let history = String(name.prefix { $0 != "/" })
     guard history.count == 16, name.count > 16, UInt64(history, radix: 16) != nil,
@@ -87,7 +90,7 @@ struct HistorySink: BackupSink {
 }
 
 extension BackupHistory {
-  /// Returns whether a cluster can continue this history, and stores its data key again if that was deleted.
+  /// Returns whether a cluster can continue this history, and restores its data key if the stored copy was deleted.
   ///
   /// Without a key for writing, it does nothing and returns true. With such a key, the result is false if the history
   /// is in plaintext, or if it has objects but no data key that could decrypt them.

@@ -53,8 +53,9 @@ final class PastPages: Sendable {
   private static func plan(_ history: BackupHistory, _ position: ArchivePosition, tries: Int = 4)
     async throws(BackupError) -> Layers
   {
-    // The search skips objects that a backup collection has announced for deletion. The collection keeps them if it
-    // sees the caller's hold in time, so a failed search is repeated after the collection has ended.
+    // The search skips objects that a backup collection has announced for deletion. The collection checks the holds
+    // again before it deletes, and keeps the objects that they need. A failed search is therefore repeated after the
+    // collection has ended.
     var found = try await history.wholePlan(to: position)
     if found == nil, try await history.waitForCollection() { found = try await history.wholePlan(to: position) }
     guard let (plan, list) = found else {
@@ -118,7 +119,8 @@ final class PastPages: Sendable {
 
   /// Returns the images of the next `count` pages in `first...last`, except absent ones, and the page to continue at.
   ///
-  /// It reads one backup object after the other, whereas `page` would visit several log files for each page.
+  /// It is faster than calling `page` for each page, because it reads each backup object sequentially instead of
+  /// alternating between them.
   func images(from first: PageID, through last: PageID, count: Int) throws(BackupError) -> (
     images: [PageID: [UInt8]], next: PageID?
   ) {
@@ -215,7 +217,9 @@ final class PastPages: Sendable {
     return bytes[wanted]
   }
 
-  /// Retries `body` while the sink is unavailable, and lists the objects again if a log file was merged into another.
+  /// Retries `body` while the sink is unavailable, and lists the backup objects again if one is not found.
+  ///
+  /// Even with a hold, a log file can disappear because it was merged into a larger one.
   private func withRetries<T>(_ body: (Layers) throws(BackupError) -> T) throws(BackupError) -> T {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.retryTimeout)
     var (plans, needsPlan, pause): (Int, Bool, UInt64) = (0, false, 10)

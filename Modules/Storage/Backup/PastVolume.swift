@@ -50,7 +50,7 @@ package final class PastVolume: InheritedPages {
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
     defer { scratch.deallocate() }
     var failure: BackupError?
-    // The only possible error is that of the closure, which is kept in `failure` with its original type.
+    // `try?` loses no error: `isOwn` throws only the closure's error, which `failure` keeps as a `BackupError`.
     let isOwn = try? ancestor.inheritance.isOwn(page, scratch: scratch) { map, buffer throws(VolumeError) in
       do throws(BackupError) { buffer.copyBytes(from: try self.map(map)) } catch {
         failure = error
@@ -67,7 +67,10 @@ package final class PastVolume: InheritedPages {
     maps.withLock { $0.insert(bytes, for: page, isReferenced: true) }
     return bytes
   }
-  /// Returns the first span of pages at or after `page` that may contain data, excluding objects with internal state.
+  /// Returns the first span of pages at or after `page` that may contain data.
+  ///
+  /// The reserved objects are excluded, because they are never inherited. They hold the volume's own record of its
+  /// inheritance, and the archiver's state.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
     let spans = [try own.span(from: page), try ancestor?.volume.span(from: page)]
     return spans.compactMap(\.self).filter { $0.first.object < Inheritance.firstReserved }.min { $0.first < $1.first }

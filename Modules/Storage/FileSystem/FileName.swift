@@ -25,7 +25,7 @@ public struct FileName: Hashable, Sendable, ExpressibleByStringLiteral, CustomSt
     }
   }
 
-  /// Returns the FNV-1a hash of a name with a final mixing step, which determines the order of directory entries.
+  /// Returns the hash that orders directory entries: FNV-1a of the name, followed by a mixing step.
   ///
   /// `FileSystemCore.hash` derives from it the position at which a directory listing resumes (`DirectoryEntry.cookie`).
   static func hash(_ bytes: [UInt8]) -> UInt64 {

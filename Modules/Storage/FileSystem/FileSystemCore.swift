@@ -25,7 +25,7 @@ struct FileSystemCore: Sendable {
   var closedInodes: [InodeNumber] = []
   /// The number of closed inodes above which their timestamps are written.
   ///
-  /// It is raised above `closedMax` when that write would block, which postpones the next attempt.
+  /// When that write would block, the limit is raised above `closedMax` in order to postpone the next attempt.
   private var closedLimit = FileSystemCore.closedMax
   /// An upper bound on the LSN of the last change of every inode that is not in memory.
   ///
@@ -83,7 +83,7 @@ struct FileSystemCore: Sendable {
     guard found.type == .directory else { throw error(.notDirectory, inode) }
     return found
   }
-  /// Allocates an inode number.
+  /// Allocates an inode number; numbers are reserved in ranges, so that the superblock rarely has to be written.
   mutating func newInode() -> InodeNumber {
     if nextInode >= tree.edited.inodesReserved { tree.edited.inodesReserved = nextInode + Superblock.reservation }
     nextInode += 1
@@ -151,7 +151,8 @@ struct FileSystemCore: Sendable {
   }
   /// Returns a name's hash in 16...2^63-1, which is also its position (cookie) in a directory listing.
   ///
-  /// Lower positions are reserved for entries such as `.` and `..`, and the upper bound lets each fit in an `off_t`.
+  /// Lower positions are reserved for entries such as `.` and `..`, and the upper bound lets every position fit in an
+  /// `off_t`.
   func hash(_ name: FileName) -> UInt64 { max(options.nameHash(name.bytes) >> 1, 16) }
 
   mutating func entry(
@@ -232,10 +233,12 @@ struct FileSystemCore: Sendable {
     return lsn
   }
 
-  /// Notifies the page space if a file has shrunk, so that an overlay keeps the truncated pages hidden.
+  /// Notifies the page space if a file has shrunk or its data object has been replaced.
   ///
-  /// It is called only for inodes in `live`. That suffices, because only an open file can be truncated, and every open
-  /// file is in `live`.
+  /// An overlay needs this to keep the removed pages from reappearing when it moves to a newer read point.
+  ///
+  /// This function is called only for inodes in `live`. That suffices, because only an open file can be truncated, and
+  /// every open file is in `live`.
   private func noteCut(_ old: FileAttributes, _ new: FileAttributes) {
     guard old.object != 0, new.object != old.object || new.size < old.size else { return }
     let page = UInt64(tree.pageSize)
@@ -269,7 +272,8 @@ struct FileSystemCore: Sendable {
   }
   /// Like `stageTimes`, but also stages the timestamps of the inodes that have waited longest.
   ///
-  /// A PostgreSQL checkpoint syncs thousands of files in sequence, and each would otherwise wait for its own flush.
+  /// A PostgreSQL checkpoint syncs thousands of files in sequence, and each sync would otherwise have to commit one
+  /// file's timestamps and wait until that commit is durable.
   mutating func stageTimesTogether(_ live: LiveInode) throws(FileSystemError) -> Bool {
     guard try stageTimes(live) else { return false }
     for inode in waiting.take(most: FileSystemCore.timestampBatchMax) {

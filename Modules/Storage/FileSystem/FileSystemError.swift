@@ -72,7 +72,7 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
     detail = error.description
     volumeError = error
   }
-  /// Copies an error, including its cause, for an operation on a whole path.
+  /// Copies an error, including its cause, but replaces its operation and its path.
   init(copying error: FileSystemError, operation: StaticString, path: String) {
     code = error.code
     self.operation = operation
@@ -87,8 +87,7 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
 
   /// The corresponding POSIX error number.
   ///
-  /// This is the only mapping of these errors to numbers. A volume that another writer has fenced yields `EIO`, because
-  /// the engine must stop instead of retrying.
+  /// A volume that another writer has fenced yields `EIO`, because the engine must stop instead of retrying.
   public var errno: Int32 {
     switch code {
     case .notFound: ENOENT

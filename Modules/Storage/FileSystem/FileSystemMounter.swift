@@ -33,8 +33,10 @@ public struct MountOptions: Sendable {
   /// Whether data may change other than through this mount.
   ///
   /// If so, the kernel caches no data, and shared mappings are refused. This mode is automatic if the pages change with
-  /// the writer's commits (`PageSpace.isStill` is false). A PostgreSQL reader does not need it: its view shows only
-  /// changes that its own server has already replayed through the mount, so the kernel's cache stays valid.
+  /// the writer's commits (`PageSpace.isStill` is false).
+  ///
+  /// A PostgreSQL reader does not need this mode. Its view advances only over changes that the reader's own server has
+  /// already replayed through the mount, so the kernel's cache stays valid.
   public var contentsMayMove = false
   /// The number of serving threads while none is waiting for the volume, in `1...threadsMax`.
   public var threads = 4
@@ -59,9 +61,9 @@ public struct MountOptions: Sendable {
   public var capacity: (@Sendable () -> MountCapacity)?
   /// Returns whether free space is too low for files to grow, and must not block.
   ///
-  /// It is called when a write or `fallocate` would extend a file of at least `growingFreely` bytes; if it returns
-  /// true, that call fails with `ENOSPC`. Other operations continue, so that an engine can still write its log and free
-  /// space. If nil, files may always grow.
+  /// It is called when a write or `fallocate` would extend a file of at least `growingFreely` bytes. If it returns
+  /// true, the write or `fallocate` fails with `ENOSPC`. Other operations continue, so that an engine can still write
+  /// its log and delete data. If nil, files may always grow.
   public var refusesGrowth: (@Sendable () -> Bool)?
   /// Returns whether a file may grow although `refusesGrowth` is true, such as a log that is not preallocated.
   package var alwaysGrows: @Sendable (InodeNumber) -> Bool = { _ in false }

@@ -18,7 +18,9 @@ public final class InMemoryPageSpace: WritablePageSpace {
     var history: [[Step]] = []
     var failure: VolumeError?
   }
-  /// The number of pages that `discard` frees per mini-transaction, as a real volume frees one extent at a time.
+  /// The number of pages that `discard` frees per mini-transaction.
+  ///
+  /// This imitates a real volume, which frees one extent at a time.
   private static let extentPages = 32
 
   /// The page size in bytes.

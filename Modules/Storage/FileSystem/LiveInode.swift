@@ -17,7 +17,7 @@ final class LiveInode: Sendable {
     var isListed = false
     /// The LSN of the last change of the data or attributes.
     var last = LSN.zero
-    /// A sequence lock counter, which is odd while pages that concurrent reads may need are being removed.
+    /// A sequence lock counter, which `cut` increments before and after it removes pages, so that reads can retry.
     var cuts: UInt64 = 0
     /// The number of ordinary writes and size changes that have begun.
     ///

@@ -6,13 +6,14 @@ import Synchronization
 //
 // The *base* is the read point that supplies each page that the overlay lacks. A newer base also contains the writer's
 // later changes, and there are objects in which the view must not see those changes. Only the objects that are passed
-// to `follow`, the *followed* objects, therefore remain visible in the base, each up to a fixed size. Other pages of
-// the base are *hidden* and read as zeros. A page whose old contents are still needed must first be copied into the
-// overlay.
+// to `follow`, the *followed* objects, therefore remain visible in the base, each up to a size that does not grow with
+// the writer's file. Other pages of the base are *hidden* and read as zeros. A page whose old contents are still needed
+// must first be copied into the overlay.
 extension OverlaySpace {
   /// Records that a file was truncated to `end` pages.
   ///
-  /// The base's pages from there on stay hidden, even if the file grows again.
+  /// If the object is followed now or later, the base's pages from `end` on are hidden. They stay hidden even if the
+  /// file grows again, except for each page that `drop` removes from the overlay afterwards.
   public func cut(_ object: ObjectID, to end: UInt64) {
     state.withLock { state in
       if state.followed == nil {
@@ -145,7 +146,8 @@ extension OverlaySpace {
   }
   /// Removes the overlay's version of a page if it still has `lsn` or `lsn` is nil, and returns whether it did.
   ///
-  /// Once `follow` has limited the visible part of the base, only pages of followed objects are removed.
+  /// Once `follow` has limited the visible part of the base, only pages of followed objects are removed. The base's
+  /// version of a removed page becomes visible, even if it lies beyond the size up to which the object is followed.
   func drop(_ page: PageID, ifStillAt lsn: LSN?) -> Bool {
     serialLock.withLock { _ in
       state.withLock { state in

@@ -23,7 +23,7 @@ public final class OverlaySpace: WritablePageSpace {
     public var commits: UInt64 = 0
     /// The number of mini-transactions that were rejected because of the limit.
     public var refused: UInt64 = 0
-    /// The number of pages that were dropped in favor of the base's version.
+    /// The number of pages that were removed from the overlay, so that the base's version is read again.
     public var dropped: UInt64 = 0
     /// The number of pages that were copied from a base before it was replaced.
     public var kept: UInt64 = 0
@@ -43,9 +43,12 @@ public final class OverlaySpace: WritablePageSpace {
     /// The indexes of those pages that have contents.
     var data = PageSet()
   }
-  /// The part of an object that remains visible in the base when the base is replaced.
+  /// The pages of an object that the view still reads from the base after the base is replaced.
   struct Followed: Sendable {
     /// The object's number in the base.
+    ///
+    /// It can differ from the number in the view if the object was created in the overlay, and was later associated
+    /// with its counterpart in a newer base.
     var object: ObjectID
     /// The pages below this index are visible.
     var end: UInt64
@@ -60,7 +63,8 @@ public final class OverlaySpace: WritablePageSpace {
     var hidden: Set<ObjectID> = []
     /// The objects that the view still reads from the base, or nil if it reads all except `hidden`.
     ///
-    /// It is set in preparation for replacing the base with newer read points.
+    /// It is set before the base is first replaced with a newer read point, so that objects and pages that the writer
+    /// adds later do not appear in the view.
     var followed: [ObjectID: Followed]?
     /// The smallest size in pages to which each object was truncated while `followed` was nil.
     ///

@@ -1,8 +1,8 @@
 /// Makes a mount show files under another owner than the one that the volume stores.
 ///
-/// A volume moves between machines, clones and backups, whereas the user ID of its server belongs to one machine. The
-/// mount shows every file that is not root's as belonging to `shown`, and stores the files that `shown` creates as
-/// belonging to `stored`.
+/// The database server must own its files, but its user ID can differ between the machines that use a volume, its
+/// clones or its backups. The mount therefore shows every file that is not root's as belonging to `shown`, and stores
+/// the files that `shown` creates as belonging to `stored`.
 package struct OwnerMapping: Hashable, Sendable {
   /// A user ID and a group ID.
   package struct Owner: Hashable, Sendable {
@@ -15,11 +15,11 @@ package struct OwnerMapping: Hashable, Sendable {
 
   package init(shown: Owner, stored: Owner) { (self.shown, self.stored) = (shown, stored) }
 
-  /// Returns the owner that processes see for a stored one.
+  /// Returns the owner that processes see for a file whose stored owner is `owner`.
   package func showing(_ owner: Owner) -> Owner { owner.user == 0 ? owner : shown }
-  /// Returns the user ID to store for one that a process has given.
+  /// Returns the user ID to store when a process makes `user` the owner of a file.
   package func storing(user: UInt32) -> UInt32 { user == shown.user ? stored.user : user }
-  /// Returns the group ID to store for one that a process has given.
+  /// Returns the group ID to store when a process makes `group` the group of a file.
   package func storing(group: UInt32) -> UInt32 { group == shown.group ? stored.group : group }
 }
 

@@ -15,13 +15,14 @@ package final class PromisedSpace: Sendable {
   /// that, the page is assumed to be coalesced and included in the measured disk usage. The nodes do not report when
   /// they coalesce a page, but a reader's read point normally delays coalescing by at most 30 seconds.
   private static let coalescingSeconds: UInt64 = 60
-  /// The minimum length in bytes of a run of zeros that is counted, because records save little on shorter runs.
+  /// The minimum length in bytes of a run of zeros that is counted, because omitting a shorter run hardly shrinks a log
+  /// record.
   private static let run = 16
-  /// The number of counted zero bytes that a file must have for those bytes to stay counted after the file is removed.
+  /// The threshold, in bytes, from which a file's zeros still count as promised space after the file is removed.
   ///
   /// The nodes coalesce a file's records before they process its removal, so the removed file still needs the space
-  /// briefly. A smaller count is subtracted at once, because thousands of short-lived temporary tables would otherwise
-  /// make the disk appear full.
+  /// briefly. The zeros of a file below the threshold stop counting at once, because thousands of short-lived temporary
+  /// tables would otherwise make the disk appear full.
   private static let fewZeros: UInt64 = 1 << 20
 
   /// Bytes of zeros in the pages that were first written in the current period, and in the one before.

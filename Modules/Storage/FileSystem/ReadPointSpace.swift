@@ -49,7 +49,9 @@ public final class ReadPointSpace: PageSpace {
     case .reader(let reader): try reader.read(page, at: readPoint, into: buffer)
     }
   }
-  /// Returns pages that may contain data: those in use now, and those freed since the read point.
+  /// Returns the first range of pages of `object`, from `index` on, that may contain data, or nil if there is none.
+  ///
+  /// Both the pages that are in use now and those that have been freed since the read point count.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     switch source {
     case .volume(let volume): try volume.pagesInUse(of: object, from: index)

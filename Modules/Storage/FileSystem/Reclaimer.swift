@@ -6,6 +6,8 @@ import Synchronization
 /// The reason why an object in the deletion queue must not be freed yet.
 enum ObjectHold: Sendable {
   /// A large commit is writing the object, and will remove it from the queue when it commits.
+  ///
+  /// The object is queued in advance, so that it is freed if a crash interrupts the commit.
   case beingWritten
   /// A commit has replaced the object, and readers at earlier read points may still need it.
   case beingRead(ReaderGrace)
@@ -53,7 +55,8 @@ extension VolumeFileSystem {
   /// Frees the pages of all files that have been deleted so far.
   ///
   /// Call it if the file system is mounted with `FileSystemOptions.Reclaiming.byHand`, or to wait for the background
-  /// work. Each object is freed in its own mini-transactions, and the next mount continues after a crash.
+  /// work. Each object is freed in its own mini-transactions, and the next mount continues after a crash. Objects with
+  /// an `ObjectHold` are skipped.
   public func reclaim() throws(FileSystemError) {
     guard let target else { throw FileSystemError(.readOnly, operation: "reclaim") }
     _ = endGracePeriods()

@@ -27,9 +27,10 @@ public struct ScratchFiles: Sendable {
   ///
   /// If nil, the limit is half of the disk's capacity.
   public var limit: ByteCount?
-  /// Returns whether free disk space is too low for files of 1 MiB or more to grow, and must not block.
+  /// Returns whether free disk space is too low for files of 1 MiB or more to grow.
   ///
-  /// Such growth then fails with `ENOSPC`. If nil, files may grow until they reach `limit` or the disk is full.
+  /// While it returns true, such growth fails with `ENOSPC`. The closure must not block. If it is nil, files may grow
+  /// until they reach `limit` or the disk is full.
   public var refusesGrowth: (@Sendable () -> Bool)?
   /// The patterns that select the scratch files.
   public var places: [Place]

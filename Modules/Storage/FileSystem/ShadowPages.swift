@@ -5,7 +5,7 @@ package import BorealisVolume
 ///
 /// That separate object is the *shadow*. It begins with a map that lists runs of consecutive pages, sorted by their
 /// position in the file. The pages themselves follow the map. The map never changes. A later commit to one of these
-/// pages overwrites the page in the shadow, and merging pages only shrinks the range `live`.
+/// pages overwrites the page in the shadow, and merged pages are excluded by shrinking the range `live`.
 /// Modules/Storage/Formats-FileSystem.md specifies the format.
 struct ShadowPages: Hashable, Sendable {
   /// Pages that are consecutive both in the file and in the shadow.

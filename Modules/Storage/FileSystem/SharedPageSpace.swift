@@ -3,9 +3,11 @@ import BorealisVolumeHost
 
 /// A writable page space that has concurrent readers and limited disk space.
 package protocol SharedPageSpace: WritablePageSpace {
-  /// The oldest open read point, even if storage no longer keeps page versions for it, or the VDL if there is none.
+  /// The oldest open read point, or the VDL if none is open.
+  ///
+  /// A read point counts even if storage no longer keeps page versions for it; `ReaderGrace` explains why.
   var oldestReadPoint: LSN { get }
-  /// The free bytes on a disk that holds one copy, or nil if that is unknown.
+  /// The free bytes on a disk that holds one copy of the volume, or nil if that is unknown.
   var freeBytes: UInt64? { get }
 }
 
@@ -29,7 +31,7 @@ extension VolumeFileSystem {
 /// at such a read point can then read only the pages that have not changed since. The commit writes its pages to a new
 /// object, so these readers can continue until the old pages are overwritten or freed.
 package struct ReaderGrace: Sendable {
-  /// The maximum length in nanoseconds, so that an abandoned transaction cannot retain the space indefinitely.
+  /// The maximum length of the period in nanoseconds, so that an abandoned read transaction cannot keep pages forever.
   static let duration: Int64 = 600_000_000_000
 
   let lsn: LSN

@@ -14,7 +14,8 @@ struct SliceWriter {
   private static let slicesShared = 256
   /// The disk space that must stay free, so that the nodes can still coalesce and free pages.
   ///
-  /// If four times the size of the commit is less than this value, only that much must stay free.
+  /// This *reserve* is capped at four times the size of the commit, so that smaller commits still succeed on a disk
+  /// with little free space.
   private static let reserveMax: UInt64 = 256 << 20
   /// The number of bytes that are written between two checks of the free disk space.
   private static let checkIntervalBytes: UInt64 = 2 << 20

@@ -4,7 +4,8 @@ import CBorealisSystem
 
 /// Holds the pages of an overlay in an unlinked local file, which disappears with the process.
 ///
-/// The file is never flushed. The kernel caches its pages for as long as it has enough memory.
+/// The file is never synced, because its contents need not survive the process. The kernel caches its pages for as long
+/// as it has enough memory.
 package final class SpillFile: Sendable {
   /// An immutable page in the file, whose slot is reused after its last reference is released.
   final class Page: Sendable {
@@ -25,7 +26,7 @@ package final class SpillFile: Sendable {
   private let pageSize: Int
   private let cipher = ProcessKeys.temporaryCipher()
   private let places = Guarded(Places())
-  /// The size beyond which the file grows only while its disk has enough free space.
+  /// The size up to which the file may grow without regard to the reserve of `availableSpace`.
   private let grantedBytes: UInt64
 
   /// The unit in which the file grows and shrinks, called an extent here; it is divided into slots of one page.

@@ -2,9 +2,9 @@ import Synchronization
 
 /// A FIFO queue of the inodes whose timestamps are newer in memory than on the volume.
 ///
-/// An operation that writes the timestamps of one inode also writes those of some inodes from this queue. Callers add
-/// each inode at most once. The queue has its own lock, because writes of file data add to it without holding the file
-/// system's lock.
+/// An operation that writes the timestamps of one inode also writes those of some inodes from this queue, so that
+/// syncing many files in sequence does not need a commit for each. Callers must not add an inode that is already
+/// queued. The queue has its own lock, because writes of file data add to it without holding the file system's lock.
 final class TimestampQueue: Sendable {
   private struct State: Sendable {
     var inodes: [InodeNumber] = []
@@ -21,7 +21,7 @@ final class TimestampQueue: Sendable {
       if state.gone.remove(inode) == nil { state.inodes.append(inode) }
     }
   }
-  /// Removes an inode, which must be in the queue.
+  /// Removes an inode that is being evicted from memory, which must be in the queue.
   func remove(_ inode: InodeNumber) {
     state.withLock { state in
       state.gone.insert(inode)

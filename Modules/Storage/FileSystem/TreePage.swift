@@ -11,7 +11,7 @@ struct TreePage: Sendable, Equatable {
   static let headerSize = 24
   /// The size in bytes of a cell's key length and value length.
   static let cellOverhead = 4
-  /// The highest valid level of a page.
+  /// The highest valid level of a page, where leaves have level 0.
   static let levelMax = 24
   /// The minimum page size, at which a page still holds several cells of the maximum size.
   static let pageSizeMin = 2048
@@ -172,7 +172,7 @@ struct TreePage: Sendable, Equatable {
   /// Replaces the first key of a branch with an empty one, which sorts before all keys.
   ///
   /// The first subtree has no lower bound, so it may receive keys below the cell's former key. If that key were kept, a
-  /// later split of the subtree could add a second cell with a lower key, which would break the key order.
+  /// later split of the subtree could insert a lower key as the second cell, which would break the key order.
   mutating func clearFirstKey() {
     let value = Array(value(0))
     remove(at: 0)

@@ -20,6 +20,7 @@ struct TreeStore: Sendable {
   /// The maximum bytes that `transaction` retains between operations, so that a large operation's memory is freed.
   private static let retainedBytesMax = 4 << 20
   let space: any PageSpace
+  /// Whether the space cannot change concurrently; false for a reader, whose pages change with the writer's commits.
   let isStill: Bool
   let pageSize: Int
   var cache: TreePageCache
@@ -163,8 +164,8 @@ struct TreeStore: Sendable {
   }
   /// Commits the current operation as one mini-transaction, or rolls it back on failure.
   ///
-  /// It does not wait for durability; a later sync sends the mini-transaction to the storage nodes together with all
-  /// earlier changes. Under backpressure, it throws `.wouldBlock` and leaves the mini-transaction in `refused`.
+  /// It does not wait for durability, and lets the writer defer sending the mini-transaction for a short time, or until
+  /// the next sync. Under backpressure, this method throws `.wouldBlock` and leaves the mini-transaction in `refused`.
   mutating func commit(_ target: any WritablePageSpace) throws(FileSystemError) -> LSN {
     ensure(
       edited.pageCount >= superblock.pageCount && edited.inodesReserved >= superblock.inodesReserved

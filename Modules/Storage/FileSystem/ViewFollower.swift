@@ -46,11 +46,11 @@ public final class ViewFollower {
     self.overlay = overlay
   }
 
-  /// Starts following the given files, and copies all others except the `forgotten` ones into the overlay.
+  /// Starts following the files in `inodes`, and copies all others except those in `forgotten` into the overlay.
   ///
   /// - Parameters:
   ///   - inodes: The files to follow. Those that are not in the base are ignored.
-  ///   - forgotten: Files that will not be read again. They are not copied, and their unchanged pages become zeros.
+  ///   - forgotten: Files whose contents are not needed. They are not copied, and their unchanged pages become zeros.
   /// - Throws: `.noSpace` if the copies do not fit, or `.volume`. Completed copies remain, and the call can be retried.
   public func begin(
     following inodes: Set<InodeNumber>, forgetting forgotten: Set<InodeNumber> = []
@@ -113,7 +113,9 @@ public final class ViewFollower {
     overlay.rebase(on: base)
     return true
   }
-  /// Copies the files that `base` lacks and the view still has; returns false if `shouldContinue` has ended that early.
+  /// Stops following the files that `base` lacks, after copying those that the view still has into the overlay.
+  ///
+  /// It returns false if `shouldContinue` has interrupted the copying.
   @discardableResult
   private func keepRemovedFiles(in base: any PageSpace, most: Int, while shouldContinue: () -> Bool)
     throws(FileSystemError) -> Bool

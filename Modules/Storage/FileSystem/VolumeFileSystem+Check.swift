@@ -22,7 +22,7 @@ extension VolumeFileSystem {
   ///
   /// It verifies the order and reachability of the tree, the free list, the directory entries and the link counts. It
   /// also verifies that every directory is reachable from the root, that no object is used twice, and that no file has
-  /// data beyond its end.
+  /// data beyond its end, other than in stale pages.
   ///
   /// It holds the file system's lock throughout and needs memory for every inode, so use it only for tests and
   /// diagnosis.
@@ -34,8 +34,8 @@ extension VolumeFileSystem {
         guard error.code == .corrupt else { throw error }
         check.report.problems.append("\(error)")
       }
-      // The check used a copy of the tree. Store the copy back, because it has recorded which pages were read. The lock
-      // does not keep another instance from changing those pages, in which case `query` repeats the check.
+      // On a reader, the writer's commits can change pages despite the lock. `query` repeats the check if a page that
+      // was read has changed. The reads are recorded in the check's copy of the tree, so that copy is stored back.
       core.tree = check.tree
       return check.report
     }
@@ -99,7 +99,7 @@ struct FileSystemCheck {
       if page.count == 0, place.index != tree.superblock.root { problem("tree page \(place.index) is empty") }
       for i in 0..<page.count {
         let key = Array(page.key(i))
-        // The first cell of a branch has no lower bound of its own.
+        // The first key of an inner page is ignored, so its first child has the same lower bound as the page itself.
         let lower = place.level > 0 && i == 0 ? place.lower : key
         if lower.lexicographicallyPrecedes(place.lower) { problem("tree page \(place.index): a key is too low") }
         if let upper = place.upper, !lower.lexicographicallyPrecedes(upper) {

@@ -35,6 +35,8 @@ extension VolumeFileSystem {
       guard attributes.type != .directory else {
         throw FileSystemError(.isDirectory, operation: "read", inode: file.inode)
       }
+      // `cuts` is incremented before and after each change that can remove pages, so it is odd during such a change.
+      // Taking the file's lock waits for the end of that change.
       if cuts % 2 == 1 {
         live.order.withLock { _ in }
         continue
@@ -43,8 +45,8 @@ extension VolumeFileSystem {
       let outcome = Result { () throws(FileSystemError) in
         try readPages(of: attributes, at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]))
       }
-      // If pages were removed during the read, retry even after an error: the index of the file's shadow pages may have
-      // been freed, which looks like corruption.
+      // If pages were removed during the read, retry even after an error: the pages that list the locations of the
+      // file's shadow pages may have been freed, and reading a freed list fails as if it were corrupt.
       guard live.state.withLock({ $0.cuts }) == cuts else { continue }
       try outcome.get()
       return count
@@ -78,6 +80,7 @@ extension VolumeFileSystem {
       let outcome = Result { () throws(FileSystemError) in
         try readPages(of: before, at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]))
       }
+      // If the file has shadow pages, an error may only mean that they were freed during the read, as in `read`.
       if case .failure(let error) = outcome, before.shadow == nil { throw error }
       let after = try attributes(of: inode)
       if after.object == before.object, after.shadow?.object == before.shadow?.object, after.size >= before.size {
@@ -103,6 +106,7 @@ extension VolumeFileSystem {
           let page = try locator.locate(
             at / UInt64(pageSize), in: layout, { p, b throws(VolumeError) in try readPage(p, b) })
         else {
+          // The file has no object yet, so it consists of zeros.
           buffer.initializeMemory(as: UInt8.self, repeating: 0)
           return
         }
@@ -184,8 +188,8 @@ extension VolumeFileSystem {
   }
   /// Commits data pages within a file's size, without changing the metadata tree or taking the file system's lock.
   ///
-  /// Under backpressure, it waits without holding the file's lock. Sending the records to storage may be delayed until
-  /// the next sync.
+  /// If the volume cannot accept more records yet, the call waits without holding the file's lock, and then calls
+  /// `stage` again. Sending the records to storage may be delayed until the next sync.
   /// - Parameter stage: Adds the pages to the mini-transaction, given the file's object and size. It returns false to
   ///   decline, for example if the write would extend the file.
   /// - Returns: The LSN, or nil if `stage` declined or the file has no object.

@@ -14,7 +14,7 @@ package struct EngineWrite {
   package init(_ file: OpenFile, size: UInt64, pages: @escaping (ObjectID, inout MiniTransaction) -> Void) {
     (self.file, self.size, self.pages, prepared) = (file, size, pages, nil)
   }
-  /// Creates the write that makes the pages written by `prepare` visible.
+  /// Creates the write that completes a large commit, whose pages `VolumeFileSystem.prepare` has already written.
   package init(_ file: OpenFile, size: UInt64, prepared: PreparedPages) {
     (self.file, self.size, pages, self.prepared) = (file, size, { _, _ in }, prepared)
   }
@@ -46,6 +46,8 @@ extension VolumeFileSystem {
     return lsn
   }
   /// Frees pages that the engine no longer uses, which then read as zeros.
+  ///
+  /// `lease` identifies the file, and detects changes that were made to it outside the engine's commits.
   ///
   /// - Returns: The LSN of the mini-transaction, or nil if there was nothing to free, another caller has changed the
   ///   file since `lease` was created, or the file still has shadow pages or stale pages.
@@ -91,7 +93,7 @@ extension VolumeFileSystem {
         throw FileSystemError(.tooLarge, operation: "commit", inode: write.file.inode)
       }
     }
-    // File locks are always acquired in inode order.
+    // File locks are always acquired in inode order, which prevents deadlocks.
     let ordered = writes.sorted { $0.file.inode < $1.file.inode }
     return try change("commit") { core throws(FileSystemError) in try core.commit(ordered[...]) }
   }
@@ -116,6 +118,7 @@ extension FileSystemCore {
       attributes.changed = attributes.modified
       retimed.append(attributes.inode)
       try stageLayout(attributes, of: live)
+      // A truncation or a large commit can remove pages that are being read, so `cut` makes concurrent reads retry.
       guard write.size < old || write.prepared != nil else { return try commit(writes.dropFirst()) }
       return try live.cut { () throws(FileSystemError) in try commit(writes.dropFirst()) }
     }
@@ -130,7 +133,7 @@ extension FileSystemCore {
     if attributes.object == 0, write.size > 0 { attributes.object = newObject() }
     guard attributes.object != 0 else { return }
     let (object, old) = (ObjectID(attributes.object), attributes.size)
-    // Stale pages that a large commit left beyond the old end must not become visible.
+    // When the file grows over stale pages, they are discarded, so that their old contents do not become visible.
     for page in pages(in: old)..<max(pages(in: old), min(pages(in: write.size), attributes.staleEnd)) {
       tree.transaction.discard(PageID(object: object, index: page))
     }

@@ -28,12 +28,15 @@ package struct PreparedPages: Sendable {
   enum Kind: Sendable {
     /// An object with all pages of the file, which replaces the current one.
     case replacement(UInt64)
-    /// Any changed pages are in a shadow object, and new pages are in the main object, beyond the file's end.
+    /// Pages that are added to the file without replacing its *main object*, which holds its current contents.
+    ///
+    /// The new versions of existing pages, if any, are in a separate *shadow object*. Pages that extend the file are in
+    /// the main object, beyond the file's current end.
     case addition(ShadowPages?)
   }
   let kind: Kind
 
-  /// The new object, which stays in the deletion queue until the commit, so that an earlier crash does not leak it.
+  /// The new object, which stays in the deletion queue until the commit, so that a crash before then does not leak it.
   var object: UInt64? {
     switch kind {
     case .replacement(let object): object
@@ -69,7 +72,8 @@ extension VolumeFileSystem {
   /// Performs steps 1 and 2, and blocks while the pages are written.
   ///
   /// If at least half of the file has changed, the whole file is rewritten, which costs no more than writing the
-  /// changed pages twice, first as shadow pages and again in step 4.
+  /// changed pages twice, first as shadow pages and again in step 4. A file that has no main object yet is also written
+  /// completely.
   /// - Throws: `.noSpace` before the disks are full, `.tooLarge`, `.volume`. The file's contents are then unchanged.
   package func prepare(_ file: OpenFile, _ change: LargeChange) throws(FileSystemError) -> PreparedPages {
     let live = try file.check("commit", self)
@@ -129,6 +133,9 @@ extension VolumeFileSystem {
   }
 
   /// Performs step 1, and returns the new object, or 0 if none is needed.
+  ///
+  /// `staleEnd` is the exclusive end of the pages that will be written to the main object beyond the file's end, or 0
+  /// if there are none.
   private func begin(_ live: LiveInode, needsObject: Bool, staleEnd: UInt64) throws(FileSystemError) -> UInt64 {
     guard needsObject || staleEnd > 0 else { return 0 }
     return try change("commit") { core throws(FileSystemError) in

@@ -29,6 +29,7 @@ extension VolumeFileSystem {
     try release(file.live)
   }
   func release(_ live: LiveInode) throws(FileSystemError) {
+    // Without a `target`, the file system is read-only, so the last close only evicts the inode from memory.
     guard target != nil else {
       return core.withLock { core in
         if core.live[live.inode] === live, live.state.withLock({ $0.closed() }) == 0 { core.evict(live.inode) }

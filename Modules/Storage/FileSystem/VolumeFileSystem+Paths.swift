@@ -51,7 +51,7 @@ extension VolumeFileSystem {
   /// Opens the file at a path.
   public func file(at path: String) throws(FileSystemError) -> OpenFile { try open(try attributes(at: path).inode) }
 
-  /// Opens the file at a path, creating it if it does not exist.
+  /// Creates and opens the file at a path; `creation` decides whether an existing file is opened or is an error.
   public func file(
     at path: String, _ creation: Creation, owner: FileOwner = .file
   ) throws(FileSystemError) -> OpenFile {

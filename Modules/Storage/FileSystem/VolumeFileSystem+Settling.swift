@@ -31,8 +31,9 @@ extension VolumeFileSystem {
   package func settleStep(_ lease: EngineLease) throws(FileSystemError) -> LSN? {
     try settleStep(try lease.file.check("settle", self), lease)
   }
-  /// Invalidates all leases and performs all remaining steps, because `write` and `truncate` cannot handle shadow
-  /// pages.
+  /// Invalidates all leases of a file, and performs all remaining steps.
+  ///
+  /// Calls such as `write` and `truncate` do this before they change the file, because they cannot handle shadow pages.
   func settle(_ live: LiveInode) throws(FileSystemError) {
     let isUnsettled = live.state.withLock { state in
       state.byteChanges += 1
@@ -52,7 +53,8 @@ extension VolumeFileSystem {
           if before.shadow != nil { try mergeShadow(&after, into: &pages) } else { try dropStale(&after, into: &pages) }
         }
       } catch {
-        // Another thread may have completed the merge in the meantime, so that the shadow has been freed.
+        // A read can fail because another thread has completed the merge and freed the shadow pages. If the file's
+        // shadow pages have changed, the error is therefore ignored and the step starts again.
         if live.attributes.shadow == before.shadow { throw error }
         continue
       }
@@ -93,7 +95,7 @@ extension VolumeFileSystem {
     for page in used.lowerBound..<attributes.staleEnd { discards.discard(PageID(object: object, index: page)) }
     attributes.staleEnd = first > end ? first : 0
   }
-  /// Finds the end of the last pages in `range` that may contain data by binary search; returns 0 if there are none.
+  /// Returns the index after the last page in `range` that may contain data, or 0 if there is no such page.
   private func lastInUse(of object: ObjectID, in range: Range<UInt64>) throws(VolumeError) -> UInt64 {
     var (low, high) = (range.lowerBound, range.upperBound)
     while low < high {
@@ -127,10 +129,10 @@ extension FileSystemCore {
       return try live.cut { () throws(FileSystemError) in try finish() }
     }
   }
-  /// Adds new attributes to the current operation.
+  /// Adds a file's new attributes to the mini-transaction that is being built.
   ///
   /// The inode record is longer while the file is not settled. `stage` cannot change a record's length, so the record
-  /// is removed and inserted again when that state changes.
+  /// is removed and inserted again when the file becomes settled or unsettled.
   mutating func stageLayout(_ attributes: FileAttributes, of live: LiveInode) throws(FileSystemError) {
     guard attributes.isUnsettled != live.isUnsettled else { return try stage(attributes) }
     try tree.remove(TreeKey.attributes(attributes.inode))

@@ -184,6 +184,7 @@ extension FileSystemCore {
       let found = try ranges(object, from: (size + page - 1) / page, to: (old + page - 1) / page)
       let pages = found.reduce(0) { $0 + $1.count }
       if size == 0, pages > options.discardPagesSmall {
+        // The file gives up its whole object, whose pages are freed later, so one mini-transaction is enough.
         try queueDeletion(object)
         attributes.object = 0
       } else {
@@ -222,7 +223,7 @@ extension FileSystemCore {
       PageID(object: ObjectID(object), index: index), at: Int(begin % page),
       [UInt8](repeating: 0, count: Int(end - begin)))
   }
-  /// Adds a truncation from `old` bytes to `size` bytes to the current mini-transaction.
+  /// Stages, in the current mini-transaction, the truncation of a file of `old` bytes to the new length `size`.
   ///
   /// The mini-transaction must already contain the writes in `written`, whose pages beyond `size` are discarded too.
   /// The method throws `.tooLarge` if it would discard more than `most` pages.

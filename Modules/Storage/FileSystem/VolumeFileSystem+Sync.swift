@@ -56,6 +56,8 @@ extension VolumeFileSystem {
     whenDurable(try writeTimes(of: inode), "sync", inode, body)
   }
   /// Writes an inode's timestamps, and returns the LSN of its last change.
+  ///
+  /// If the inode is not in memory, the result is an upper bound on that LSN.
   private func writeTimes(of inode: InodeNumber) throws(FileSystemError) -> LSN {
     try change("sync") { core throws(FileSystemError) -> LSN in
       _ = try core.attributes(inode)
@@ -77,13 +79,14 @@ extension VolumeFileSystem {
   /// Writes all in-memory timestamps, and returns the LSN of the file system's last change.
   private func writeAllTimes() throws(FileSystemError) -> LSN {
     let last = try change("syncAll") { core throws(FileSystemError) -> LSN in
-      // The inodes are written in key order, and in batches because the size of a mini-transaction is limited.
+      // The inodes are written in batches, because the size of a mini-transaction is limited.
       let inodes = core.live.keys.sorted()
       for first in stride(from: 0, to: inodes.count, by: FileSystemCore.closedMax) {
         try core.writeTimes(of: Array(inodes[first..<min(first + FileSystemCore.closedMax, inodes.count)]))
       }
       return core.lastCommit
     }
+    // Writes that change only data pages bypass `core`, and record their LSN in `lastDirect` instead.
     return max(last, LSN(lastDirect.load(ordering: .relaxed)))
   }
   /// Returns the LSN of the last change of an open file, for which `sync` waits.

@@ -30,6 +30,8 @@ public final class VolumeFileSystem: Sendable {
   let target: (any WritablePageSpace)?
   let core: Mutex<FileSystemCore>
   /// The highest LSN of a write that changed only data pages, and so bypassed `core` and its `lastCommit`.
+  ///
+  /// A sync of the whole file system waits for the higher of this LSN and `core.lastCommit`.
   let lastDirect = Atomic<UInt64>(0)
   /// The LSN of the last `commit` by an engine.
   ///
@@ -151,7 +153,8 @@ public final class VolumeFileSystem: Sendable {
     }
   }
 
-  /// Stops freeing deleted files, writes the in-memory timestamps, and waits until all changes are durable.
+  /// Stops freeing the pages of deleted files, writes the in-memory timestamps, and waits until all changes are
+  /// durable.
   ///
   /// Unlinked files that are still open remain until the next mount deletes them.
   public func unmount() throws(FileSystemError) {
@@ -169,8 +172,8 @@ public final class VolumeFileSystem: Sendable {
   /// The lock is never held while a commit waits for the volume to accept it, because that wait can last until a write
   /// quorum is available again. If the commit would block, the change is rolled back, and `body` runs again when the
   /// volume can accept it. Any effect of `body` that the rollback does not undo must therefore be safe to repeat.
-  /// - Parameter isReclaiming: Whether the caller is itself emptying the deletion queue, so that the background thread
-  ///   for that need not be woken.
+  /// - Parameter isReclaiming: Whether the caller is itself emptying the deletion queue, so that the thread of
+  ///   `reclaimer`, which normally does that, need not be woken.
   func change<T: Sendable>(
     _ operation: StaticString, isReclaiming: Bool = false,
     _ body: (inout FileSystemCore) throws(FileSystemError) -> T

@@ -18,7 +18,7 @@ package struct DigestList: Hashable, Sendable {
     PageID(object: ObjectID(1), index: 0), PageID(object: Inheritance.firstReserved, index: 0)
   )
 
-  /// The exclusive end of the range, which begins where that of the previously sent `DigestList` ended.
+  /// The exclusive end of this list's range; the range begins at the `end` of the previously sent list.
   var end: PageID
   /// The spans in ascending order; a page of the range that is in no span contains only zeros.
   package var spans: [Span] = []

@@ -33,7 +33,8 @@ package struct GlobalRecord: Hashable, Sendable, Codable {
     package var address: String
     /// Whether the Region has had a complete copy of the database since the last failover.
     ///
-    /// The primary delays commits to meet the RPO only if this is true for at least one secondary.
+    /// The primary delays commits to meet the RPO only if this is true for at least one secondary. A failover clears
+    /// the flag, so that commits do not wait for Regions that may have failed together with the old primary.
     package var isCounted = false
 
     package init(name: String, address: String) { (self.name, self.address) = (name, address) }

@@ -4,10 +4,10 @@ import BorealisWire
 
 /// Appends the primary Region's records to a secondary's log, with the same LSNs and commit boundaries.
 ///
-/// Each volume also has local data: its catalog, its backup state and its `RegionState`. A secondary writes those
-/// records in LSN gaps, which the primary leaves before the first record of an extent and on request. The `MirrorMark`
-/// is a page of the secondary that states how many LSNs a recovery must void. A write that sets this number above 0
-/// *opens* a gap for local records, and a write that resets it to 0 *closes* the gap.
+/// Each volume also has local data: its catalog, its backup state and its `RegionState`. A secondary logs changes to
+/// that data in LSN gaps, which the primary leaves before the first record of an extent and when a secondary requests
+/// one. The `MirrorMark` is a page of the secondary that states how many LSNs a recovery must void. A write that sets
+/// this number above 0 *opens* a gap for local records, and a write that resets it to 0 *closes* the gap.
 ///
 /// Invariant I24: outside an open gap, the records that are issued depend only on the primary's log and on the volume's
 /// durable records. A record that is issued again after a crash is therefore identical to the one that some nodes may
@@ -23,7 +23,10 @@ struct LogMirror {
     var records: [MirroredTransaction.Record] = []
     var commits: [Commit] = []
   }
-  /// The number of mini-transactions that a gap may use when it also allocates the extents that later commits need.
+  /// The limit on allocating extents in advance, as a number of mini-transactions in one gap.
+  ///
+  /// A gap that allocates extents for the next commit also allocates those that later received commits need, up to this
+  /// limit.
   private static let mappingsAhead = 4
 
   private let limits: ReplicationLimits
@@ -43,8 +46,8 @@ struct LogMirror {
     throws(VolumeError) -> LogMirror?
   {
     guard position.lsn > volume.nextLSN.value + 2 * limits.gap else { return nil }
-    // One commit can skip at most `stride` LSNs, so commits that only clear the `MirrorMark` page advance the LSN
-    // toward the position. They also allocate that page's extent.
+    // One commit can skip at most `stride` LSNs, so reaching `position` may take several filler commits, each of which
+    // only writes zeros to the `MirrorMark` page. At least one is made, so that the extent of that page is allocated.
     let filler = MirrorMark.clearing(pageSize: volume.pageSize)
     var isFar = true
     while isFar {
@@ -118,6 +121,8 @@ struct LogMirror {
       // here. A record that only updates the time in the `MirrorMark` page therefore takes that LSN.
       transaction.records.append(MirrorMark.record(at: commit.lsn, time: commit.time, into: &transaction.contents))
     } else if let first = transaction.records.first?.lsn, first > volume.lastRecord.advanced(by: 1), commit.time > 0 {
+      // The LSN before the commit is unused. The primary skips one LSN every second, so that the secondary can store
+      // the commit time there.
       let record = MirrorMark.record(at: LSN(first.value - 1), time: commit.time, into: &transaction.contents)
       transaction.records.insert(record, at: 0)
     }
@@ -155,8 +160,8 @@ struct LogMirror {
       try volume.flush()
       isInGap = false
     }
-    // No record may be more than the LAL beyond a durable one, but each recovery of the primary skips that many LSNs.
-    // The secondary therefore crosses such a range in shorter steps, each of which writes a `MirrorMark` record.
+    // The writer issues no LSN above VDL + LAL, but each recovery of the primary makes its LSNs jump by the LAL. The
+    // secondary therefore crosses such a range in shorter steps, each of which writes a `MirrorMark` record.
     while end > volume.lastRecord.advanced(by: volume.stride) {
       let mark = MirrorMark(ownRecords: 0, lsn: volume.lastRecord.advanced(by: volume.stride), commit: position)
       guard try volume.mirror(mark.transaction) else { return false }

@@ -43,6 +43,9 @@ package struct MirrorMark: Hashable, Sendable {
     return found.mark
   }
   /// Returns the commit of the primary that the pages match; the mark must have been read at `vdl`.
+  ///
+  /// Inside an LSN gap, or if the mark itself is the last record, the log ends with a record of the volume's own, so
+  /// the stored `commit` applies. Otherwise the log ends with a commit of the primary, whose LSN is `vdl`.
   func position(at vdl: LSN) -> LSN { ownRecords > 0 || vdl == lsn ? commit : vdl }
   /// Returns the number of LSNs that a recovery must void, or nil if it must void a whole LAL.
   ///
@@ -68,8 +71,8 @@ package struct MirrorMark: Hashable, Sendable {
   }
   /// A mini-transaction that writes the mark.
   ///
-  /// A time of 0 leaves the stored time unchanged, so that a mark which is issued again after a recovery, when the
-  /// exact time is unknown, has the same bytes.
+  /// A time of 0 leaves the stored time unchanged. It is used for marks that may be issued again under the same LSN
+  /// after a recovery. Both records must then have the same bytes, but the exact time is no longer known.
   var transaction: MirroredTransaction {
     var (bytes, transaction) = (head, MirroredTransaction())
     if time > 0 { bytes.appendInteger(time) }
@@ -97,7 +100,8 @@ package struct MirrorMark: Hashable, Sendable {
   }
   /// Returns the first mini-transaction after a recovery that ends mirroring, or nil if the volume has no mark.
   ///
-  /// It erases the mark and stores the mark's position in the `RegionState`.
+  /// It erases the mark and saves the result of `position(at:)` in the `RegionState`, the replication state that the
+  /// volume stores, because that position cannot be derived without the mark.
   package static func ending(at vdl: LSN, pageSize: Int, _ read: (PageID) throws(VolumeError) -> [UInt8])
     throws(VolumeError) -> MiniTransaction?
   {
@@ -109,7 +113,7 @@ package struct MirrorMark: Hashable, Sendable {
 }
 
 extension RegionState {
-  /// Reads a volume's state at `vdl`; the position of a mirroring volume is derived from that LSN.
+  /// Reads a volume's state at `vdl`; for a mirroring volume, `MirrorMark.position(at:)` supplies the position.
   package static func load(at vdl: LSN, _ read: (PageID) throws(VolumeError) -> [UInt8]) throws(VolumeError)
     -> RegionState?
   {

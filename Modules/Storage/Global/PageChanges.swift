@@ -4,8 +4,8 @@ import BorealisWire
 
 /// The encoding of the page changes that the primary Region sends, and that a secondary may stage on its volume.
 ///
-/// Each change sets bytes regardless of the page's previous contents. Replay is therefore idempotent: restarting it
-/// from any earlier entry produces the same pages.
+/// Each change sets bytes regardless of the page's previous contents. Replay is therefore idempotent: going back to an
+/// entry that was already applied and replaying everything from there produces the same pages.
 package enum PageChanges {
   package enum Entry {
     /// A record of the primary's log without its back-links, or a page image.
@@ -60,6 +60,8 @@ package enum PageChanges {
       while r.remaining >= headBytes {
         let (kind, page, count) = (try r.u8(), try r.page(), Int(try r.u32()))
         let invalid = DecodeError(.invalidField, "changes", offset: end)
+        // In `commit` and `next` entries, the two numbers that were read as `page` are an LSN and a time (0 for
+        // `next`).
         let isLSN = kind == commit || kind == next
         let isInRange = isLSN ? page.object.value <= .max / 2 : page.object.isShared && page.index <= .max / 2
         guard count <= RecordHeader.encodedSizeMax, isInRange else { throw invalid }

@@ -23,6 +23,8 @@ package struct RecoveryGate: Sendable {
   /// Creates a gate for a volume whose secondaries have all commits.
   package init() {}
   /// Creates a gate for a volume that may have acknowledged any commit up to `lsn`, at an unknown time.
+  ///
+  /// The RPO may already be used up, so if `bound` is set, later commits wait until a secondary has `lsn`.
   package init(after lsn: LSN) { (admitted, marks) = (lsn, [(lsn, nil)]) }
 
   /// Returns whether the commit at `lsn` may be acknowledged now, and if so records it as acknowledged.
@@ -34,8 +36,8 @@ package struct RecoveryGate: Sendable {
       guard age < bound else { return false }
     }
     admitted = lsn
-    // A merged entry keeps its earliest time, so merging can only overstate the age of a commit and never admits one
-    // that would violate the RPO.
+    // A merged entry keeps its earliest time, so merging can only overstate the age of the unreplicated commits. That
+    // may delay later acknowledgements, but cannot violate the RPO.
     if let at = marks.last?.at, now.nanoseconds(since: at) < Self.mergeInterval || marks.count >= 4096 {
       marks[marks.count - 1].lsn = lsn
     } else {

@@ -4,9 +4,9 @@ import BorealisVolume
 
 /// The state machine of one Region in a global database, which sends the log as primary or applies it as secondary.
 ///
-/// It lasts for as long as its volume is open, and has no access to a clock or the network. Its driver calls it on one
-/// thread, passes it the `GlobalRecord` of other Regions, and ensures that no engine writes unless this Region is the
-/// primary. After any call throws, the volume must be reopened.
+/// It has no access to a clock or the network. Its driver calls it on one thread and ensures that no engine writes
+/// unless this Region is the primary. The driver also passes it the other Regions' copies of the `GlobalRecord`, which
+/// names the Regions, the primary and the current term. After any call throws, the volume must be reopened.
 ///
 /// A `Term` is the period in which one Region is the primary. Each secondary replicates in a session with the primary.
 /// It normally mirrors the log, which means that it stores the records under the primary's LSNs. If the log cannot
@@ -27,8 +27,8 @@ package struct RegionMachine<Volume: RegionVolume> {
   package enum Interruption: Sendable {
     /// The primary's nodes no longer have the records that the secondary needs.
     case logIsGone
-    /// A mini-transaction is too large for the secondary's volume, or the secondary's own records did not fit in an LSN
-    /// gap.
+    /// A mini-transaction is too large for the secondary's volume, or the records that the secondary writes itself did
+    /// not fit in an LSN gap.
     case logDoesNotFit
   }
   package typealias Outgoing = (to: String, message: RegionMessage)
@@ -55,7 +55,8 @@ package struct RegionMachine<Volume: RegionVolume> {
   {
     (self.name, self.volume, self.limits, generator) = (name, volume, limits, DeterministicGenerator(seed: seed))
     mirror = try MirrorMark.load(volume.localPage).map { LogMirror(at: $0, limits) }
-    // An earlier state machine on the same open volume may have left records in flight.
+    // If this state machine replaces another while the volume stays open, mirrored records may still be in flight. They
+    // must become durable first, because the state is loaded as of the VDL.
     if mirror != nil { try volume.flush() }
     state = try RegionState.load(at: volume.vdl, volume.localPage)
     guard let known = state?.name, known != name else { return }
@@ -121,7 +122,9 @@ package struct RegionMachine<Volume: RegionVolume> {
     }
     return state.position.map { LSN($0.lsn) }
   }
-  /// Makes a secondary begin a new session immediately, because the primary lost its sessions when it reopened.
+  /// Makes a secondary begin a new session immediately, for use when the primary has reopened its volume.
+  ///
+  /// The primary keeps its sessions only in memory, so it no longer knows the current one.
   package mutating func restartSession() { follower?.endSession() }
   /// Whether a secondary has buffered so many changes that the driver should call `step` before the next `receive`.
   package var isFull: Bool { follower?.isFull == true }
@@ -174,8 +177,8 @@ package struct RegionMachine<Volume: RegionVolume> {
         isBusy = true
       } else if source.awaitsEndOfComparison, let state {
         // The comparison treated the pages of freed extents as zeros, even if the records that freed them were not
-        // durable yet. `save` waits for a commit, which makes all earlier records durable. The VDL at which the
-        // comparison ends therefore includes those records.
+        // durable yet. The secondary's pages must match the VDL at which the comparison ends, so that VDL must include
+        // those records. `save` ensures this: it waits for a commit, which makes all earlier records durable.
         if limits.plantedBug != .commitBeforeReleaseIsDurable { try save(state) }
         source.endComparison(at: volume.vdl)
       }
@@ -250,8 +253,8 @@ package struct RegionMachine<Volume: RegionVolume> {
 
   /// Adopts another Region's `GlobalRecord` if it is newer than the current one, or if there is none yet.
   ///
-  /// A primary adopts only the record of another term. That demotes it, so its engines must have stopped. A secondary
-  /// that is the target of a switchover becomes the primary.
+  /// A primary adopts a `GlobalRecord` only if it has another term. The primary then becomes a secondary, so the caller
+  /// must have stopped its engines. A secondary that is the target of a switchover becomes the primary.
   package mutating func adopt(_ record: GlobalRecord, wallClock: UInt64) throws(VolumeError) {
     guard let known = state?.record else { return try save(RegionState(name: name, record: record)) }
     guard record.supersedes(known), !isPrimary || record.term != known.term else { return }
@@ -265,8 +268,9 @@ package struct RegionMachine<Volume: RegionVolume> {
     try stopMirroring()
     guard var new = state else { return }
     if new.isPrimary { new.position = GlobalPosition(new.record.term, lsn: volume.vdl, time: wallClock) }
-    // The successor saves the record and begins its term in one commit. After a crash between two separate commits, the
-    // record would already be stored, so this method would ignore it as not newer, and the term would never begin.
+    // The target of a switchover saves the record and begins its term in one commit. After a crash between two separate
+    // commits, the record would already be stored, so this method would ignore it as not newer, and the term would
+    // never begin.
     if record.primary == name, let position = new.position, let fork = record.fork, fork.isOrderly, fork.holds(position)
     {
       return try begin(record)
@@ -275,10 +279,10 @@ package struct RegionMachine<Volume: RegionVolume> {
     try save(new)
   }
 
-  /// Switches over to a secondary that has all commits up to `lsn`, after which no engine may have written.
+  /// Switches over to a secondary that has all commits up to `lsn`.
   ///
-  /// Once this returns, this Region never writes in its term again. The successor takes over when it receives the new
-  /// record.
+  /// The caller must ensure that no engine has committed above `lsn`. Once this returns, this Region never writes in
+  /// its term again. The successor takes over when it receives the new `GlobalRecord`.
   package mutating func handOver(to successor: String, after lsn: LSN) throws(VolumeError) {
     guard var new = state, new.isPrimary, let position = secondary(successor).position, position.lsn >= lsn.value else {
       throw VolumeError(
@@ -304,8 +308,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     record.fork = GlobalRecord.Fork(term: position.term, lsns: position.lsn...position.lsn, isOrderly: false)
     if limits.plantedBug != .promoteWithoutTerm { record.term = nextTerm(after: record.term) }
     record.primary = name
-    // Commits wait for counted Regions in order to meet the RPO. Other Regions may have failed with the primary, so
-    // each is counted again only once it replicates from this Region.
+    // Commits are delayed to meet the RPO only if some secondary has `isCounted` set. The other Regions may have failed
+    // together with the old primary, so the flag of each is set again only once it replicates from this Region.
     for i in record.members.indices { record.members[i].isCounted = false }
     try begin(record)
   }

@@ -3,7 +3,8 @@ import BorealisCore
 /// A replication message between a secondary Region and its primary, in a session that the secondary starts.
 ///
 /// Data is never retransmitted within a session. If a message is lost, the secondary starts a new session from its
-/// durable position. `Modules/Storage/Formats-Archive.md` specifies the format.
+/// durable *position*, which identifies the last commit of the primary that it has stored.
+/// `Modules/Storage/Formats-Archive.md` specifies the format.
 ///
 /// A secondary that cannot catch up from the log sends lists of page digests (`DigestList`), and the primary responds
 /// with the pages that differ. A secondary mirrors the log when it stores records under the primary's LSNs.
@@ -13,13 +14,13 @@ package struct RegionMessage: Hashable, Sendable {
     case hello(Term, GlobalPosition?)
     /// The digests of the secondary's pages in a range that begins where the previous list ended.
     case digests(number: UInt32, DigestList)
-    /// The numbers of batches that the secondary has received and of lists that it has sent, and its durable position.
+    /// How many batches the secondary has received, how many digest lists it has sent, and its durable position.
     case progress(batches: UInt64, lists: UInt32, GlobalPosition?)
     /// A replication batch (`PageChanges`) from the primary.
     ///
-    /// `compared` is the number of digest lists processed, or nil if the primary needs none. A duplicated `hello` can
-    /// start two sequences of batches, so each sequence has a random `source` number that keeps the secondary from
-    /// mixing them.
+    /// `compared` is the number of digest lists processed, or nil if the session compares no pages. A duplicated
+    /// `hello` can start two sequences of batches, so each sequence has a random `source` number that keeps the
+    /// secondary from mixing them.
     case batch(source: UInt64, number: UInt64, compared: UInt32?, changes: [UInt8])
     /// The primary does not know the session or cannot continue it.
     ///

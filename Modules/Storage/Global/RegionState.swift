@@ -4,8 +4,9 @@ import BorealisVolume
 
 /// A Region's membership and replication position in a global database, stored on its own volume.
 ///
-/// It is consistent with the pages after a crash. A volume that assigns its own LSNs saves it in the same
-/// mini-transaction as the pages, and a mirroring volume derives `position` from its `MirrorMark` and its VDL.
+/// The state matches the volume's pages even after a crash. A volume that assigns its own LSNs saves the state in the
+/// same mini-transaction as the pages. A mirroring volume instead derives `position` from its VDL and from its
+/// `MirrorMark`, a page that records a commit of the primary that the volume has reached.
 /// `Modules/Storage/Formats-Archive.md` specifies the format.
 package struct RegionState: Hashable, Sendable {
   /// The object that stores the state, and the one that buffers changes that are too large for one mini-transaction.
@@ -16,6 +17,7 @@ package struct RegionState: Hashable, Sendable {
 
   /// The Region's name.
   package var name: String
+  /// The configuration of the global database: its Regions, its primary and its term.
   package var record: GlobalRecord
   /// The Region's position in the history of the global database.
   ///
@@ -31,7 +33,8 @@ package struct RegionState: Hashable, Sendable {
 
   package var encoded: [UInt8] {
     var body: [UInt8] = []
-    // The fields that change with each commit come first and have a fixed size.
+    // The fields that change with each commit come first and have a fixed size, so that a commit changes only a few
+    // bytes of the first page.
     body.append(position)
     body.appendInteger(unapplied)
     body.append(text: name)

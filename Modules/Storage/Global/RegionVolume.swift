@@ -43,8 +43,9 @@ package protocol RegionVolume: AnyObject {
 
   // MARK: Mirroring
 
-  /// The last record that was issued, and the lowest LSN that the next one can have.
+  /// The LSN of the last record that was issued.
   var lastRecord: LSN { get }
+  /// The lowest LSN that the next record can have.
   var nextLSN: LSN { get }
   /// The LSN allocation limit (LAL): no LSN is assigned further than this beyond the VDL.
   var allocationLimit: UInt64 { get }
@@ -58,7 +59,9 @@ package protocol RegionVolume: AnyObject {
   func mirror(_ transaction: borrowing MirroredTransaction) throws(VolumeError) -> Bool
   /// Waits until all issued records are durable.
   func flush() throws(VolumeError)
-  /// Commits at most `recordsMax` local records while mirroring; with `mapsOnly`, it only allocates their extents.
+  /// Commits at most `recordsMax` local records in an LSN gap while the volume is mirroring.
+  ///
+  /// With `mapsOnly`, it allocates the extents of the transaction's pages, but does not change those pages.
   func commitInGap(_ transaction: borrowing MiniTransaction, recordsMax: Int, mapsOnly: Bool) throws(VolumeError)
   /// A write by another component of the Region, such as the archiver, that is waiting for an LSN gap.
   var waitingWrite: PageWrite? { get }
@@ -132,15 +135,16 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case promoteWithoutTerm
   /// A Region becomes the primary before it has applied the changes that it has staged on its volume.
   case promoteWithSpool
-  /// A secondary mixes the batches of two responses to the same request for a session.
+  /// A secondary mixes the replication batches of two responses to the same request for a replication session.
   case mixSources
-  /// A comparison counts as done before the release of the extents that it skipped is durable.
+  /// A page comparison that has treated freed extents as zeros ends before the records that freed them are durable.
   case commitBeforeReleaseIsDurable
   /// The primary enforces the RPO by the age of the latest unreplicated commit instead of the earliest.
   case gateForgetsEarliest
-  /// A secondary writes the record that opens an LSN gap only if it has local records to write.
+  /// A secondary marks the start of an LSN gap when it has local records to write, not when the primary offers a gap.
   ///
-  /// After a crash it may decide differently, and so write different records for the same part of the primary's log.
+  /// The mark is itself a record. After a crash, the secondary may decide differently, and so write different records
+  /// for the same part of the primary's log.
   case openGapAtWill
   /// A recovery within an LSN gap voids nothing.
   case voidNothingInGap

@@ -7,9 +7,11 @@ import BorealisWire
 ///
 /// If the secondary's position is not in the log, the session first compares page digests and sends the pages that
 /// differ. Commits continue meanwhile, and all log records since the start of the comparison are sent too. Each page
-/// that is sent includes at least the changes of the records that were sent before it. A commit is announced to the
-/// secondary only after the log has been sent up to the LSN at which the last page was read, because the pages are not
-/// consistent before that.
+/// that is sent includes at least the changes of the records that were sent before it.
+///
+/// To *announce* a commit is to tell the secondary that the changes sent so far make its pages equal to the primary's
+/// at that LSN. After a comparison, that holds only once the log has been sent up to the LSN at which the last page was
+/// read, so no earlier commit is announced.
 struct ReplicationSource {
   /// The progress of the page comparison.
   private struct Comparison {
@@ -32,7 +34,9 @@ struct ReplicationSource {
   private var commitTime: UInt64? = 0
   private var lastAnnounced: LSN?
   private var lastDiscard: PageID?
-  /// The LSN that the secondary will assume for the next change.
+  /// The LSN that the secondary will infer for the next record, or nil if it cannot infer one.
+  ///
+  /// Records are sent without their LSNs, so a record with any other LSN is preceded by a `.next` entry that states it.
   private var expected: LSN?
   /// Whether the secondary has requested an LSN gap.
   private var wantsGap = false
@@ -69,7 +73,7 @@ struct ReplicationSource {
   var isWindowFull: Bool { inFlight.reduce(0, +) >= limits.windowBytes }
   /// Whether all pages have been compared, but `endComparison` has not been called yet.
   ///
-  /// The caller must then call it with an LSN at or above that of every page that was read.
+  /// The caller must then call `endComparison` with an LSN at or above that of every page that was read.
   var awaitsEndOfComparison: Bool {
     consistentFrom == .max && comparison.map { $0.cursor >= DigestList.endOfPages } == true
   }
@@ -149,12 +153,14 @@ struct ReplicationSource {
         expected = record.isConsistencyPoint ? nil : record.lsn.advanced(by: 1)
         lastDiscard = record.kind == .discard ? record.page : nil
       } else if record.page == Inheritance.headerPage {
-        // A backtrack changes the volume's contents without a record for each page.
+        // This page stores the volume's origin. A backtrack writes it, and so changes the volume's contents without a
+        // record for each page. Only a comparison can find the changed pages.
         reset(needsComparison: true)
         return false
       } else if record.page.object == .catalog, record.page.index > 0, record.isConsistencyPoint, let page = lastDiscard
       {
-        // Only a mini-transaction that frees an extent ends with the extent's catalog entry.
+        // The mini-transaction ends with a discard and then a catalog entry, which happens only when it frees the
+        // discarded page's extent. Catalog records are not replicated, so the secondary is told which pages were freed.
         let extent = volume.extent(of: page)
         let first = PageID(object: page.object, index: extent.lowerBound)
         PageChanges.append(.release(first, count: extent.upperBound - extent.lowerBound), to: &changes)

@@ -8,8 +8,9 @@ import BorealisWire
 /// Normally the log is passed to a `LogMirror`, which stores the records under the primary's LSNs. A secondary that
 /// cannot catch up from the log starts a comparison: it sends lists of page digests, and the primary sends images of
 /// the pages that differ. Those images are in no log, so the volume writes them with its own LSNs, and resumes
-/// mirroring at the first commit of the primary whose LSN is above the volume's own LSNs. Until then, each
-/// mini-transaction moves the volume from one state of the primary to a later one and stores the new position.
+/// mirroring at the first commit of the primary whose LSN is far enough above the volume's own LSNs. Until then, each
+/// mini-transaction moves the volume from one state of the primary to a later one and stores the new *position*, which
+/// is the primary's term and LSN for that state.
 ///
 /// Changes that are too large for one mini-transaction are collected in a staging object on the volume,
 /// `RegionState.spool`, which is unrelated to a backup's spool. They are applied once they are complete, and again if a
@@ -25,14 +26,14 @@ struct VolumeFollower {
   private let wantsComparison: Bool
   private var helloAt: Instant?
   private var lastReceivedAt: Instant
-  /// The random number of the `ReplicationSource` that sent the first batch.
+  /// The random number that identifies the sender of the first batch, which is a `ReplicationSource` in the primary.
   ///
   /// All later batches must have the same number, because a duplicate of `hello`, the message that opens the session,
   /// can make the primary start a second `ReplicationSource`.
   private var source: UInt64?
-  /// The numbers of batches that have been received and that have been acknowledged.
+  /// How many batches have been received, and how many of them have been acknowledged.
   private var (batches, ackedBatches): (UInt64, UInt64) = (0, 0)
-  /// The numbers of digest lists sent and compared, and the first page of the next list; nil without a comparison.
+  /// How many digest lists were sent and compared, and the first page of the next list; nil without a comparison.
   private var comparison: (sent: UInt32, done: UInt32, cursor: PageID)?
   /// The changes that have not been applied; `weight` estimates the bytes of log that they will produce.
   private var pending: [UInt8] = []
@@ -110,8 +111,8 @@ struct VolumeFollower {
       gapRequestedAt = now
       out.append(RegionMessage(session, .skipRequest(above: nil)))
     }
-    // This is sent before the digest lists, so that the primary skips beyond this volume's LSNs before it ends the
-    // comparison. Mirroring can then begin at the first commit that it sends.
+    // Ask the primary to continue its log above this volume's LSNs. The request precedes the digest lists, so that the
+    // primary does so before the comparison ends. Mirroring can then begin at the first commit that the primary sends.
     if !isMirroring, ackedBatches < batches { out.append(RegionMessage(session, .skipRequest(above: volume.nextLSN))) }
     let isBusy = try sendDigests(volume, into: &out)
     if ackedBatches < batches {
@@ -135,6 +136,8 @@ struct VolumeFollower {
   private mutating func apply(_ state: inout RegionState, _ volume: some RegionVolume) throws(VolumeError) -> LogMirror?
   {
     while let last = commits.last {
+      // Find the first commit at which mirroring can begin. The margin leaves LSNs for the records that this volume
+      // must write before then.
       let ahead = commits.first { $0.lsn > volume.nextLSN.advanced(by: volume.stride / 4) }
       // `LogMirror.begin` commits the same state again under the primary's LSN. Only that commit becomes a restore
       // point, so that the state has the same LSN in the backups of both Regions.
@@ -180,7 +183,8 @@ struct VolumeFollower {
   }
   /// Applies complete entries and `state`, if given, as one mini-transaction.
   ///
-  /// It then frees the extents that the primary has freed.
+  /// It then frees the extents that the primary has freed. `isRestorable` says whether the backup may offer the
+  /// mini-transaction as a restore point.
   private static func apply(
     _ changes: [UInt8], with state: RegionState?, isRestorable: Bool, _ volume: some RegionVolume
   ) throws(VolumeError) {
@@ -233,8 +237,8 @@ struct VolumeFollower {
     guard state.unapplied > 0 else { return }
     volume.stopReaders()
     let size = UInt64(volume.pageSize)
-    // The smallest entries produce about ten times their size in log, so a portion is kept far below
-    // `transactionBytes`.
+    // The smallest entries produce about ten times their size in log, so the portion of the spool that is read at a
+    // time is kept far below `transactionBytes`, the limit for the log of one mini-transaction.
     let portion = max(1, UInt64(limits.transactionBytes / 32) / size)
     var (rest, read): ([UInt8], UInt64) = ([], 0)
     while read < state.unapplied {

@@ -17,7 +17,8 @@ struct DiskState: Sendable {
   var loss: LostNodeState?
 }
 
-// After a failed write or sync, the contents of a disk are unknown until the node is opened again.
+// Restarts a node after a failed write or sync. The node cannot tell what such an operation has left on the disk until
+// it has been opened again and has read its files.
 extension StorageFleet {
   private static let second: UInt64 = 1_000_000_000
   /// The longest delay before a restart, and the time without failures after which the delay is reset, in seconds.
@@ -51,7 +52,8 @@ extension StorageFleet {
       hasFailed = true
       guard canReopen(i) else { return }
       halt(i)
-      // Stopping the node may have blocked for so long that a concurrent `stop` has timed out and returned.
+      // `stop` waits for the lifecycle lock only for a limited time. It may therefore have marked the node as unwanted
+      // and returned while `halt` was blocked.
       guard isWanted() else { return }
       // After an error, `hasFailed` stays set, which schedules another restart.
       do throws(StorageBackendError) { try begin(i) } catch { return }
@@ -67,6 +69,7 @@ extension StorageFleet {
   /// A node whose disk has become read-only could not be reopened, so it is left running to serve reads.
   private func canReopen(_ i: Int) -> Bool {
     guard host(placements[i].node) != nil else { return true }
+    // The running node holds the backend's lock, so `.locked` is the expected result on a working disk.
     do throws(StorageBackendError) { try openBackend(placements[i]).close() } catch { return error.code == .locked }
     return true
   }

@@ -7,8 +7,8 @@ import BorealisStorageBackend
 import BorealisStorageNode
 
 // A node that restarts with an empty or a different disk must be rejected, because it would count toward quorums for
-// records that it has lost. The nodes record each other's disk identities (`NodeDisk`), so this check works with every
-// backend and metadata store.
+// records that it has lost. Each disk therefore gets an identity (`NodeDisk`) when it is formatted. The nodes record
+// each other's disk identities in their journals, so the check needs no special support from the backend.
 extension StorageFleet {
   /// A node whose disk identity has not been verified yet; `host` is nil if its backend is empty.
   private struct Candidate {
@@ -17,7 +17,10 @@ extension StorageFleet {
     var backend: any StorageBackend
   }
 
-  /// Starts all nodes, opening those with data first, because their journals show whether the others may be empty.
+  /// Starts all nodes.
+  ///
+  /// The nodes with data are opened first, because their journals show whether an empty node is new or has lost its
+  /// disk.
   ///
   /// - Parameter refused: Called for each node that cannot be started. If it throws, the start is aborted.
   func startAll(
@@ -74,7 +77,8 @@ extension StorageFleet {
     let known = disks.first { $0.node == placements[i].node }
     var isRight = known == nil || known == disk
     if disk == nil, disks.isEmpty {
-      // If the volume exists but no identities are known, all of its disks are empty and have lost their data.
+      // No node with data has been opened, so only the metadata store can tell a new volume from one that has lost its
+      // disks. An empty disk is accepted only if the volume does not exist yet.
       do throws(MetadataStoreError) { isRight = try !volumeExists() } catch {
         backend.close()
         throw StorageBackendError(

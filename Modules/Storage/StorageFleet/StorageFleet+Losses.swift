@@ -26,9 +26,12 @@ extension StorageFleet {
   /// Stops a node that has lost its files, so that a spare replaces it.
   ///
   /// If the other nodes have no write quorum without it, the node keeps running on its open file descriptors until
-  /// spares have replaced enough nodes, so that deleting several directories at once loses no commit. If the intact
-  /// nodes do not even form a read quorum, the node rejects writes, because they would be acknowledged and then lost
-  /// when the process exits. Its data can still be read and exported.
+  /// spares have replaced enough nodes, so that deleting several directories at once loses no commit. If the nodes that
+  /// still have their files do not even form a read quorum, the node rejects writes, because those writes would be
+  /// acknowledged and then lost when the process exits. The node's data can still be read and exported.
+  ///
+  /// Each disk check calls this method again while the files are missing, so the decision follows the state of the
+  /// other nodes.
   private func lose(_ i: Int, _ error: StorageBackendError) {
     // The decisions are serialized, or two nodes could both stop while each relies on the other for the quorum.
     lossLock.withLock { _ in

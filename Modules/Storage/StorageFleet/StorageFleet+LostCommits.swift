@@ -54,7 +54,7 @@ extension StorageFleet {
     remote?.alerts ?? lostCommits.withLock { $0.alerts }.filter { $0.file.map(Files.exists) ?? true }.map(\.alert)
   }
 
-  /// Saves the lost commits of a node, and runs on that node's background thread.
+  /// Saves the lost commits of the node with index `i`; it is called on that node's background thread.
   ///
   /// The node is stopped if the commits cannot be saved, or if they have already been coalesced into its pages, from
   /// which they cannot be removed.
@@ -103,7 +103,7 @@ extension StorageFleet {
     handler?(alert)
   }
 
-  /// Writes the file durably; it gets its name only when it is complete.
+  /// Writes the lost commits durably to a temporary file, and renames the complete file to `path`.
   private func write(_ lost: LostCommits, from host: StorageNodeHost, to path: String) throws(SystemError) {
     let new = path + ".new"
     func failure() -> SystemError { SystemError(.file, new, "could not write the file: \(Files.reason())") }

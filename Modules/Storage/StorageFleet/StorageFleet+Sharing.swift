@@ -11,7 +11,9 @@ struct Sharing: Sendable {
 }
 
 extension StorageFleet {
-  /// Declares that the nodes are on storage shared with other hosts; it must be called before `access` is used.
+  /// Declares that the nodes are on storage shared with other hosts.
+  ///
+  /// Call it before reading the fleet's `access` property, which passes `readTimeout` on to the writer and the readers.
   ///
   /// - Parameters:
   ///   - readTimeout: The timeout of page reads in nanoseconds, which must outlast a failover of that storage.

@@ -44,7 +44,7 @@ public final class StorageFleet: Sendable {
   private let hosts = Mutex<[StorageNodeHost?]>([])
   private let failures = Mutex<[StorageBackendError?]>([])
   let disks = Mutex<[DiskState]>([])
-  /// The recorded disk identity of each node, ordered by node.
+  /// The disk identity of each node, which is a random number chosen when the disk was formatted, ordered by node.
   let knownDisks = Mutex<[NodeDisk]>([])
   /// One lock for each node, which is held while that node is started or stopped.
   let lifecycleLocks: [Guarded<Void>]
@@ -57,7 +57,9 @@ public final class StorageFleet: Sendable {
   let sharing = Guarded(Sharing())
   /// Returns the size of a node's disk in bytes, which a storage backend does not report.
   package let diskSize = Callback<@Sendable (NodePlacement) -> UInt64?>()
-  /// Identifies the disk of a node; by default, all nodes share one.
+  /// Returns a number that is equal for nodes that share a disk and its free space; by default, all nodes share one.
+  ///
+  /// The number is unrelated to the identities in `knownDisks`.
   package let diskIdentity = Callback<@Sendable (NodePlacement) -> UInt64?>()
   /// The basis of `access`, without the callbacks that refer to this fleet.
   private let plainAccess: VolumeAccess
@@ -186,8 +188,8 @@ public final class StorageFleet: Sendable {
   func run(_ host: StorageNodeHost, _ i: Int) {
     setFailure(nil, of: i)
     disks.withLock { $0[i].loss = nil }
-    // Disk identities reveal a node that comes back with an empty or different disk. This node stores the known
-    // identities before it connects, so that it never learns of a group's members before it knows their disks.
+    // Disk identities reveal a node that comes back with an empty or different disk. This node is given the known
+    // identities before it connects, so that it already has them when a message first names a group's members.
     learnDisks([host])
     host.remember(knownDisks.withLock { $0 })
     host.keepLostCommits { [weak self] in self?.keep($0, of: i) }
@@ -196,6 +198,7 @@ public final class StorageFleet: Sendable {
       hosts[i] = host
       return hosts.compactMap { $0 }
     }
+    // If all nodes flush their logs through the same queue, a thread that sends records may flush that queue itself.
     let first = running.first?.leadership
     let isShared = running.allSatisfy { $0.leadership === first }
     transport.share(isShared ? first : nil)
@@ -270,6 +273,7 @@ public final class StorageFleet: Sendable {
     access.whyDown = { [self] in startFailure(of: $0)?.detail }
     access.freeBytes = { [self] in
       let free = topology.compactMap { availableBytes(on: $0) }.sorted()
+      // The lower median is the space that a majority of the reporting nodes each have.
       return free.isEmpty ? nil : free[(free.count - 1) / 2]
     }
     access.reservedBytes = { [self] in topology.compactMap { host($0.node)?.reservedBytes }.max() ?? 0 }

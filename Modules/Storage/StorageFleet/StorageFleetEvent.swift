@@ -21,7 +21,7 @@ public enum StorageFleetEvent: Sendable, CustomStringConvertible {
   /// A file that the next start requires is missing and could not be recreated.
   case fileLost(String, reason: String)
 
-  /// The affected node, or nil if the file is shared by all nodes.
+  /// The affected node, or nil if the event concerns a file that all nodes share.
   public var node: NodeID? {
     switch self {
     case .nodeLost(let node, _, _), .nodeFound(let node), .damage(let node, _, _): node
@@ -47,7 +47,9 @@ public enum StorageFleetEvent: Sendable, CustomStringConvertible {
 public enum LostNodeState: String, Sendable, Hashable {
   /// The node is down, and a spare replaces it if one is available.
   case isDown
-  /// The node keeps running until spares have replaced enough nodes, because the write quorum depends on it.
+  /// The node keeps running on the files that it still has open, because the write quorum depends on it.
+  ///
+  /// It does so until spares have replaced enough nodes.
   case servesOn
   /// The node serves reads but rejects writes, because too few copies would survive a restart.
   case servesReads

@@ -11,7 +11,7 @@ final class VolumeFileMonitor: Sendable {
     /// The descriptions of the problems that have been reported and still persist.
     var reported: [String] = []
   }
-  /// The lock is held for the duration of a check.
+  /// The state, whose lock is held while the checks run, so that `waitForCheck` can wait for them.
   private let state = Guarded(State())
 
   /// Adds a check, and returns whether it is the first one.
@@ -32,7 +32,9 @@ final class VolumeFileMonitor: Sendable {
     }
     for event in events { emit(event) }
   }
-  /// Waits up to five seconds for a check in progress, so that no file is written after the fleet has stopped.
+  /// Waits up to five seconds for a check in progress.
+  ///
+  /// A check may recreate deleted files, which should not happen after the storage nodes have stopped.
   func waitForCheck() { _ = state.withLock(within: 5000) { _ in } }
 
   /// Starts a thread that runs the checks until the fleet is deallocated.

@@ -4,12 +4,12 @@ import BorealisWire
 
 /// Stores versions ahead of read points, which bound the cost of reading a frequently changed page.
 ///
-/// Coalescing stops at the oldest read point (PGMRPL), so such a page can have any number of records above it, and
-/// every read would have to apply them all. The node therefore stores an additional version for every
-/// `changesPerVersion` records of a page. A read starts from the newest version at or below its read point, even after
-/// a restart, and so does coalescing once PGMRPL has advanced. The records that such a version includes stay in the log
-/// until they are coalesced, and the version is then removed. A version takes far less space than the records that it
-/// covers.
+/// Coalescing stops at the oldest read point (PGMRPL), so such a page can have any number of records above PGMRPL, and
+/// every read of its latest state would have to apply all those records. The node therefore stores an additional
+/// version for every `changesPerVersion` records of a page. A read starts from the newest version at or below its read
+/// point, even after a restart, and so does coalescing once PGMRPL has advanced. The records that such a version
+/// includes stay in the log until they are coalesced, and the version is then removed. A version takes far less space
+/// than the records that it covers.
 ///
 /// The log counts the changes of each page as records arrive, and queues the frequently changed (*busy*) pages. The
 /// counts are kept only in memory, so after a restart the log *recounts* the records in its chunks. A version includes
@@ -17,8 +17,8 @@ import BorealisWire
 struct AheadVersionWriter: Sendable {
   /// The pages to check again at the next tick.
   ///
-  /// A page is added if its records are not settled yet, after an attempt to stage a version of it, or if an index
-  /// could not be read.
+  /// A page is added if its records are not settled yet, after an attempt to stage a version of it, or if the index of
+  /// a log chunk could not be read.
   private var unsettledPages: [PageStore.Key] = []
 
   /// Whether pages are waiting to be checked for new versions.
@@ -37,7 +37,7 @@ struct AheadVersionWriter: Sendable {
     unsettledPages.removeAll(keepingCapacity: true)
   }
 
-  /// Returns the LSN for a page's next version, or nil if it has too few changes since its newest one.
+  /// Returns the LSN for a page's next version, or nil if too few settled records follow the page's newest version.
   ///
   /// On return, `reader.entries` holds the records up to that LSN.
   private func versionDue(
@@ -56,7 +56,7 @@ struct AheadVersionWriter: Sendable {
     return reader.entries.last?.lsn
   }
 
-  /// Stages a version of each page that has been changed often since its newest one.
+  /// Stages a version of each page that has been changed often since its newest version.
   mutating func stageBusyPages(_ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
     guard hasBusyPages(store) else { return }
     reader.attempt(.versionsAhead, horizon: state.settledVDL, &store) { store, reader in
@@ -80,7 +80,8 @@ struct AheadVersionWriter: Sendable {
       guard let i = state.index(of: key.group), state.segments[i].kind == .full else { continue }
       let due: LSN?
       do throws(StorageBackendError) { due = try versionDue(i, key.page, state, &store, &reader) } catch {
-        // An index cannot be read now. The page is checked again later.
+        // The index of a log chunk has not been fetched yet (`isLacking`) or cannot be read. The page is checked again
+        // later.
         if reader.isLacking { lacking.append(key) } else { unsettledPages.append(key) }
         continue
       }
@@ -102,7 +103,10 @@ struct AheadVersionWriter: Sendable {
     for key in unfinished + lacking.reversed() { store.log.noteBusy(key) }
   }
 
-  /// Returns whether a page will need a version once its records are settled; `versionDue` must be called first.
+  /// Returns whether a page will need a version once its records are settled.
+  ///
+  /// `versionDue` must be called first, because this method adds the unsettled records to the settled ones that
+  /// `versionDue` has left in `reader.entries`.
   private func willBeDue(
     _ i: Int, _ id: PageID, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
   ) -> Bool {

@@ -4,6 +4,7 @@ import BorealisWire
 
 /// Records from one message, all of one group, that are waiting to be flushed to the log.
 struct PendingBatch: Sendable, Equatable {
+  /// The sequence number that the log gave to these records when they were staged.
   var ticket: UInt64
   var group: ProtectionGroupID
   /// The volume epoch under which the records were accepted, or nil if they come from a peer that has accepted them.
@@ -130,8 +131,9 @@ struct AppendQueue: Sendable {
       recordsRepeated += 1
       return false
     }
-    // An append never waits for an index to be read. If the lookup fails, the record is written again, which is
-    // harmless because lookups remove duplicates.
+    // The lookup fails if it needs a chunk's index that is not in memory, because an append never waits for a disk
+    // read. The record is then written, perhaps for a second time, which is harmless because reads of the log skip
+    // duplicates.
     let isHeld = (try? store.log.contains(record.group, record.lsn, from: &reader.reads.fetched)) ?? false
     if isHeld { recordsRepeated += 1 }
     return !isHeld
@@ -191,7 +193,8 @@ struct AppendQueue: Sendable {
     }
     staged.removeFirst(done)
     ensure(staged.isEmpty == (stagedBytes == 0), "the count of the bytes that wait for a flush is wrong")
-    // Dropped records must not remain in `Segment.staged`, or their retransmissions would be ignored as duplicates.
+    // `Segment.chain` tracks the durable records, and `Segment.staged` also tracks those that await a flush. Dropped
+    // records must not remain in `Segment.staged`, or their retransmissions would be ignored as duplicates.
     if !succeeded || isRefused {
       for i in state.segments.indices { state.segments[i].staged = state.segments[i].chain }
     } else if staged.isEmpty {

@@ -14,18 +14,20 @@ private struct Cleaning: Sendable {
 /// Reclaims slots of the log file that hold many superseded (dead) page versions.
 ///
 /// It copies the live versions of a kept chunk (`LogStore+Loads`) or a pack (`NodeStore+Packs`) to the pack that is
-/// currently being filled. The old slot is then free.
+/// currently being filled. The old slot is then free. In this file, "kept chunk" and "chunk" also cover packs.
 ///
 /// Only a chunk of which more than a third is dead is cleaned. Cleaning normally waits until no coalescing is due and
 /// the node is idle or short of disk space. It does not wait if the disk has enough space and the dead bytes of all
 /// kept chunks exceed both their live bytes and half of the log's size limit.
 ///
 /// If the disk is nearly full, a read point is pinned or packs are disabled, the copies go to the page file instead,
-/// which stores them uncompressed, so each live version then counts as a whole page.
+/// which stores them uncompressed. In the rules above, each live version then counts with the size of a whole page.
 struct ChunkCleaner: Sendable {
   private var cleaning: Cleaning?
-  /// Whether a kept chunk may be worth cleaning; after an unsuccessful search or cleaning, it is false until the node
-  /// next checks its free disk space and calls `resume`.
+  /// Whether a kept chunk may be worth cleaning.
+  ///
+  /// It becomes false when no chunk qualifies, a job fails or a chunk cannot be emptied. The node calls `resume` when
+  /// it next checks its free disk space.
   private var mayClean: Bool = true
 
   var isCleaning: Bool { cleaning != nil }
@@ -92,6 +94,7 @@ struct ChunkCleaner: Sendable {
       }
       position += 1
     }
+    // If data must first be fetched from the disk (`isLacking`), the same candidates are processed again afterwards.
     if !reader.isLacking { cleaning?.position = position }
   }
   /// Stages a copy of a version, unless it is unreadable or still has to be read from the disk; returns false if the

@@ -10,7 +10,7 @@ import BorealisWire
 /// the wrong sequence number, and a copy of a block inside a page image has the wrong offset.
 struct ChunkScan {
   struct Result {
-    /// The offset in the chunk at which the last valid block ends.
+    /// The offset in the chunk at which the blocks end, including corrupt blocks but excluding a torn write.
     var used = 0
     /// The number of blocks before `used`, including corrupt ones.
     var flushes: UInt32 = 0
@@ -20,7 +20,9 @@ struct ChunkScan {
     var damaged: [Range<Int>] = []
     /// Whether the last block was only partly written.
     var isTorn = false
+    /// The highest VDL that the node has recorded in the header of a valid block.
     var knownVDL = LSN.zero
+    /// The number of blocks in the previous chunk, according to this chunk's headers.
     var previousFlushes: UInt32 = 0
     /// Whether any header of the chunk was found.
     var isFound = false
@@ -36,8 +38,8 @@ struct ChunkScan {
 
   /// Scans `size` bytes at `base`, and calls `visit` with each record and its position in the log file.
   ///
-  /// Only blocks with the given `sequence` are accepted. If it is nil, the sequence number is taken from the first
-  /// header in which it is above `floor`.
+  /// Only blocks with the given `sequence` are accepted. If `sequence` is nil, the scan adopts the first sequence
+  /// number above `floor` that it finds in a header.
   static func run(
     _ backend: any StorageBackend, base: UInt64, size: Int, sequence: UInt64?, above floor: UInt64 = 0,
     identity: StoreIdentity, bug: PlantedBug?, visit: (RecordHeader, UInt64) -> Void

@@ -17,9 +17,9 @@ struct CoalescingPass: Sendable {
   /// `through` becomes the group's GC point, and all records of the chunk are at or below it. Newer chunks can also
   /// have records at or below it that arrived out of order, called *strays*, which must be coalesced too.
   ///
-  /// `reach` is the group's highest LSN in the longest series of chunks that begins with this one and whose indexes fit
-  /// in memory together. A page that has to be written anyway is advanced as far as `reach` if possible, so that the
-  /// passes over those chunks need not write it again.
+  /// `reach` is the group's highest LSN in this chunk and the following ones, counting only as many chunks as can have
+  /// their indexes in memory together. A page that has to be written anyway is advanced as far as `reach` if possible,
+  /// so that the passes over the following chunks need not write it again.
   var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)]
   /// The progress of the search for strays: an index into `points`, and the last record processed.
   var stray = (point: 0, after: LSN.zero)
@@ -34,13 +34,18 @@ struct CoalescingPass: Sendable {
   /// Whether all pages are staged, in a pass that retires no chunk.
   var isStaged = false
   /// Whether the chunk belongs to a bulk load, so that any of its pages may have a later full-page image.
+  ///
+  /// The pass then looks for such an image first, because the image makes reading the stored page unnecessary.
   var isBulkLoad = false
 }
 
 /// Applies the records of sealed log chunks to the stored pages, and then retires the chunks (protocol §11).
 ///
 /// A *pass* processes one chunk. It consists of short *steps*, each of which stages some pages for the next job.
-/// Cleaning uses the same steps, so it never runs during a pass.
+/// Cleaning also runs in `step`, and never during a pass.
+///
+/// A step does not wait for disk reads. If it needs data that has not been fetched, `reader.isLacking` becomes true,
+/// and the work is repeated after a read job has fetched the data. Throughout, `i` is an index into `state.segments`.
 struct Coalescer: Sendable {
   var pace: CoalescingPace = CoalescingPace()
   var cleaner: ChunkCleaner = ChunkCleaner()
@@ -175,7 +180,8 @@ struct Coalescer: Sendable {
       else {
         continue
       }
-      // Compare the actual last record. The GC point stops there, so using `maxLSN` could select the chunk forever.
+      // Compare the LSN of the actual last record, which can be below `maxLSN`. A pass raises the GC point only to that
+      // record, so a comparison with `maxLSN` could select the same chunk forever.
       do throws(StorageBackendError) {
         let last = try store.log.last(of: span.group, atOrBelow: span.maxLSN, from: &reader.reads.fetched)
         if reader.isLacking || last?.lsn ?? .zero > state.segments[i].gcPoint { return true }
@@ -197,7 +203,8 @@ struct Coalescer: Sendable {
       canCoalesce = pass == nil && reader.reads.isReading(for: .coalescing)
     }
     guard let current = pass, !current.isRetiring else { return }
-    // A page copy has begun meanwhile. The pages coalesced so far remain valid, but no more may be written.
+    // End the pass if one of its segments has begun to receive a page copy. The pages coalesced so far remain valid,
+    // but no more may be written.
     if current.points.contains(where: { point in
       state.index(of: point.group).map { state.segments[$0].isHydrating } ?? false
     }) {
@@ -307,8 +314,8 @@ struct Coalescer: Sendable {
       current.isStaged = true
       return pass = current
     }
-    // A peer may have begun a page copy meanwhile, and will need the records above the copy's baseline. The coalesced
-    // pages then remain valid, but the chunk must stay.
+    // Check again that the chunk may be coalesced. A peer may have begun a page copy during the pass, and will need the
+    // records above the copy's baseline. The coalesced pages then remain valid, but the chunk must stay.
     let next = chunkToCoalesce(now: now, state, &store, &reader)
     guard !reader.isLacking else { return pass = current }
     guard let (chunk, retires) = next, chunk.sequence == current.sequence else {
@@ -418,7 +425,8 @@ struct Coalescer: Sendable {
 
   /// Returns whether the stored page already includes the record, as a result of coalescing another chunk.
   ///
-  /// The result is always false for a discard record, because the page's tombstone may now be removable.
+  /// The result is always false for a discard record, so that the page is examined again. Its tombstone is needed only
+  /// while other chunks have records of the page, and may therefore be removable now.
   private func isCoalesced(_ entry: RecordEntry, _ store: borrowing NodeStore) -> Bool {
     guard entry.kind != .discard, let version = store.pages.version(entry.group, entry.page) else { return false }
     return version >= entry.lsn

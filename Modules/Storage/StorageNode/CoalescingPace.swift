@@ -4,7 +4,9 @@ import BorealisWire
 
 /// Measures a node's write load, and decides when coalescing must leave the disk to commits.
 struct CoalescingPace: Sendable {
-  /// The bytes staged since the last tick; with the decaying average `appendPressure`, it measures the write load.
+  /// The bytes of log records received since the last tick.
+  ///
+  /// The write load is the sum of this value and `appendPressure`, which is its decaying average over earlier ticks.
   private(set) var appendedBytes: Int = 0
   private(set) var appendPressure: Int = 0
   /// Whether a new writer has opened the volume since the last tick.
@@ -15,11 +17,12 @@ struct CoalescingPace: Sendable {
   private(set) var storesPages: Bool = true
   /// The length of the log at the last tick, as a multiple of the length that coalescing aims for, rounded down.
   private var logExcess: Int = 0
-  /// The number of records that may be coalesced under load; each incoming record adds `logExcess`.
+  /// The number of records that may be coalesced under load.
   ///
-  /// Each coalesced record subtracts one, which spreads the work over time. Coalescing a whole chunk at once would
-  /// occupy the disk for seconds, and slow down commits. The node could then mistake the drop in appends for the end of
-  /// the load, and stop deferring coalescing.
+  /// Each incoming record adds `logExcess`, so that a longer log is coalesced faster, and each coalesced record
+  /// subtracts one. This spreads the work over time. Coalescing a whole chunk at once would occupy the disk for
+  /// seconds, and slow down commits. The node could then mistake the drop in appends for the end of the load, and stop
+  /// deferring coalescing.
   private var credit: Int = 0
 
   /// Whether coalescing is currently deferred in favor of commits.

@@ -9,7 +9,7 @@ package struct CopyProgress: Sendable, Hashable, Codable {
   package var remainingBytes: UInt64
   /// The recent rate at which bytes were received.
   package var bytesPerSecond: UInt64
-  /// An estimate of the remaining time; nil while the copy makes no progress.
+  /// An estimate of the remaining time; nil while the copy advances by less than 1 KiB per second.
   package var secondsLeft: UInt64?
 }
 
@@ -18,9 +18,9 @@ struct CopyMeter: Sendable {
   private static let interval: UInt64 = 1_000_000_000
 
   private(set) var progress: CopyProgress?
-  /// The bytes received, and the bytes of the segments that are up to date as a result.
+  /// The bytes that peers have sent (`received`), and the bytes that have been brought up to date (`covered`).
   ///
-  /// The second number includes pages that were compared and did not have to be sent.
+  /// `covered` includes the pages that a peer did not have to send, because this node already had them.
   private var (received, covered): (UInt64, UInt64) = (0, 0)
   /// The time and the totals of the last sample; nil while nothing is copied.
   private var last: (at: Instant, received: UInt64, covered: UInt64)?

@@ -95,7 +95,7 @@ struct DamageList: Sendable {
     }
   }
 
-  /// Completes the staged repairs when their job has succeeded, or marks them to be staged again.
+  /// Completes the staged repairs if the page job that wrote them has succeeded, or else marks them to be staged again.
   mutating func jobEnded(succeeded: Bool) {
     if succeeded { return repaired(where: \.isStaged) }
     for k in all.indices { all[k].isStaged = false }
@@ -116,7 +116,9 @@ struct DamageList: Sendable {
     if !store.health.hasFailedDisk { add(damage) }
   }
 
-  /// Counts a segment's loss of an unknown set of records, which cannot be listed and is repaired by gossip.
+  /// Counts a segment's loss of an unknown set of records as one corrupt item.
+  ///
+  /// Nothing is added to the list, because the LSNs are unknown. Gossip restores the records.
   mutating func countLostRecords() { counts.found += 1 }
   /// Forgets the items of a segment that has been removed.
   mutating func removeAll(of group: ProtectionGroupID) { all.removeAll { $0.group == group } }
@@ -144,7 +146,8 @@ struct DamageList: Sendable {
       switch all[k].kind {
       case .record:
         let lsn = all[k].lsn
-        // If the record has been coalesced meanwhile, it is no longer needed, so the next request asks for its page.
+        // If the GC point has passed the record meanwhile, reads use a stored version of its page instead. This request
+        // still asks for the record, but any further one asks for the page.
         if lsn <= state.segments[i].gcPoint { all[k].kind = .page }
         state.send(
           .pull(after: LSN(lsn.value - 1), through: lsn, limit: UInt32(StorageNodeLimits.pullBytes)), to: .node(peer),
@@ -183,9 +186,9 @@ struct DamageList: Sendable {
 
   /// Returns the read point at which to request a corrupt version, or nil while a chunk's index is being read.
   ///
-  /// For the newest version, this is the highest LSN to which this segment may coalesce, because the peer may have
-  /// coalesced that far and could then serve no lower read point. For an older version, the result is the pinned read
-  /// point that needs that version.
+  /// For the newest version, this is the LSN of the last record that this segment may coalesce, which is looked up in
+  /// the log's index. The read point is that high because the peer may have coalesced that far and could then serve no
+  /// lower read point. For an older version, the result is the pinned read point that needs that version.
   private func pointToFetch(
     _ k: Int, _ i: Int, _ state: ProtocolState, _ store: inout NodeStore, _ reads: inout ReadQueue
   ) -> LSN? {

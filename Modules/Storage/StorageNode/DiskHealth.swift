@@ -6,7 +6,8 @@ struct DiskFailure: Sendable, Equatable {
 
   /// The artificial failure with which `refuseRecords` makes a node reject new records.
   ///
-  /// It never expires. A real failure must not replace it, because the refusal would end when the real failure expires.
+  /// It never expires. A real failure must not replace it, because the refusal would then end at the real failure's
+  /// `retryAt`.
   static let refusal = DiskFailure(isFull: false, retryAt: Instant(nanoseconds: .max))
 }
 

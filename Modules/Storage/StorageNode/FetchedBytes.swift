@@ -3,9 +3,9 @@ import BorealisStorageBackend
 
 /// The data that read jobs have fetched for one operation of a node, and the disk ranges that it still needs.
 ///
-/// The log store and the page store take records, page slots and index results from here, and verify records and slots
-/// as if they had read them from the disk. An operation, such as a reply or a step of coalescing, is run again after
-/// each read job until nothing is missing; see `ReadQueue`.
+/// The log store and the page store take records, page slots and the results of queries on chunk indexes from here.
+/// They verify records and slots as if they had read them from the disk. An operation, such as a reply or a step of
+/// coalescing, is run again after each read job until nothing is missing; see `ReadQueue`.
 package struct FetchedBytes: Sendable {
   /// The result of looking up a disk range.
   enum Found {
@@ -26,7 +26,7 @@ package struct FetchedBytes: Sendable {
   private(set) var bytes: [UInt8] = []
   /// Read errors by offset in `bytes`.
   ///
-  /// The dictionary is never iterated, because its order is not deterministic.
+  /// The dictionary must not be iterated, because its random order would make simulation runs irreproducible.
   private var failures: [Int: StorageBackendError] = [:]
   /// The disk ranges that were missing in the current run of the operation.
   private var lacking: [DiskRange] = []
@@ -58,6 +58,7 @@ package struct FetchedBytes: Sendable {
       let at = pieces[low].at
       return failures[at].map { .failure($0) } ?? .bytes(at..<(at + place.length))
     }
+    // If other data is missing, this run's results will be discarded, so a synchronous read would be wasted.
     guard !isFull else { return isLacking ? .lacking : .overBudget }
     budget -= place.length
     lacking.append(place)
@@ -104,6 +105,8 @@ package struct FetchedBytes: Sendable {
     if bytes.isEmpty { bytes = job.bytes } else { bytes += job.bytes }
   }
 
-  /// Discards the disk ranges that have been freed, whether or not their job has completed.
+  /// Discards the disk ranges that the stores have freed, whether or not their read job has completed.
+  ///
+  /// A freed range can be reused for other data, which would make the fetched bytes outdated.
   mutating func forget(where isFreed: (DiskRange) -> Bool) { pieces.removeAll { isFreed($0.place) } }
 }

@@ -4,10 +4,10 @@ import BorealisWire
 
 /// Sends the status of each segment to its peers (protocol §9).
 ///
-/// After each change, a segment sends its status to every peer once. It then *polls* the peers that are not known to
-/// have the same state, which means that it asks for their status. It polls at growing intervals until all of them
-/// agree. In addition, the node sends the status of one segment at a time at a slow, fixed rate, in case a peer that
-/// once agreed has since changed unnoticed.
+/// After each change of its state (`GossipSchedule.Summary`), a segment sends its status to every peer once. It then
+/// *polls* the peers that are not known to have the same state, which means that it asks for their status. It polls at
+/// growing intervals until all of them agree. In addition, the node sends the status of one segment at a time at a
+/// slow, fixed rate, in case a peer that once agreed has since changed unnoticed.
 struct Gossiper: Sendable {
   private(set) var nextGossip: Instant
   private var nextIdleGossip: Instant = .zero
@@ -39,7 +39,8 @@ struct Gossiper: Sendable {
     let oldest = (store.log.oldestSealed?.groups ?? []).compactMap { state.index(of: $0.group) }
     var next: Instant? = state.segments.isEmpty ? Instant(nanoseconds: .max) : nextIdleGossip
     for i in state.segments.indices {
-      // PGMRPL belongs to the volume, so the segments of idle groups learn it from any message of the writer.
+      // PGMRPL belongs to the volume, so the value that the writer has sent for any group also applies to the segments
+      // of idle groups, which get no messages of their own.
       if state.volumeReadPoint.epoch == state.volumeEpoch, state.isCurrent(state.volumeEpoch, state.segments[i]) {
         state.segments[i].raise(minReadPoint: state.volumeReadPoint.lsn, of: state.volumeEpoch)
       }
@@ -50,6 +51,10 @@ struct Gossiper: Sendable {
   }
 
   /// Sends a segment's due gossip, and returns the time of its next message, or nil if that is in the next round.
+  ///
+  /// `holdsLog` says that the segment has records in the oldest sealed chunk. A segment sends in every round while it
+  /// announces a change, has work in progress such as a page copy, lacks records, or has `holdsLog` when space is
+  /// short.
   private mutating func gossipIfDue(
     _ i: Int, holdsLog: Bool, now: Instant, _ state: inout ProtocolState, _ store: borrowing NodeStore,
     _ damages: DamageList, into out: inout [Outgoing]
@@ -151,13 +156,13 @@ struct GossipSchedule: Sendable {
   }
   /// The maximum number of times that the polling interval doubles.
   static let doublingsMax = 5
-  /// The number of gossip intervals between two messages of a node whose segments are all silent.
+  /// The number of gossip intervals between two messages that a node sends although nothing has changed.
   static let idleIntervals: UInt64 = 20
 
   var summary = Summary()
   /// The number of messages that have announced the last change.
   var announcements = 0
-  /// The number of polling rounds since then, up to `doublingsMax`.
+  /// The number of polling rounds since the last change, up to `doublingsMax`.
   var pollRounds = 0
   var nextPoll = Instant.zero
 }

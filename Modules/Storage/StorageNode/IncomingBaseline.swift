@@ -18,7 +18,7 @@ struct IncomingBaseline: Sendable {
   var next: PageID?
   /// How many entries of `pages` and then of `drops` are staged.
   var position = 0
-  /// Whether anything has been staged for the next job.
+  /// Whether `position` has advanced, so that there may be staged changes that a page job must make durable.
   var hasStaged = false
   /// Whether the reply needs no more work, because its contents are durable or it is outdated.
   var isDone = false
@@ -57,6 +57,7 @@ struct IncomingBaseline: Sendable {
       position += 1
     }
     while position < pages.count + drops.count {
+      // If there are pins, a tombstone is staged instead of a removal, so that the pinned versions stay readable.
       let page = drops[position - pages.count]
       let isStaged =
         pins.isEmpty
@@ -80,7 +81,7 @@ struct IncomingBaseline: Sendable {
     return pages.count
   }
 
-  /// Returns the local pages in the covered range that the source did not list, because they have been discarded.
+  /// Returns the local pages in the covered range that the source did not list, which means that they were discarded.
   private func unlistedPages(in store: borrowing PageStore, listed limit: Int) -> [PageID] {
     guard store.pageCount(of: group) > 0 else { return [] }
     var result: [PageID] = []

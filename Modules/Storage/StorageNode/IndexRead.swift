@@ -29,8 +29,9 @@ struct IndexRead: Sendable {
   }
 
   let sequence: UInt64
-  /// Whether the node has already lowered its SCLs for records that this chunk has lost, so that a partial index is
-  /// acceptable.
+  /// Whether the node has already lowered its SCLs because records of this chunk are corrupt.
+  ///
+  /// The node then no longer claims to have those records, so an index that lacks them is acceptable.
   let isLossHandled: Bool
   let queries: [IndexQuery]
   private let identity: StoreIdentity
@@ -128,7 +129,7 @@ struct IndexRead: Sendable {
     return entries
   }
 
-  /// Rebuilds the entries from the chunk's records, or returns nil on a loss of records that has not been handled yet.
+  /// Rebuilds the entries from the chunk's records, or returns nil if some are lost and `isLossHandled` is false.
   ///
   /// The corrupt index is not rewritten, because the chunk will eventually be retired.
   private mutating func rebuildEntries(_ backend: any StorageBackend) throws(StorageBackendError) -> [RecordEntry]? {

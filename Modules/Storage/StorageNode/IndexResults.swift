@@ -2,9 +2,9 @@ import BorealisStorageBackend
 
 /// The results of one operation's queries to the indexes of sealed log chunks, and its outstanding queries.
 ///
-/// An operation is a reply or a step of background work, which is run again after a read job has evaluated its queries.
-/// It keeps the results instead of the indexes, because a page can have records in so many chunks that their indexes do
-/// not fit in memory together.
+/// An operation builds the reply to a request, or performs a step of background work. If it needs an index that is not
+/// in memory, a read job evaluates the query, and the operation is run again. This type keeps the results instead of
+/// the indexes, because a page can have records in so many chunks that their indexes do not fit in memory together.
 struct IndexResults: Sendable {
   /// What a lookup does if an index is not in memory.
   enum Source: Sendable {
@@ -26,7 +26,7 @@ struct IndexResults: Sendable {
   var lacking: [Key] = []
   /// The results so far.
   ///
-  /// The dictionary is never iterated, because its order is not deterministic.
+  /// The dictionary is never iterated, because its random order would make simulation runs irreproducible.
   private(set) var known: [Key: Result<[RecordEntry], StorageBackendError>] = [:]
   /// The index that coalescing iterates over, retained here because the log's index cache may evict it.
   var walked: (sequence: UInt64, index: SealedIndex)?

@@ -21,7 +21,10 @@ enum JournalEntry: Hashable, Sendable {
   case fact(JournalFact)
   case chunkSealed(SealedChunk)
   case chunkRetired(UInt64)
-  /// The highest sequence number of any chunk ever sealed; it is written only when the journal is compacted.
+  /// The highest sequence number of any chunk ever sealed.
+  ///
+  /// Only compaction writes this entry. A compacted journal omits the entries of retired chunks, so the number could
+  /// otherwise be lost.
   case lastSealed(UInt64)
   case pagesInstalled([InstalledPage])
   case slotsFreed([UInt32])
@@ -228,7 +231,7 @@ enum JournalFrame {
   static let magic: UInt32 = 0x464A_4C42  // "BLJF"
   static let headerSize = 40
 
-  /// An empty frame, to which entries are appended before it is sealed.
+  /// Returns an empty frame, to which the caller appends entries before it calls `seal`.
   static func begin() -> [UInt8] { [UInt8](repeating: 0, count: headerSize) }
   /// Fills in the header and pads the frame to whole sectors.
   static func seal(_ bytes: inout [UInt8], count: Int, generation: UInt64, number: UInt64) {
@@ -256,7 +259,7 @@ enum JournalFrame {
   }
   /// Verifies a frame, and returns its number, its entry count and the offset at which its entries end.
   ///
-  /// Returns nil if the frame is incomplete, corrupt or from another generation.
+  /// Returns nil if the frame is incomplete, corrupt or from another generation of the journal (see `JournalHeader`).
   static func check(_ raw: UnsafeRawBufferPointer, generation: UInt64) -> (number: UInt64, count: Int, end: Int)? {
     guard let size = size(raw), size <= raw.count else { return nil }
     let end = headerSize + Int(UInt32(littleEndian: raw.loadUnaligned(fromByteOffset: 4, as: UInt32.self)))
@@ -282,9 +285,9 @@ enum JournalFrame {
 
 /// The header of a journal file.
 ///
-/// Compaction rewrites the journal into a second file, whose *generation* is one higher.
+/// Compaction rewrites the journal without its obsolete entries into a second file, whose *generation* is one higher.
 ///
-/// The header is written last, so a file with a valid header is complete.
+/// The header is written after the rewritten entries, so a valid header shows that the file has all of them.
 struct JournalHeader: Hashable, Sendable {
   static let magic: UInt32 = 0x4E4A_4C42  // "BLJN"
   static let version: UInt16 = 1

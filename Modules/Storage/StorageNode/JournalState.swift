@@ -19,7 +19,8 @@ package struct SegmentFacts: Hashable, Sendable {
   package var group: ProtectionGroupID
   /// Records at or below this LSN may have been removed from the log.
   package var gcPoint: LSN
-  /// An SCL that the segment has reached; at startup, the node follows the back-links of later records from here.
+  /// An SCL that the segment has reached; at startup, the node raises it past the later records that follow without a
+  /// gap.
   package var scl: LSN
   /// The highest VDL known to the node.
   package var knownVDL: LSN
@@ -29,10 +30,12 @@ package struct SegmentFacts: Hashable, Sendable {
   package var flags: UInt32
   /// Two volume epochs that are packed into 64 bits; despite its type, the value is not an LSN.
   ///
-  /// The high half is the epoch in which `minReadPoint` was set. The low half is the lowest epoch of the segment's
-  /// records.
+  /// The high half is the epoch in which `minReadPoint` was set. The low half is the lowest epoch of any record that
+  /// the log may hold for the segment.
   package var mark: LSN
-  /// The end of the log when this state was recorded; `scl` depends on the blocks up to there.
+  /// The durable end of the log when this state was recorded.
+  ///
+  /// If a flush block before this position is missing at startup, it was lost, and is not merely a torn last write.
   package var logEnd: LogEnd
   package init(
     group: ProtectionGroupID, gcPoint: LSN = .zero, scl: LSN = .zero, knownVDL: LSN = .zero, minReadPoint: LSN = .zero,
@@ -116,7 +119,10 @@ package struct JournalState: Hashable, Sendable {
   package internal(set) var segments: [SegmentFacts] = []
   /// The sealed chunks that have not been retired, ordered by sequence number.
   package internal(set) var chunks: [SealedChunk] = []
-  /// The highest sequence number ever sealed; a flush block at or below it is stale unless `chunks` lists its chunk.
+  /// The highest sequence number of any chunk that was ever sealed.
+  ///
+  /// A chunk with a number up to this one that `chunks` does not list has been retired. Any of its flush blocks that
+  /// remain in the log file are no longer part of the log.
   package internal(set) var lastSealed: UInt64 = 0
   package init() {}
 

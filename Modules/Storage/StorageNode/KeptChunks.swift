@@ -39,7 +39,7 @@ struct KeptChunks: Sendable {
   private(set) var bytes = 0
   /// The number of those versions.
   private(set) var pages = 0
-  /// The log slots whose last version has been removed, until the store frees them.
+  /// The log slots whose last version has been removed; `NodeStore` frees the kept ones when a page job succeeds.
   var vacated: [UInt32] = []
 
   init(chunkSize: Int) { self.chunkSize = UInt64(chunkSize) }

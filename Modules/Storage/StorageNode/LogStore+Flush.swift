@@ -145,6 +145,8 @@ extension LogStore {
       noteFull(full)
       closeActive()
     }
+    // A cold slot is one that was taken for a bulk load, without preallocated disk space. Its chunk is closed when the
+    // load ends, because each small commit to it would have to allocate space.
     if leavesColdSlot { closeActive() }
     if active == nil {
       let cold = takeColdSlot()
@@ -162,7 +164,8 @@ extension LogStore {
     precondition(records > 0, "a record fits in an empty chunk")
     let base = position(of: active.slot) + UInt64(active.used)
     var (bytes, blockBatches) = (staging, batches)
-    // Reuse the buffers of an earlier block. Its job no longer references them, so clearing them keeps their memory.
+    // Reuse the buffers of an earlier block. The job that wrote that block has released them, so clearing them does not
+    // allocate a copy.
     staging = spareBytes
     spareBytes = []
     staging.removeAll(keepingCapacity: true)

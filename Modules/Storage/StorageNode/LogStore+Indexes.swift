@@ -27,8 +27,8 @@ extension LogStore {
 
   /// Queries a sealed chunk whose index is not cached, or returns nil if a read job has to fetch the result.
   ///
-  /// If both the chunk's index and some of its records are corrupt, it is unknown which records are lost. The query
-  /// then throws until `takeLoss` has reported the loss.
+  /// A corrupt index is rebuilt from the chunk's records. If some of those are corrupt too, it is unknown which records
+  /// are lost. The query then throws until `takeLoss` has reported the loss.
   mutating func lookUp(
     _ query: IndexQuery, of i: Int, _ results: inout IndexResults
   ) throws(StorageBackendError) -> [RecordEntry]? {
@@ -66,7 +66,8 @@ extension LogStore {
 
   /// Caches the index that a read has loaded, or records its failure.
   ///
-  /// Returns false if the read is outdated, because the chunk was retired or a loss in it was handled meanwhile.
+  /// Returns false if the read is outdated, because the chunk was retired, or `takeLoss` reported it, after the read
+  /// began.
   @discardableResult mutating func take(_ read: IndexRead) -> Bool {
     guard let i = chunks.firstIndex(where: { $0.sequence == read.sequence }),
       chunks[i].isLossHandled == read.isLossHandled
@@ -93,7 +94,7 @@ extension LogStore {
     while let sequence = losses.popLast() {
       guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { continue }
       chunks[i].isLossHandled = true
-      // A read job may have cached the index before it became corrupt, and that copy still lists the lost records.
+      // An index that was cached before the chunk became corrupt on disk would still list the lost records.
       chunks[i].loaded = nil
       return chunks[i].groups.map(\.group)
     }

@@ -14,11 +14,11 @@ import BorealisWire
 struct LoadSlots: Sendable {
   /// The value in `slotSequence` that marks a kept chunk.
   static let keptSequence = UInt64.max
-  /// The maximum number of slots released by one job, because each release delays commits.
+  /// The maximum number of slots whose disk space one job releases; it is small because each release delays commits.
   static let releasesMax = 2
 
   var isLoading = false
-  /// The number of consecutive checks, about one per second, that found few or no appends.
+  /// The number of consecutive calls of `checkBulkLoad`, about one per second, that found few or no appends.
   var idleChecks = 0
   /// The amount flushed since the last check.
   var recent = (bytes: 0, flushes: 0)

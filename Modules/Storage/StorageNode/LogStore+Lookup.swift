@@ -2,8 +2,14 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
+// Finds and reads the records of the log. `index` is the index of the active chunk. An earlier chunk has its index in
+// `open` until the chunk is sealed, and afterward on the disk, cached in `loaded`.
+//
+// The parameter `fetched` holds what read jobs have read for the caller. A lookup that needs more from the disk
+// normally notes that in `fetched` and returns an incomplete result. The caller is then run again after the next read
+// job.
 extension LogStore {
-  /// Whether the record is in the log.
+  /// Whether the record is in the log and is not hidden as void.
   package mutating func contains(
     _ group: ProtectionGroupID, _ lsn: LSN, from fetched: inout FetchedBytes
   ) throws(StorageBackendError) -> Bool {
@@ -123,7 +129,7 @@ extension LogStore {
     entries.removeLast(entries.count - kept - 1)
   }
 
-  /// The last record of the group at or below `lsn`.
+  /// Returns the last record of the group at or below `lsn`.
   package mutating func last(
     of group: ProtectionGroupID, atOrBelow lsn: LSN, from fetched: inout FetchedBytes
   ) throws(StorageBackendError) -> RecordEntry? {
@@ -152,8 +158,8 @@ extension LogStore {
 
   /// Replaces `entries` with the records of the next page in a sealed chunk, in LSN order; returns false at the end.
   ///
-  /// Start with a `cursor` of 0. The pages are returned in a fixed order, in runs of adjacent pages. Only the records
-  /// in this chunk are returned; `records(of:page:...)` returns those of all chunks.
+  /// Start with a `cursor` of 0. Successive calls return the pages in a fixed order, which consists of runs of adjacent
+  /// pages. Only the records in this chunk are returned; `records(of:page:...)` returns those of all chunks.
   package mutating func nextPage(
     ofChunk sequence: UInt64, cursor: inout Int, into entries: inout [RecordEntry], from fetched: inout FetchedBytes
   ) throws(StorageBackendError) -> Bool {

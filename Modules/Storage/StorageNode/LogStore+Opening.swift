@@ -32,7 +32,8 @@ extension LogStore {
     }
     var (found, blank) = try findUnsealed(above: state.lastSealed)
     found.sort { $0.sequence < $1.sequence }
-    // The log was durable up to the end that the journal records, so a block missing before it is not a torn write.
+    // The log was durable up to the end that the journal records. A block that is missing before that end is therefore
+    // reported as corruption, and not treated as a write that a crash has torn.
     let stated = state.segments.map(\.logEnd).max() ?? LogEnd()
     let newest = max(found.last?.sequence ?? 0, stated.chunk, state.lastSealed)
     for sequence in (state.lastSealed + 1)..<(newest + 1) where !found.contains(where: { $0.sequence == sequence }) {
@@ -68,10 +69,10 @@ extension LogStore {
     recountAfterOpening()
   }
 
-  /// Classifies the unused slots.
+  /// Divides the unused slots into holes (`hollow`), free slots for new chunks, and surplus slots (`vacated`).
   ///
-  /// A slot that begins with zeros is assumed to be a hole in the file, without allocated disk space, unless it is the
-  /// preallocated last slot.
+  /// A slot that begins with zeros is assumed to be a hole in the file, without allocated disk space. The file's last
+  /// slot is an exception, because it is preallocated.
   private mutating func sortUnused(blank: [UInt32]) {
     loads.hollow = blank.reversed().filter { slotSequence[Int($0)] == 0 && Int($0) < slotCount - 1 }
     let hollow = Set(loads.hollow)
@@ -149,7 +150,8 @@ extension LogStore {
       }
     }
     // A first sector that is neither a header nor zeros may be a corrupt header, so its slot is searched for later
-    // blocks. If a sequence number is still missing, the slots that begin with zeros are searched too.
+    // blocks. Chunks are numbered consecutively, and if the numbers found still have a gap, the slots that begin with
+    // zeros are searched too.
     func search(_ slots: [UInt32]) throws(StorageBackendError) {
       for slot in slots {
         let result = try ChunkScan.run(

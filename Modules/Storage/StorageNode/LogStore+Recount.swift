@@ -11,16 +11,16 @@ import BorealisStorageBackend
 
 /// The progress of counting changes in sealed chunks.
 struct Recount: Sendable {
-  /// The maximum number of records that one step counts.
+  /// The approximate number of records that one call of `continueRecount` counts.
   static let recordsPerStep = 16_384
-  /// The chunks that remain, by sequence; the last one is being counted.
+  /// The chunks that remain, by sequence number; the last one is being counted.
   var chunks: [UInt64] = []
   /// The position in the index of that chunk.
   var cursor = 0
   /// Whether counting is in progress.
   ///
-  /// Counting does not start while coalescing is working on the log or is only deferred, because coalescing may retire
-  /// the chunks. The records of a retired chunk have been applied to their pages, so they need not be counted. Counting
+  /// Counting does not start while coalescing is in progress or postponed, because that coalescing may retire the
+  /// chunks. The records of a retired chunk have been applied to their pages, so they need not be counted. Counting
   /// stops at an error.
   var isRunning = false
 }
@@ -52,6 +52,7 @@ extension LogStore {
     for entry in entries {
       let count = counts[entry.page, default: 0] + 1
       counts[entry.page] = count
+      // Each call of `countChanges` counts `busyMask + 1` changes, which is a power of two.
       if count & busyMask == 0 { countChanges(PageStore.Key(group: group, page: entry.page)) }
     }
   }

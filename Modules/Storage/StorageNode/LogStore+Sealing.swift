@@ -5,7 +5,8 @@ import BorealisWire
 extension LogStore {
   /// The next chunk to seal; sealing writes the chunk's index, syncs it, and then records the chunk in the journal.
   ///
-  /// Chunks are sealed in order, so that no unsealed chunk is below the highest sealed sequence number.
+  /// Chunks are sealed in order, because a restart looks for unsealed chunks only above the highest sealed sequence
+  /// number.
   private var firstUnsealed: Int? { chunks.firstIndex { !$0.isSealed } }
   /// The chunk whose index is to be written.
   var chunkToSeal: Int? {

@@ -14,8 +14,8 @@ enum FreeSpaceLevel: Sendable {
 extension LogStore {
   /// Closes the active chunk early if coalescing its discard records would free at least one chunk's worth of pages.
   ///
-  /// The chunk stays open if the log is at least half full, because such a log is coalesced soon anyway. It also stays
-  /// open if there is no free slot for the next chunk.
+  /// Only a closed chunk can be coalesced. The chunk stays open if the log is at least half full, because such a log is
+  /// coalesced soon anyway. It also stays open if there is no free slot for the next chunk.
   mutating func endChunkForDiscards() {
     guard flight == nil, let active, active.flushes > 0, !freeSlots.isEmpty,
       fullness < StorageNodeLimits.urgentLogFullness
@@ -30,9 +30,9 @@ extension LogStore {
     closeActive()
   }
 
-  /// The number of free slots that keep their disk space while the disk is nearly full.
+  /// The number of free slots that keep their disk space when the other free slots release theirs.
   private var slotsKept: Int { freeSpace == .little ? 1 : 0 }
-  /// Whether free slots should release their disk space.
+  /// Whether free slots should release their disk space, which is called *emptying* them.
   var wantsEmptying: Bool { freeSpace != .enough && emptying.isEmpty && !slotsToEmpty.isEmpty }
   private var slotsToEmpty: [UInt32] {
     // `freeSlots` is in descending order, so the lowest slots keep their space; new chunks use those first.
@@ -62,7 +62,9 @@ extension LogStore {
   var reservesSpace: Bool { freeSpace != .enough && isBeingCoalesced }
   /// The number of slots that appends may use now.
   ///
-  /// While space is reserved for coalescing, this is one less than the slots that have disk space, but at least four.
+  /// While space is reserved for coalescing, the log must not take more of the disk. The usual limit,
+  /// `slotsForAppends`, is then capped at one less than the log's slots that have disk space, or at four if that is
+  /// more.
   var slotsForAppendsNow: Int {
     reservesSpace ? min(slotsForAppends, max(4, ownSlots - emptied.count - emptying.count - 1)) : slotsForAppends
   }

@@ -32,7 +32,8 @@ package struct LogStore: ~Copyable, Sendable {
   ///
   /// The background lane writes the index but never syncs the log file. If a sync by that lane failed, the kernel could
   /// drop the unsynced data of a concurrent flush on the log lane. The kernel reports such an error only once, so the
-  /// flush's own sync would then report success. The sync of the next flush makes the index durable.
+  /// flush's own sync would then report success. The index therefore becomes durable only with the sync of the next
+  /// flush.
   enum SealPhase: Sendable {
     /// The index has yet to be written, or must be written again.
     case none
@@ -65,7 +66,7 @@ package struct LogStore: ~Copyable, Sendable {
     var isLossHandled = false
     /// Whether I/O errors prevent reading both the index and the records.
     ///
-    /// Lookups then fail immediately, because each retry would read the whole chunk.
+    /// Lookups in this chunk then fail immediately, because each retry would read the whole chunk.
     var isUnreadable = false
     /// Whether the chunk belongs to a bulk load, so that coalescing leaves its page images in place.
     var isCold = false
@@ -126,7 +127,7 @@ package struct LogStore: ~Copyable, Sendable {
   var hasCompressedRecords = false
   /// The number of discard records among the first `scanned` records of the active chunk.
   var discards: (chunk: UInt64, scanned: Int, count: Int) = (0, 0, 0)
-  /// The sequence number of the chunk in each slot: 0 if it is free, `LoadSlots.keptSequence` if it is kept.
+  /// The sequence number of the chunk in each slot: 0 for a free slot, `LoadSlots.keptSequence` for a kept chunk.
   var slotSequence: [UInt64] = []
   /// Upper bounds of the LSNs in full and sealed chunks, by group; never lowered.
   var highest: [(group: ProtectionGroupID, lsn: LSN)] = []
@@ -141,7 +142,10 @@ package struct LogStore: ~Copyable, Sendable {
   /// The maximum size of `changes`; when it is reached, all counts restart, which only delays the storing of additional
   /// page versions.
   private static let countedPagesMax = 4096
-  /// A power of two minus one; changes are counted at every `busyMask + 1` records of a page in the active chunk.
+  /// A power of two minus one, which determines how often `changes` is updated.
+  ///
+  /// `insert` updates a page's count whenever the number of its records in the active chunk is a multiple of
+  /// `busyMask + 1`.
   let busyMask: UInt32
   /// The maximum size of `busyPages`; a page that does not fit is queued after another `changesPerVersion` changes.
   private static let busyPagesMax = 256
@@ -267,7 +271,9 @@ package struct LogStore: ~Copyable, Sendable {
     return whole * 100 / (slotsForAppends * chunkSize)
   }
 
-  /// The index memory that coalescing may use at once, in bytes; beyond it, indexes would be reread for each page.
+  /// The total size in bytes of the chunk indexes that coalescing may use at once.
+  ///
+  /// If those indexes did not fit into the cache together, they would be read from the disk again for each page.
   private var indexesTogether: Int { configuration.indexMemory / 4 * 3 }
   /// The length of the log as a multiple of the length that coalescing aims for, rounded down.
   ///
@@ -350,8 +356,8 @@ package struct LogStore: ~Copyable, Sendable {
   mutating func beginReserve() -> [StorageOperation] {
     var operations: [StorageOperation] = []
     if wantsSlot, let slot = loads.hollow.popLast() {
-      // This slot has no disk space, and a backend can preallocate only at the end of a file, so the slot is filled
-      // with zeros instead. Nothing depends on these zeros, so they need no sync.
+      // A slot in `hollow` lies within the file, but has no disk space. Because a backend can preallocate only at the
+      // end of a file, the slot is filled with zeros instead. Nothing depends on these zeros, so they need no sync.
       reserving = slot
       let zeros = [UInt8](repeating: 0, count: min(chunkSize, 1 << 20))
       operations = stride(from: 0, to: chunkSize, by: zeros.count).map { offset in

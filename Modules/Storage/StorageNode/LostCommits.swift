@@ -5,7 +5,7 @@ import BorealisWire
 ///
 /// A recovery misses such commits only if a disk that it relied on was rolled back to an older copy.
 ///
-/// Encoded log records follow the header. `Modules/Storage/Formats-Node.md` has the byte table.
+/// Encoded log records follow the header. `Modules/Storage/Formats-Node.md` specifies the layout.
 package struct LostCommits: Hashable, Sendable {
   /// "BLC1", which includes the version of the format.
   private static let magic: UInt32 = 0x3143_4C42

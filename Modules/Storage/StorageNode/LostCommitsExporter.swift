@@ -8,7 +8,7 @@ private struct LostCommitsExport: Sendable {
   var isSaved = false
   /// The index of the segment that is being exported.
   var segment = 0
-  /// The last page and the last record of that segment that were exported; its pages come first.
+  /// The last page and the last record of that segment that were exported; pages are exported before records.
   var page: PageID?
   var record: LSN?
 }
@@ -23,7 +23,7 @@ struct LostCommitsExporter: Sendable {
   /// The shortest time between two journal writes that only record the VDL, in nanoseconds.
   private static let vdlRecordInterval: UInt64 = 1_000_000_000
 
-  /// Whether the driver saves acknowledged commits that a recovery has voided.
+  /// Whether the driver saves acknowledged commits that a recovery has voided; if not, the node does not look for them.
   var keepsLostCommits: Bool = false
   private var lostCommits: LostCommitsExport?
   /// The highest VDL that is known to be on the disk, and the earliest time at which a higher one is recorded.
@@ -45,8 +45,8 @@ struct LostCommitsExporter: Sendable {
       state.configuration.plantedBug == .reportUnacknowledgedTail
       ? state.segments.map(\.scl).max() ?? .zero : state.knownVDL
     // A VDL that came from a recovery does not prove that commits were acknowledged, because a concurrent recovery may
-    // choose a lower VDL. The last known truncation range starts right above the VDL of its recovery, so only a higher
-    // VDL counts, which has come from a writer.
+    // choose a lower VDL. The node's last truncation range starts right above the VDL that the last known recovery
+    // chose. Only a VDL above that one is considered, because it must have come from a writer.
     guard keepsLostCommits, durable > state.truncation.ranges.last?.after ?? .zero,
       let range = list.ranges.first(where: { $0.contains(durable) }),
       state.segments.contains(where: { $0.scl > range.after })
@@ -130,15 +130,17 @@ struct LostCommitsExporter: Sendable {
     recordedVDL = min(recordedVDL, after)
   }
 
-  /// Writes the VDL to the journal; the node calls this while no commits arrive.
+  /// Writes a new VDL to the journal, at most once per `vdlRecordInterval`; the node calls this while no commits
+  /// arrive.
   ///
-  /// A flush block stores the VDL from before its own records. Without this entry, a restarted node would not know that
-  /// the last commit was acknowledged.
+  /// Each flush block also stores a VDL, but only one from before the block's own records. Without the journal entry, a
+  /// restarted node would not know that the last commit was acknowledged.
   mutating func recordVDLIfDue(now: Instant, _ state: ProtocolState, _ store: inout NodeStore) {
     guard keepsLostCommits, state.knownVDL > recordedVDL, now >= nextVDLRecord, !state.segments.isEmpty,
       !state.segments[0].needsRebuild, store.health.backgroundFailure == nil
     else { return }
     (recordedVDL, nextVDLRecord) = (state.knownVDL, now.advanced(byNanoseconds: Self.vdlRecordInterval))
+    // The facts of every segment include the node's VDL, so those of the first segment suffice.
     state.recordFacts(0, &store)
   }
 }

@@ -49,7 +49,9 @@ extension StorageNode {
     return nodes
   }
 
-  /// Records the disk identities of the volume's nodes; later promises and replies wait until they are durable.
+  /// Records the disk identities of the volume's nodes in the journal.
+  ///
+  /// Later replies that wait for the journal, such as the promise of a volume epoch, also wait for this entry.
   public mutating func remember(_ disks: [NodeDisk]) {
     if disks != store.state.disks { state.journal(.disks(disks), &store) }
   }

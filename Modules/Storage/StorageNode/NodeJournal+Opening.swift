@@ -16,6 +16,7 @@ extension NodeJournal {
   ) throws(StorageBackendError) -> JournalHeader? {
     var bytes: [UInt8] = []
     try backend.append(file, at: 0, count: Int(JournalHeader.framesStart), to: &bytes)
+    // The header is stored twice, in the first two sectors.
     return bytes.withUnsafeBytes { raw in
       (try? JournalHeader.decode(UnsafeRawBufferPointer(rebasing: raw[..<512])))
         ?? (try? JournalHeader.decode(UnsafeRawBufferPointer(rebasing: raw[512...])))
@@ -38,6 +39,9 @@ extension NodeJournal {
 
   /// Opens the journal file whose header has the higher generation, and replays it into the journal's state and
   /// `table`.
+  ///
+  /// The journal alternates between two files: each compaction rewrites it into the other file, with the next
+  /// *generation* number. The result is nil if neither file has a valid header.
   static func open(
     _ backend: any StorageBackend, _ headers: (a: JournalHeader?, b: JournalHeader?), table: inout PageTable
   ) throws(StorageBackendError) -> NodeJournal? {

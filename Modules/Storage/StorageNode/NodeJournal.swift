@@ -4,10 +4,11 @@ import BorealisWire
 
 /// The journal of a node's durable metadata, stored in two files of which one is live.
 ///
-/// Entries are appended to the live file in atomic frames. Each frame starts at a new sector and carries the file's
-/// generation and its own number. Compaction writes a snapshot to the other file in steps, while new frames go to both
-/// files, and writes the header with the next generation last. The valid header with the highest generation therefore
-/// always belongs to a complete file.
+/// Entries are appended to the live file in atomic frames. Each frame starts at a new sector and carries its own number
+/// and the file's *generation*, which increases with each compaction. A compaction copies `state` and the *page table*,
+/// which lists the stored page versions, to the other file in steps. Meanwhile, new frames go to both files. The other
+/// file's header, which has the next generation, is written last. The valid header with the highest generation
+/// therefore always belongs to a complete file.
 ///
 /// After a failed write or sync, the data is *in doubt*: it may or may not be durable. A frame in doubt is overwritten,
 /// at the same offset and with the same number, before the journal does any other work. A header in doubt is destroyed

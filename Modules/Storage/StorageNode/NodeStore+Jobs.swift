@@ -16,6 +16,7 @@ extension NodeStore {
   /// The number of page versions that one step of journal compaction copies, which is about 512 KiB of entries.
   private static var pagesPerStep: Int { 16384 }
 
+  /// Returns whether jobs of this kind are suspended after a failure; `retryBackground` resumes them.
   private func isWaiting(_ kind: BackgroundOutcome.Kind) -> Bool { waiting >> UInt16(kind.rawValue) & 1 == 1 }
 
   /// The kind of work to do next.
@@ -23,7 +24,8 @@ extension NodeStore {
     guard job == nil else { return nil }
     if journal.isFrameInDoubt || journal.isHeaderInDoubt {
       // A failed journal write must be repaired first, because other jobs would depend on state that may not be
-      // durable. Releasing free log slots is allowed, because the repair may need that disk space.
+      // durable. If the repair has failed too, free log slots may release their disk space, because the next attempt
+      // may need it.
       return !isWaiting(.repair) ? .repair : isWaiting(.release) || !log.wantsEmptying ? nil : .release
     }
     func can(_ kind: BackgroundOutcome.Kind, _ wanted: Bool) -> Bool { wanted && !isWaiting(kind) }
@@ -46,7 +48,7 @@ extension NodeStore {
   /// Whether `nextBackgroundJob` has something to do.
   package var hasBackgroundWork: Bool { nextKind != nil }
 
-  /// Returns the operations of the most urgent job: facts, preallocation, sealing, pages, compaction, or freeing space.
+  /// Begins the job that `nextKind` selects and returns its disk operations, or nil if no job can begin.
   ///
   /// `factsWithPages` describes the state after the staged pages are installed and the staged chunks are retired. A
   /// page job writes these facts in the same journal frame, and any other job ignores them.
@@ -78,6 +80,8 @@ extension NodeStore {
       operations = writes + journal.beginAppend(entries + after)
     case .compaction: operations = journal.beginCompactionStep(pages.table, pagesPerStep: Self.pagesPerStep)
     case .release:
+      // Both *emptying* and *hollowing* release the disk space of unused log slots. Emptying applies to the slots that
+      // are kept for reuse, when the disk is nearly full. Hollowing applies to the other unused slots.
       operations = log.beginEmptying()
       if !journal.isFrameInDoubt, !journal.isHeaderInDoubt { operations += log.beginHollowing() + pages.beginRelease() }
       if operations.isEmpty { return nil }
@@ -98,8 +102,8 @@ extension NodeStore {
       journal.endAppend(succeeded: succeeded)
       if succeeded {
         applyDurableFacts(done.facts)
-        // The journal is writable, so jobs that write facts are resumed if a failure has suspended them. The queued
-        // facts are then written before any job that depends on them.
+        // The journal is writable again, so resume the `.facts` jobs if a failure has suspended them. Otherwise, a job
+        // that depends on queued facts could run before those facts are written.
         waiting &= ~(1 << UInt16(BackgroundOutcome.Kind.facts.rawValue))
       }
     case .reserve: log.endReserve()

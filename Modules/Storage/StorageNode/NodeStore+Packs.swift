@@ -4,10 +4,9 @@ import BorealisWire
 
 // Packs: new page versions are appended, as image records, to a slot of the log file that is not part of the log.
 //
-// A job then writes one sequential range of compressed pages instead of a whole slot of the page file for each page.
-// The rest of the node treats a pack as a kept chunk (`LogStore+Loads`): the journal refers to its records, and
-// cleaning moves out the last records that are still in use, after which the slot is freed. The stored format is
-// therefore that of kept chunks.
+// A job then writes one sequential range of page images, which may be compressed, instead of a whole slot of the page
+// file for each page. The rest of the node treats a pack as a kept chunk (`LogStore+Loads`): the journal refers to its
+// records, and cleaning moves out the last records that are still in use, after which the slot is freed.
 //
 // Only the log lane may sync the log file, because a write error is reported to only one sync. If another lane received
 // the error, a concurrent flush of the log could appear to succeed although its data was lost. The log lane therefore
@@ -21,9 +20,9 @@ struct PagePack: Sendable {
   /// The progress of writing `bytes`.
   enum Phase: Sendable {
     case open
-    /// The log lane is writing them.
+    /// The log lane is writing the records in `bytes`.
     case writing
-    /// They are durable, and the journal has yet to install their versions.
+    /// The records are durable, and a page job has yet to install them as page versions.
     case written
   }
   var slot: UInt32?
@@ -32,7 +31,7 @@ struct PagePack: Sendable {
   /// The records of the staged versions.
   var bytes: [UInt8] = []
   var phase = Phase.open
-  /// Whether coalescing is about to stage more versions, so that their job has to wait.
+  /// Whether coalescing is about to stage more versions, so that the write of `bytes` waits to include them.
   var isCollecting = false
   /// The size of `bytes` at the last call of `packWantsMore`.
   fileprivate var collected = 0
@@ -58,8 +57,9 @@ extension NodeStore {
 
   /// Opens a new pack if the current one is full, and returns whether the next version can go to a pack.
   mutating func preparePack() -> Bool {
-    // A journal frame whose write has failed may still be durable, and may refer to a slot that is free in memory. A
-    // pack could overwrite that slot, so packs are not used while the journal's contents are in doubt.
+    // A journal frame whose write has failed may still be durable, and may refer to a slot that the running node
+    // regards as free. A pack could overwrite that slot, so packs are not used while the journal's contents are in
+    // doubt.
     guard usesPacks, !journal.isFrameInDoubt, !journal.isHeaderInDoubt else { return false }
     if pack.offset + RecordHeader.encodedSize + configuration.pageSize > log.chunkSize { closePack() }
     if pack.slot == nil, let slot = log.takeHollowSlot() {
@@ -68,7 +68,9 @@ extension NodeStore {
     }
     return pack.slot != nil
   }
-  /// Stages a verified image record as the version of its page, after `preparePack`; false if the job is full.
+  /// Stages an image record as the version of its page, or returns false if the next job cannot take the record.
+  ///
+  /// The caller must have verified the record, and `preparePack` must have returned true.
   mutating func stagePacked(_ record: [UInt8], _ group: ProtectionGroupID, _ page: PageID, lsn: LSN) -> Bool {
     let start = pack.offset + pack.bytes.count
     guard let slot = pack.slot, pack.phase == .open, pack.bytes.count < PageStore.stagedBytesMax,
@@ -77,11 +79,13 @@ extension NodeStore {
     else { return false }
     let count = pages.staged.count
     guard pages.stage(group, page, lsn: lsn, image: nil, record: place, pins: []) else { return false }
-    // A version that is older than the stored one is not staged.
+    // `stage` succeeds without staging anything if the version is older than the stored one.
     if pages.staged.count > count { pack.bytes += record }
     return true
   }
-  /// Returns the record that stores `image`, which is compressed if the volume's format level allows that.
+  /// Returns the record that stores `image`.
+  ///
+  /// Compression is tried only if the log has had a compressed record, which shows that the format level allows it.
   mutating func packedRecord(_ image: UnsafeRawBufferPointer, _ group: ProtectionGroupID, _ page: PageID, lsn: LSN)
     -> [UInt8]
   {
@@ -112,7 +116,8 @@ extension NodeStore {
   private mutating func closePack() {
     guard let slot = pack.slot, pack.bytes.isEmpty, pages.flight == nil else { return }
     (pack.slot, pack.offset) = (nil, 0)
-    // The next job frees the slot, once no frame of the journal can refer to it.
+    // An empty slot is not freed at once, because a journal frame whose write has failed may refer to it. The next
+    // successful page job frees it.
     if pages.kept.pages(in: slot) == 0 { pages.kept.vacated.append(slot) }
   }
 
@@ -131,7 +136,7 @@ extension NodeStore {
   }
   /// Ends the write of a pack; on failure, it discards all staged versions and returns the outcome of a failed job.
   mutating func endPackWrite(succeeded: Bool) -> BackgroundOutcome? {
-    // This flush has no records to index.
+    // The log tracks the pack's sync as a flush. That flush has appended no log records, so its result is not needed.
     _ = log.endFlush(succeeded: succeeded)
     pack.phase = .written
     guard !succeeded else { return nil }

@@ -225,7 +225,8 @@ package struct NodeStore: ~Copyable, Sendable {
   /// Ends the flush.
   ///
   /// On success, the caller must insert the records that it accepts and then `recycle` the block, before it calls
-  /// `nextFlush` again. On failure, the block's records are dropped, and their tickets never become durable.
+  /// `nextFlush` again. On failure, the block's records are dropped, so the batches that contain them do not become
+  /// durable.
   package mutating func endFlush(succeeded: Bool) -> FlushedBlock { log.endFlush(succeeded: succeeded) }
 
   // MARK: Background lane
@@ -236,8 +237,9 @@ package struct NodeStore: ~Copyable, Sendable {
   /// same job frees the versions that are neither the newest nor visible at one of the pinned read points in `pins`. A
   /// version with the same LSN is replaced, which is how corruption is repaired.
   ///
-  /// Returns false if the next job is full, if it already has a version of the page that cannot be replaced, or if a
-  /// page job is in progress. The caller must then retry after the job has ended.
+  /// Returns false if the next job is full, if a page job is in progress, or if a version of the page is already staged
+  /// and must be installed first, for example because a pin needs it. The caller must then retry after the job has
+  /// ended.
   package mutating func stagePage(
     _ group: ProtectionGroupID, _ page: PageID, lsn: LSN, image: UnsafeRawBufferPointer?, pins: [LSN]
   ) -> Bool {
@@ -250,7 +252,8 @@ package struct NodeStore: ~Copyable, Sendable {
   ///
   /// The caller uses this to coalesce a discard record. It is correct only if no pin needs a version of the page, and
   /// if no chunk other than the one being coalesced has a record of the page at or below the discard record (see
-  /// `LogStore.hasRecords`). Otherwise the caller must stage a tombstone. Returns false as `stagePage` does.
+  /// `LogStore.hasRecords`). Otherwise the caller must stage a tombstone, which keeps the pinned versions and hides the
+  /// older records. Returns false as `stagePage` does.
   package mutating func stageDrop(_ group: ProtectionGroupID, _ page: PageID) -> Bool {
     pages.stageDrop(group, page)
   }
@@ -282,6 +285,8 @@ package struct NodeStore: ~Copyable, Sendable {
     for slot in 0..<UInt32(max(log.slotCount, pages.kept.slotCount)) {
       let holds = pages.kept.bytes(in: slot) > 0
       let mayBeEmpty = slot == pack.slot || pages.kept.vacated.contains(slot)
+      // A slot with page versions must not be free. A slot without any may be kept only if it holds the open pack or is
+      // about to be freed.
       guard Int(slot) < log.slotCount, holds ? log.slotSequence[Int(slot)] != 0 : !log.isKept(slot) || mayBeEmpty else {
         wrong.append("store: slot \(slot) of the log is \(holds ? "free under" : "kept without") page versions")
         continue

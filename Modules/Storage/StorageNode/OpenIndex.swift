@@ -34,7 +34,8 @@ struct OpenIndex: Sendable {
   private var pageCount = 0
   /// A bitmap over page hashes, in which a clear bit proves that a page has no entry.
   ///
-  /// It saves most probes of the table during a scan, because most scanned pages have no records in the chunk.
+  /// It saves most lookups in `table` while a query scans many pages, because few of those pages have records in the
+  /// chunk.
   private var marks = [UInt64](repeating: 0, count: 1024)
   private var lastRun = 0
 

@@ -13,7 +13,10 @@ struct PageCoalescer: Sendable {
     case jobFull, failed
   }
 
-  /// The groups with staged removals of pages; the list is cleared when the job that performs the removals has ended.
+  /// The groups with staged removals of pages, until the job that performs the removals has ended.
+  ///
+  /// That job also journals the PGMRPL of these groups, so that even after a restart, a read of a removed page at an
+  /// older read point is rejected instead of returning zeros.
   private(set) var discarding: [ProtectionGroupID] = []
   // Counters for `StorageNodeStatistics`.
   private(set) var pagesCoalesced: UInt64 = 0
@@ -27,9 +30,9 @@ struct PageCoalescer: Sendable {
   /// nothing, and reports success. The caller detects this by `reader.isLacking`, and calls the method again after the
   /// job.
   ///
-  /// `i` is the index of the segment, and `chunk` is the sequence number of the chunk that is being coalesced, if any.
-  /// `mayBeWhole` indicates that a record may replace the whole page, in which case the stored version need not be
-  /// read.
+  /// `i` is the index of the segment. `chunk` is the sequence number of the chunk that is being coalesced, or
+  /// `CoalescingPass.noChunk`. If `mayBeWhole` is true, the method first looks for a record that replaces the whole
+  /// page, because the stored version then need not be read.
   mutating func coalescePage(
     _ i: Int, _ id: PageID, through: LSN, chunk: UInt64, mayBeWhole: Bool, _ state: ProtocolState,
     _ store: inout NodeStore, _ reader: inout PageReader
@@ -103,6 +106,7 @@ struct PageCoalescer: Sendable {
     guard reader.entries.allSatisfy({ state.isVisibleToReads($0) }),
       reader.entries.contains(where: { reader.replacesPage($0) }), let last = reader.entries.last
     else { return nil }
+    // If the last record is a suitable full-page image, it stays in the log file and serves as the page's version.
     if let place = store.log.placeToKeep(last) {
       guard !reader.isLacking else { return .journalOnly }
       guard store.pages.stage(key.group, id, lsn: last.lsn, image: nil, record: place, pins: []) else {
@@ -147,8 +151,8 @@ struct PageCoalescer: Sendable {
     } catch { return .failed }
     guard !reader.isLacking else { return .journalOnly }
     if !discarding.contains(group) { discarding.append(group) }
-    // Cancel any repair of the page. A discarded page needs none, and a late reply to the repair request would restore
-    // the page.
+    // Stop fetching a replacement from a peer, if the page was found damaged. A discarded page needs no replacement,
+    // and a late reply from the peer would make the page reappear.
     reader.damages.repaired { $0.kind == .page && $0.group == group && $0.page == id && !$0.isStaged }
     guard store.stageDrop(group, id) else { return .jobFull }
     store.pages.stageAheadDrop(key, .zero...through)

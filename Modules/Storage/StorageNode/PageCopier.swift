@@ -15,7 +15,7 @@ import BorealisWire
 /// version with a higher LSN. A copy that starts again, after a restart or with another source, therefore does not
 /// transfer unchanged pages again.
 struct PageCopier: Sendable {
-  /// Pages from peers that are not durable yet, at most one reply for each group; the first is being staged.
+  /// The replies whose pages are not durable yet, at most one for each group; only the first reply is being staged.
   private var incoming: [IncomingBaseline] = []
   /// Groups that apply their own log before they request pages.
   private var coalescingForCopy: [ProtectionGroupID] = []
@@ -32,7 +32,9 @@ struct PageCopier: Sendable {
   /// Begins a copy for the segment at index `i` if possible.
   ///
   /// No copy begins if the segment already has one in progress, the node's log has failed, or no member can be the
-  /// source. A full segment is also subject to the node's limit of concurrent copies.
+  /// source. A full segment is also subject to the node's limit of concurrent copies. A tail segment is exempt, because
+  /// it requests only the baseline and no pages. If `source` is unsuitable, for example because it is this node, the
+  /// next suitable member is used.
   mutating func hydrate(
     _ i: Int, from source: NodeID, now: Instant, _ state: inout ProtocolState, _ store: borrowing NodeStore,
     into out: inout [Outgoing]
@@ -94,9 +96,9 @@ struct PageCopier: Sendable {
   ) {
     guard let copy = state.segments[i].hydration, copy.coalescedThrough == nil else { return }
     endHydration(i, &state)
-    // The copy continues with another source, even if no source has replied so far. Ending the copy instead would let a
-    // recovery request it from the same unreachable source again. If the copy is no longer needed, the first reply ends
-    // it.
+    // The copy continues with another source, even if no source has replied so far. A recovery's request to catch up
+    // names one source, so ending the copy here could make it begin again with the same unreachable source. If the copy
+    // is no longer needed, `receiveBaseline` ends it at the first reply.
     guard store.health.logFailure == nil, let source = copy.alternative ?? nextSource(i, after: copy.source, state)
     else { return }
     state.segments[i].hydration = Segment.Hydration(source: source, lacksSource: !copy.isSourceBusy)
@@ -145,6 +147,9 @@ struct PageCopier: Sendable {
 
   /// Lists the next pages that the segment has; nil if it has none, or if pages cannot be compared.
   ///
+  /// Pages are not compared while a read point is pinned, because the list has only one LSN for each page, and the
+  /// segment may also need older versions.
+  ///
   /// Within fixed bounds, the list has twice as many pages as the last reply covered. A reply has a limited size, and
   /// covers more pages if it can omit their images. The list therefore grows while pages are unchanged, and it stays
   /// short while most pages differ.
@@ -181,8 +186,9 @@ struct PageCopier: Sendable {
     guard batch.cursor == (baseline == copy.baseline ? copy.cursor : nil) else { return nil }
     state.segments[i].pace.received(bytes: bytes, now: now)
     if !state.segments[i].isHydrating, baseline <= state.segments[i].scl {
-      // Gossip has already closed the gap, or the source has no data either. The copy ends unless another peer's pages
-      // are needed, so that two new members do not keep asking each other.
+      // The segment already has every record up to the baseline, because gossip has supplied them or because the source
+      // is empty too. Another source is tried only if a peer has discarded records that this segment lacks. Without
+      // that condition, two new, empty members would keep asking each other.
       if wantsBaseline(i, state) {
         tryAnotherSource(i, now: now, &state, store, into: &out)
         return nil
@@ -296,6 +302,8 @@ struct PageCopier: Sendable {
   }
 
   /// Stages the pages of the records that follow `after`; returns true if none are left or they cannot be read.
+  ///
+  /// `reader.isLacking` means that data must first be fetched from the disk, after which this call is repeated.
   private func coalesceNextRecords(
     _ i: Int, after: LSN, now: Instant, _ state: inout ProtocolState, _ store: inout NodeStore,
     _ reader: inout PageReader, _ pageCoalescer: inout PageCoalescer

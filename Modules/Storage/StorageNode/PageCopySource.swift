@@ -11,6 +11,9 @@ struct PageCopySource: Sendable {
 
   /// Sends the next pages after `cursor`, omitting the images that the peer already has according to its list `held`.
   ///
+  /// `limit` is the requested size of the reply in bytes. A tail segment passes 0, because it needs only the baseline.
+  /// If `baseline` is not this segment's GC point, `cursor` is ignored and the copy starts again at the first page.
+  ///
   /// - Returns: The reason for rejecting the request, if any.
   mutating func sendPages(
     _ header: MessageHeader, cursor: PageID?, baseline: LSN, limit: UInt32, held: PageList?, now: Instant,
@@ -33,8 +36,8 @@ struct PageCopySource: Sendable {
     }
     let needed = state.segments[i].peers.first { .node($0.node) == header.sender }?.gcPoint ?? .zero
     state.segments[i].wantedGCPoint = max(state.segments[i].wantedGCPoint, needed)
-    // The peer cannot use a baseline below its own GC point. The lease is then withdrawn, so that this segment can
-    // coalesce up to that point.
+    // The peer cannot use a baseline below its own GC point (`needed`). If this segment's GC point is lower, the
+    // lease that was just granted is withdrawn, so that this segment can coalesce up to `needed`.
     defer { if needed > point { state.segments[i].holds.removeLast() } }
     let most = min(Int(limit), StorageNodeLimits.baselineBytes)
     guard let reply = nextPages(i, after: from, bytes: most, held: held ?? PageList(), state, store, &reader) else {
@@ -49,7 +52,7 @@ struct PageCopySource: Sendable {
     return nil
   }
 
-  /// Whether the node has capacity for a copy of this segment.
+  /// Whether this segment is already the source of a page copy, or the node may let one more segment become a source.
   private func mayServeCopy(_ i: Int, now: Instant, _ state: ProtocolState) -> Bool {
     state.segments[i].isServingCopy(now: now)
       || state.segments.count { $0.isServingCopy(now: now) } < StorageNodeLimits.copiesMax

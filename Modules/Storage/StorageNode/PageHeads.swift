@@ -59,7 +59,7 @@ struct PageHeads: Sendable {
   }
   /// Calls `body` with each page index from `first` on, in ascending order, until it returns false.
   ///
-  /// - Returns: Whether it has reached the end.
+  /// - Returns: False if `body` has stopped the iteration, and true otherwise.
   func forEach(from first: UInt64, _ body: (UInt64) -> Bool) -> Bool {
     for i in position(of: first >> 6)..<numbers.count {
       var bits = blocks[i].present & (numbers[i] == first >> 6 ? .max << (first & 63) : .max)

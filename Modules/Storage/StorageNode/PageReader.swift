@@ -19,8 +19,8 @@ enum PageState: Sendable, Equatable {
 /// Results are left in buffers that are reused, so they are valid only until the next call. Corrupt data is added to
 /// `damages`. If a read job has yet to fetch some data, `isLacking` becomes true and the results must not be used.
 ///
-/// A record is *visible* if it is neither void nor outside `Retention.visible`. The parameter `i` is the index of a
-/// segment in `ProtocolState.segments`.
+/// A record is *visible* if it is neither void nor outside `Retention.visible`, the LSN ranges whose records reads may
+/// apply. The parameter `i` is the index of a segment in `ProtocolState.segments`.
 struct PageReader: Sendable {
   var reads: ReadQueue = ReadQueue()
   var damages: DamageList
@@ -45,6 +45,9 @@ struct PageReader: Sendable {
   var isLacking: Bool { reads.fetched.isLacking }
 
   /// Runs an operation with the data fetched for it, and queues a read job if it needs more; see `ReadQueue`.
+  ///
+  /// `horizon` is the highest LSN that the operation considers, so that a repeated run does not need ever newer
+  /// records.
   mutating func attempt(
     _ purpose: ReadJob.Purpose, horizon: LSN = .max, _ store: inout NodeStore,
     _ operation: (inout NodeStore, inout PageReader) -> Void
@@ -159,7 +162,7 @@ struct PageReader: Sendable {
 
   /// Returns whether a record replaces the entire contents of its page.
   ///
-  /// A record with an oversized payload does not, because it cannot be applied.
+  /// A full-page image or a discard does so, unless its payload is too long. Such a malformed record is skipped.
   func replacesPage(_ entry: RecordEntry) -> Bool {
     entry.kind != .delta && Int(entry.length) <= RecordHeader.encodedSize + (entry.kind == .image ? page.count : 0)
   }
@@ -238,7 +241,9 @@ struct PageReader: Sendable {
 
   /// Returns the LSN of the newest usable version ahead of read points in `(after, bound]`, if any.
   ///
-  /// A version at or below the GC point is unusable, because a later record that discarded the page may be gone.
+  /// A version at or below the GC point is unusable, because a later record, such as one that discarded the page, may
+  /// no longer be in the log. No version is usable while `Retention.visible` hides a part of the log, because the
+  /// version may contain hidden changes.
   func aheadVersion(
     _ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN, _ state: ProtocolState, _ store: borrowing NodeStore
   ) -> LSN? {
@@ -247,7 +252,8 @@ struct PageReader: Sendable {
       state.segments[i].group, id, after: max(after, state.segments[i].gcPoint), atOrBelow: bound),
       state.showsAllOfHistory
     {
-      // A void version was stored for a recovery attempt that was superseded. The older versions are still valid.
+      // A version is void if the node stored it on the basis of the VDL of a recovery attempt, and a later attempt
+      // chose a lower VDL. An older version may still be valid.
       guard state.truncation.isVoid(lsn) else { return lsn }
       bound = LSN(lsn.value - 1)
     }
@@ -277,7 +283,9 @@ struct PageReader: Sendable {
     store.log.noteBusy(key)
   }
 
-  /// Returns the LSN up to which a segment's records are *settled*, which means that they can no longer become void.
+  /// Returns the highest LSN at which a segment may store a version ahead of read points, or zero if it may store none.
+  ///
+  /// The segment has all records up to this LSN, and they are at or below a VDL that the node has received.
   func settled(_ i: Int, _ state: ProtocolState) -> LSN {
     guard state.segments[i].kind == .full, !state.segments[i].isHydrating, !state.segments[i].needsRebuild,
       state.showsAllOfHistory, state.isCurrent(state.volumeEpoch, state.segments[i]),

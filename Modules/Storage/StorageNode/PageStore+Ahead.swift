@@ -4,17 +4,17 @@ import BorealisStorageBackend
 // The storage of versions ahead of read points, which are additional page images as of an LSN that may be above PGMRPL
 // (see `AheadVersionWriter`). Unlike coalesced versions, they do not replace any log records.
 //
-// They are stored beside the coalesced versions, under the group's ID with the highest bit set. Code that handles
-// coalesced versions can therefore ignore them, and a release that does not know them drops them as pages of an unknown
-// group. They are only an optimization, and any of them may be dropped at any time.
+// Versions ahead of read points are stored beside the coalesced versions, under the group's ID with the highest bit
+// set. Code that handles coalesced versions can therefore ignore them, and a release that does not know them drops them
+// as pages of an unknown group. They are only an optimization, and any of them may be dropped at any time.
 
 extension ProtectionGroupID {
   private static let aheadBit: UInt32 = 1 << 31
   /// The ID under which this group's versions ahead of read points are stored.
   var ahead: ProtectionGroupID { ProtectionGroupID(value | Self.aheadBit) }
-  /// Whether this is such an ID rather than that of a real group.
+  /// Whether this ID is a result of `ahead` rather than the ID of a real group.
   var isAhead: Bool { value & Self.aheadBit != 0 }
-  /// The real group to which such an ID belongs.
+  /// The ID of the real group from which `ahead` has derived this ID.
   var ofAhead: ProtectionGroupID { ProtectionGroupID(value & ~Self.aheadBit) }
 }
 

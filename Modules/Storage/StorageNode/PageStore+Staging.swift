@@ -5,15 +5,18 @@ extension PageStore {
   /// Whether any version or removal is staged for the next page job.
   var hasStaged: Bool { !staged.isEmpty || !stagedFrees.isEmpty }
 
-  /// Stages a page version, as described at `NodeStore.stagePage`.
+  /// Stages a page version, and the removal of the older versions that no pinned read point in `pins` needs.
   ///
-  /// If `record` is given, the version is that record in the log file, and `image` is nil.
+  /// If `record` is given, the version is that record in the log file, and `image` is nil. If both are nil, the version
+  /// is a tombstone.
+  ///
+  /// - Returns: False if the caller must retry after the current or next page job has ended.
   mutating func stage(
     _ group: ProtectionGroupID, _ page: PageID, lsn: LSN, image: UnsafeRawBufferPointer?,
     record: RecordPlace? = nil, pins: [LSN]
   ) -> Bool {
-    // While a job is in progress, nothing is staged, because the set of installed versions depends on whether it
-    // succeeds.
+    // Nothing is staged while a page job is in progress (`flight`). Staging chooses which installed versions to free,
+    // and those are not known until the job has succeeded or failed.
     guard flight == nil, stagedBytes < Self.stagedBytesMax else { return false }
     let key = Key(group: group, page: page)
     let place = stagedPlaces[key]
@@ -46,7 +49,8 @@ extension PageStore {
       }
     }
     if let newer, !Self.isPinned(lsn, below: newer, pins) {
-      // No read could see the new version, so it is dropped, and any previously staged version stays.
+      // A version with a higher LSN is installed, and no pin needs a version at `lsn`, so nothing is staged. Any
+      // previously staged version stays.
       if let place { freeing.formUnion(staged[place].freed) }
       return true
     }
@@ -78,7 +82,9 @@ extension PageStore {
     return false
   }
 
-  /// See `NodeStore.stageDrop`.
+  /// Stages the removal of every version of a page, even pinned ones; `NodeStore.stageDrop` says when that is safe.
+  ///
+  /// - Returns: False if the caller must retry after the current or next page job has ended.
   mutating func stageDrop(_ group: ProtectionGroupID, _ page: PageID) -> Bool {
     guard flight == nil, stagedPlaces[Key(group: group, page: page)] == nil else { return false }
     var at = table.head(group, page)
@@ -91,8 +97,8 @@ extension PageStore {
 
   /// Stages the removal of old versions that `pins` no longer need, checking `limit` slots from `cursor`.
   ///
-  /// The cursor wraps to 0 at the end. A version ahead of read points is removed too, unless it is above the GC point
-  /// that `gcPoints` lists for its group.
+  /// The cursor wraps to 0 at the end. A version ahead of read points is kept only if `gcPoints` lists its group and
+  /// the version is above that GC point. Up to the GC point, coalescing has already produced ordinary versions.
   package mutating func stagePrune(
     pins: [LSN], ahead gcPoints: [(group: ProtectionGroupID, lsn: LSN)] = [], cursor: inout Int, limit: Int
   ) {

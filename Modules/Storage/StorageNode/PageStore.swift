@@ -23,9 +23,11 @@ package enum ScrubResult: Hashable, Sendable {
 /// Stores a node's page versions in fixed-size slots of the page file, and never overwrites a live version.
 ///
 /// A version is written to a free slot and synced. A journal frame then *installs* it and frees the versions that it
-/// supersedes. Lookups see only installed versions, and a freed slot is reused only after that frame is durable. A
-/// version can also be an image record in the log file, which a frame installs without copying it to the page file (see
-/// `LogStore+Loads` and `NodeStore+Packs`).
+/// supersedes. Lookups see only installed versions, and a freed slot is reused only after that frame is durable.
+///
+/// A version can also be a record with a full-page image in the log file, which a frame installs without copying it to
+/// the page file (see `LogStore+Loads` and `NodeStore+Packs`). Such a version still has a slot number, under which
+/// `table` stores the record's location.
 package struct PageStore: ~Copyable, Sendable {
   /// A version waiting for the next job.
   struct Staged: Sendable {
@@ -50,7 +52,7 @@ package struct PageStore: ~Copyable, Sendable {
   var stagedBytes = 0
   /// The index of each page in `staged`.
   ///
-  /// The dictionary is never iterated, because its order is not deterministic.
+  /// The dictionary must not be iterated, because its random order would make simulation runs irreproducible.
   var stagedPlaces: [Key: Int] = [:]
   /// The slots to free in addition to the slots in each staged version's `freed`.
   var stagedFrees: [UInt32] = []
@@ -97,7 +99,7 @@ package struct PageStore: ~Copyable, Sendable {
     _ group: ProtectionGroupID, _ page: PageID, atOrBelow bound: LSN = .max
   ) -> LSN? { slot(group, page, atOrBelow: bound).map { table.lsn($0) } }
 
-  /// Whether the slot at a position of the file holds no version.
+  /// Whether the slot at a byte offset of the page file is unused, or belongs to a version stored in the log file.
   func isFree(at position: UInt64) -> Bool {
     let slot = position / UInt64(slotSize)
     return slot >= UInt64(table.slotCount) || table.contents(UInt32(slot)).map { $0.record != nil } ?? true
@@ -106,7 +108,8 @@ package struct PageStore: ~Copyable, Sendable {
   /// Reads and verifies the newest version at or below `bound` into `buffer`, which must have the page size.
   ///
   /// If there is no such version, the result is nil and `buffer` is unchanged. If a read job has yet to fetch the slot,
-  /// `buffer` is also unchanged, and only the LSN of the result is valid.
+  /// `buffer` is also unchanged, and only the LSN of the result is valid. The caller recognizes that case by
+  /// `fetched.isLacking`, and repeats the call after the job.
   package func read(
     _ group: ProtectionGroupID, _ page: PageID, atOrBelow bound: LSN, into buffer: UnsafeMutableRawBufferPointer,
     from fetched: inout FetchedBytes

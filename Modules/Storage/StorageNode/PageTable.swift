@@ -13,7 +13,7 @@ struct PageTable: Sendable {
     var lsn = LSN.zero
     /// The page's index in its object.
     var index: UInt64 = 0
-    /// The index in `spaces` of the page's group and object, or `free` or `taken`.
+    /// The index of the page's space in `spaces`; a slot without a version has the marker `free` or `taken` instead.
     var space: UInt32 = PageTable.free
     /// The slot of the next older version.
     var older: UInt32 = PageTable.none
@@ -80,25 +80,29 @@ struct PageTable: Sendable {
   private static let free = UInt32.max
   /// Marks a slot that is allocated but holds no installed version.
   private static let taken = UInt32.max - 1
-  /// The most slots that one step of a search visits, which takes a few milliseconds.
+  /// The most slots that one call of `installed`, `trim` or `takeFreeRuns` visits, which takes a few milliseconds.
   static let slotsPerStep = 1 << 18
 
   private var slots = SlotList()
   /// The spaces by number.
   ///
-  /// The entries of empty spaces are reused, or the array would grow with every database file that is ever created.
+  /// The entries of empty spaces are reused, because the array would otherwise grow with every database file that is
+  /// ever created.
   private var spaces: [Space] = []
   private var freeSpaces: [UInt32] = []
   /// The number of each space.
   ///
-  /// The dictionary is never iterated, because its order is not deterministic.
+  /// The dictionary is never iterated, because its random order would make simulation runs irreproducible.
   private var spaceNumbers: [SpaceKey: UInt32] = [:]
   private var totals: [GroupTotal] = []
   /// The position of each group in `totals`; like `spaceNumbers`, it is never iterated.
   private var totalPlaces: [ProtectionGroupID: Int] = [:]
-  /// Free slots that may take space in the page file.
+  /// The free slots that may still take disk space in the page file.
+  ///
+  /// `takeFreeRuns` and `trim` search for such slots, so that the node can *release* their disk space to the file
+  /// system.
   private var freeSlots = SlotSet()
-  /// The free slots that take no space in the page file.
+  /// The free slots that take no disk space in the page file.
   ///
   /// A version that is stored in the log file needs only an entry in this table, so it gets one of these slots.
   private var hollowSlots = SlotSet()
@@ -273,7 +277,7 @@ struct PageTable: Sendable {
     slots[Int(slot)] = Slot(space: Self.taken)
   }
 
-  /// Frees every slot that holds no version after replay.
+  /// Ends the replay of the journal by freeing every slot that holds no version.
   mutating func finishReplay() {
     while let last = slots.last, last.space >= Self.taken { slots.removeLast() }
     for i in 0..<slots.count where slots[i].space >= Self.taken {
@@ -299,11 +303,11 @@ struct PageTable: Sendable {
   ///
   /// Earlier searches have skipped short ranges of free slots, which become worth releasing on a nearly full disk.
   mutating func rescanFreeSlots() { freedSlots = freeSlots.count }
-  /// Returns runs of at least `least` free slots of which some still take disk space, and marks them as released.
+  /// Returns runs of at least `least` free slots of which some still take disk space, and moves them to `hollowSlots`.
   ///
-  /// A run is a range of consecutive slots. It can include the slots of versions that are stored in the log file,
-  /// because those slots have no data in the page file. The search stops after `limit` runs or `slotsPerStep` slots,
-  /// and the next call continues from there.
+  /// A run is a range of consecutive slots, whose disk space the caller must release. A run can include the slots of
+  /// versions that are stored in the log file, because those slots have no data in the page file. The search stops
+  /// after `limit` runs or `slotsPerStep` slots, and the next call continues from there.
   mutating func takeFreeRuns(least: Int, limit: Int) -> [Range<Int>] {
     if releaseCursor == 0 { freedSlots = 0 }
     var runs: [Range<Int>] = []

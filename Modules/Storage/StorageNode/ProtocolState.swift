@@ -7,6 +7,8 @@ import BorealisWire
 /// A change of protocol state, called a *fact* (an epoch, truncation list, configuration or `Retention`), takes effect
 /// in memory immediately and is queued for the journal. Every reply and acknowledgement that depends on it waits until
 /// the journal is durable up to `barrier`.
+///
+/// A `Retention` holds the pinned read points, a limit for coalescing, and the LSN ranges that are visible to reads.
 struct ProtocolState: Sendable {
   let id: NodeID
   let volume: VolumeID
@@ -31,8 +33,9 @@ struct ProtocolState: Sendable {
   /// The sequence number (see `NodeStore.record`) of the last fact on which acknowledgements and replies depend.
   private(set) var barrier: UInt64 = 0
 
-  /// Restores the state from the journal; the SCLs do not yet include the records that were flushed after its last
-  /// entry.
+  /// Restores the state from the journal.
+  ///
+  /// The SCLs do not yet include the log records that were flushed after the journal's last entry.
   init(
     id: NodeID, volume: VolumeID, configuration: StorageNodeConfiguration, durable: JournalState, report: OpeningReport
   ) {
@@ -176,7 +179,8 @@ struct ProtocolState: Sendable {
       && (!truncation.isVoid(entry.lsn) || configuration.plantedBug == .gossipResurrectsVoid)
   }
 
-  /// Whether `Retention.visible` hides no part of the log, so that the set of visible records is stable.
+  /// Whether `Retention.visible` hides no part of the log, which is a condition for using versions ahead of read
+  /// points.
   var showsAllOfHistory: Bool {
     retention.visible.count == 1 && retention.visible[0] == LSNRange(after: .zero, through: .max)
   }
@@ -243,6 +247,8 @@ struct ProtocolState: Sendable {
 
 extension Segment {
   /// Restores the PGMRPL, and the two epochs that `facts(of:)` has packed into `mark`.
+  ///
+  /// Despite its type, `mark` is not an LSN: its high half is `readPointEpoch`, and its low half is `oldestEpoch`.
   fileprivate mutating func restore(_ facts: SegmentFacts) {
     guard facts.mark != .zero else { return }
     oldestEpoch = VolumeEpoch(UInt32(truncatingIfNeeded: facts.mark.value))
@@ -254,7 +260,7 @@ extension Segment {
 extension SegmentFacts {
   /// The flag for a segment with an unfinished page copy, whose pages are therefore inconsistent.
   static let hydrating: UInt32 = 1
-  /// The flag for a tail segment, which is needed when the configuration no longer lists this node.
+  /// The flag for a tail segment, from which the kind is restored if the configuration no longer lists this node.
   static let tail: UInt32 = 2
 
   static func flags(of segment: Segment) -> UInt32 {

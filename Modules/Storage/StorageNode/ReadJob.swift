@@ -74,11 +74,11 @@ package struct ReadJob: Sendable {
   package var isBegun: Bool { next > 0 }
   /// Whether all reads have completed or failed, so that the job can be returned to the node.
   package var isDone: Bool { next == places.count + indexes.count }
-  /// Whether the job and the node's next step are cheap enough to run on a thread that has other work.
+  /// Whether the job is small enough for the driver to attempt it on the thread that delivered the request.
   ///
-  /// The node reads the disk synchronously once the jobs of a request have used up their memory budget
-  /// (`StorageNodeLimits.fetchedBytes`). One small job is far below that budget, so if it is the request's first job,
-  /// the step after it does not block on the disk.
+  /// That thread then also runs the node's next step, which should not block. The node reads the disk synchronously
+  /// once the jobs of a request have used up their memory budget (`StorageNodeLimits.fetchedBytes`). One small job is
+  /// far below that budget, so if it is the request's first job, the step after it does not block on the disk.
   package var isSmall: Bool {
     indexes.isEmpty && places.reduce(0) { $0 + $1.length } <= StorageNodeLimits.smallJobBytes
   }

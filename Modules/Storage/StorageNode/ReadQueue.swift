@@ -24,8 +24,8 @@ struct WaitingRead: Sendable {
 /// their copy of that range (`forgetFreedRanges`).
 ///
 /// Uncached indexes of sealed chunks are read in the same way, before any range: the operation collects its queries,
-/// and a job evaluates them. After `handOut`, a lookup that needs such an index fails unless it is part of an
-/// operation.
+/// and a job evaluates them. Once the driver performs the jobs (`handOut`), a lookup outside an operation fails if it
+/// needs such an index, because reading the index would block the node.
 struct ReadQueue: Sendable {
   /// The data fetched for the operation that is currently running.
   var fetched: FetchedBytes = FetchedBytes(budget: 0)
@@ -39,7 +39,7 @@ struct ReadQueue: Sendable {
   /// The jobs that the driver has not taken yet.
   private var jobs: [ReadJob] = []
   private var lastJob: UInt64 = 0
-  /// The job that is reading indexes for a request.
+  /// The job that is reading indexes for a *request*, which is an operation that replies to a message (`.answer`).
   ///
   /// Other requests that need an index wait for it, because they usually need the same index, and each copy of an index
   /// takes megabytes of memory.
@@ -129,7 +129,9 @@ struct ReadQueue: Sendable {
     waiting.removeAll { $0.job == nil && $0.purpose == purpose }
   }
 
-  /// Makes all waiting operations repeat their index queries, whose results may list records that have been lost.
+  /// Makes all waiting operations repeat their index queries after the log has lost records.
+  ///
+  /// The earlier results may still list those records.
   mutating func forgetIndexResults() {
     for k in waiting.indices { waiting[k].fetched.indexes = IndexResults(from: .jobs) }
   }

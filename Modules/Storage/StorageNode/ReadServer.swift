@@ -27,6 +27,8 @@ struct ReadServer: Sendable {
   }
 
   /// Returns the reason why a segment cannot serve reads at a read point, or nil if it can.
+  ///
+  /// `i` is the index of the segment. A read point below `floor` is served only if it is pinned.
   func refusal(
     _ header: MessageHeader, _ i: Int, at readPoint: LSN, requiredSCL: LSN, floor: LSN, _ state: ProtocolState
   ) -> RejectReason? {
@@ -114,8 +116,8 @@ struct ReadServer: Sendable {
     if hides { reader.entries.removeAll { state.truncation.isVoid($0.lsn) } }
     guard let first = reader.entries.first else { return nil }
     if first.previousInGroup > after, hides {
-      // Records between `after` and `first` are missing, although they are above the GC point. They were coalesced and
-      // their chunk was retired, but the node crashed before it journaled the new GC point.
+      // Records between `after` and `first` are missing, although they are above the GC point. This log can no longer
+      // supply them, so the GC point is raised past them, and the request is rejected as if they had been coalesced.
       state.segments[i].gcPoint = max(state.segments[i].gcPoint, first.previousInGroup)
       return .belowGCPoint
     }

@@ -25,7 +25,7 @@ package struct RecordEntry: Hashable, Sendable {
   /// Bit 0 marks a consistency point, and bit 1 a compressed image.
   var flags: UInt8
 
-  /// What the record does; a compressed image is an `image` here.
+  /// What the record does; a compressed page image counts as `.image`, although its record header says `.delta`.
   package var kind: RecordKind { RecordKind(rawValue: rawKind) ?? .delta }
   /// Whether it is the last record of its mini-transaction.
   package var isConsistencyPoint: Bool { flags & 1 != 0 }
@@ -76,6 +76,8 @@ extension RecordEntry {
   }
 
   /// Decodes an entry whose checksum has been verified, or returns nil if a field is out of range.
+  ///
+  /// `positions` is the byte range of the log file within which the record must lie.
   init?(from raw: UnsafeRawBufferPointer, at offset: Int, positions: Range<UInt64>) {
     func u64(_ at: Int) -> UInt64 {
       UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: offset + at, as: UInt64.self))
@@ -104,7 +106,9 @@ extension RecordEntry {
   }
 }
 
-/// Returns the hash of a page; the Bloom filters on disk depend on it, so a change requires a new index version.
+/// Returns the hash of a page's group and ID.
+///
+/// The indexes on disk contain Bloom filters of these hashes, so changing this function requires a new index format.
 @inline(__always) func pageHash(_ group: ProtectionGroupID, _ page: PageID) -> UInt64 {
   let index = page.index &* 0xC2B2_AE3D_27D4_EB4F
   var h = (page.object.value &* 0x9E37_79B9_7F4A_7C15) ^ (index << 31 | index >> 33) ^ UInt64(group.value)

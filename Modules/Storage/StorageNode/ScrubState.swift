@@ -5,7 +5,7 @@ import BorealisWire
 ///
 /// Times are seconds since 1970, so that they stay valid across restarts; 0 means never.
 struct ScrubState: Sendable, Equatable {
-  /// The next slot of the page store.
+  /// The next page slot to verify.
   var slot = 0
   /// The index in `ProtocolState.segments` of the segment whose records are being verified.
   var segment = 0
@@ -21,7 +21,7 @@ struct ScrubState: Sendable, Equatable {
   var hasSkippedPages: Bool = false
   /// When the current pass over the pages began.
   var pagesBeganAt: UInt32 = 0
-  /// When the last complete passes ended.
+  /// When the last complete pass over the pages, and the last one over the log, ended.
   var (pagesEndedAt, logEndedAt): (UInt32, UInt32) = (0, 0)
 }
 
@@ -58,9 +58,9 @@ package struct ScrubPace: Sendable, Equatable {
   package var interval: UInt64 = 0
 
   init() {}
-  /// Creates the pace at which a node of the given size is verified within `scrubPeriod`.
+  /// Creates the pace at which a node of the given size is verified within `configuration.scrubPeriod`.
   ///
-  /// - Parameter isLate: Whether the pass is behind its schedule, for example after downtime. This doubles the pace.
+  /// - Parameter isLate: Whether the pass over the pages is behind schedule. If so, its pace is doubled.
   package init(slotCount: Int, logBytes: UInt64, isLate: Bool, _ configuration: StorageNodeConfiguration) {
     let share = Double(configuration.scrubInterval) / Double(configuration.plannedScrubTime)
     let wanted = max(Double(slotCount) * min(1, share * (isLate ? 2 : 1)), Double(slots))

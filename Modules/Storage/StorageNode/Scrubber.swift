@@ -4,9 +4,10 @@ import BorealisWire
 
 /// Reads all page slots and log records of a node in turn, so that corruption is found before a read needs them.
 struct Scrubber: Sendable {
-  /// `scrubPeriod` divided by this is the time until the progress is first saved, which is one minute by default.
+  /// The divisor that turns `scrubPeriod` into the time until the progress is first saved in the journal.
   ///
-  /// The interval between later saves is ten times as long.
+  /// `scrubPeriod` is the time in which all data is to be verified once. With its default of a week, the first save
+  /// comes after one minute. The interval between later saves is ten times as long.
   private static let firstScrubSaveDivisor: UInt64 = 7 * 24 * 60
 
   private var scrubState: ScrubState = ScrubState()
@@ -21,10 +22,11 @@ struct Scrubber: Sendable {
   init(configuration: StorageNodeConfiguration, durable: JournalState, now: Instant) {
     nextScrub = now.advanced(byNanoseconds: configuration.scrubInterval)
     nextScrubSave = now.advanced(byNanoseconds: configuration.scrubPeriod / Self.firstScrubSaveDivisor)
+    // The journal stores the progress as the state of a segment, under a group ID that no real group has.
     if let facts = durable.segment(ScrubState.group) { scrubState = ScrubState(facts) }
   }
 
-  /// Verifies the next slots and records, and if `mayPrune` is set, frees versions that are no longer needed.
+  /// Verifies the next slots and records, and if `mayPrune` is set, frees page versions that are no longer needed.
   mutating func step(
     mayPrune: Bool, now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
   ) {
@@ -120,8 +122,8 @@ struct Scrubber: Sendable {
     for k in reader.entries.indices {
       let entry = reader.entries[k]
       if reader.readRecord(entry, &store) { continue }
-      // The read has failed. A record that is listed as damaged still counts as checked. Otherwise it is unknown
-      // whether the record is intact, so this pass does not count as complete.
+      // The read has failed. If the record is listed in `reader.damages`, it is known to be corrupt and counts as
+      // checked. Otherwise it is unknown whether the record is intact, so this pass does not count as complete.
       if !reader.damages.contains(record: entry.lsn, group: entry.group) { progress.hasSkippedRecords = true }
     }
     return reader.entries.count

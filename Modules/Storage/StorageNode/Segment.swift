@@ -41,11 +41,14 @@ struct Segment: Sendable {
     ///
     /// Such a page copy does not count toward the node's limit on concurrent copies, `StorageNodeLimits.copiesMax`.
     var lacksSource = false
-    /// How far the segment's own log has been applied to its pages; nil when that step is over.
+    /// The LSN up to which the segment has coalesced its own log in preparation for the copy.
+    ///
+    /// Only differing pages are transferred, so coalescing first saves traffic. The value is nil if that preparation
+    /// was skipped or has finished.
     var coalescedThrough: LSN?
-    /// The number of pages in the last reply, with or without an image.
+    /// The number of pages in the last reply, including those that the source reported as unchanged.
     var lastPageCount = 0
-    /// The size of the pages up to the cursor.
+    /// The total size of the pages in the replies so far, from which the remaining work is estimated.
     var coveredBytes: UInt64 = 0
   }
   /// A lease that keeps the log above `baseline` until the deadline, for a peer that is copying pages.
@@ -70,7 +73,9 @@ struct Segment: Sendable {
   var chain: SegmentChain
   /// Like `chain`, but including the records that await a flush; it is used to detect retransmissions.
   var staged: SegmentChain
-  /// The highest acknowledged SCL, which is lowered whenever the SCL is.
+  /// The highest SCL that was acknowledged to a writer, which the invariant checks compare with the current SCL.
+  ///
+  /// It is lowered along with the SCL when `chain` is deliberately reset.
   var acked = LSN.zero
   /// Whether `chain` has yet to be rebuilt from the log's index, which may first have to be read.
   var needsRebuild = false
@@ -102,7 +107,8 @@ struct Segment: Sendable {
   var holds: [Hold] = []
   /// The highest GC point of any peer that has requested a page copy.
   ///
-  /// This segment must coalesce that far, because the peer cannot use a lower baseline.
+  /// This segment must coalesce that far, because its own GC point becomes the baseline of the copy. With a lower
+  /// baseline, the peer would need records that it has already discarded.
   var wantedGCPoint = LSN.zero
   var catchUps: [CatchUp] = []
   /// The most recent writer, to which acknowledgements are sent.
@@ -131,7 +137,7 @@ struct Segment: Sendable {
 
   /// Replaces the configuration, and keeps the known status of the members that remain.
   mutating func adopt(_ new: GroupConfiguration, node: NodeID) {
-    // The status of a tail member is no longer valid when it becomes a full member.
+    // A member whose kind changes loses its status, because the SCL of a tail segment does not imply that it has pages.
     let old = zip(peers, configuration.members).filter { peer, member in
       new.index(of: peer.node).map { new.members[$0].kind } == member.kind
     }.map(\.0)
@@ -145,7 +151,9 @@ struct Segment: Sendable {
     restartGossip()
   }
 
-  /// Returns whether the node is only in the pending quorum rule of a transition that waits for its new members.
+  /// Returns whether the node is a new member that a transition is adding.
+  ///
+  /// The result is false during a handover, in which `hydrationTarget` is `.max` and `pending` is the old rule.
   func isJoining(_ node: NodeID) -> Bool {
     guard let pending = configuration.pending, configuration.hydrationTarget < .max,
       let index = configuration.index(of: node)
@@ -184,8 +192,8 @@ struct Segment: Sendable {
   ///
   /// While the log has free space, all full members must have the records, because an AZ+1 failure can destroy two of
   /// those members. When space is low, two suffice (or all, if there are fewer), so that one absent member cannot cause
-  /// the log to fill and stop commits. The members need not have coalesced the records, because a node with few appends
-  /// may not coalesce for a long time.
+  /// the log to fill and stop commits. It is enough that the records are in those members' logs. Waiting until they are
+  /// coalesced could take a long time on a node with few appends.
   func tailDropPoint(node: NodeID, truncationEpoch: VolumeEpoch, hasLogSpace: Bool) -> LSN {
     var points: [LSN] = []
     for i in peers.indices where configuration.members[i].kind == .full && peers[i].node != node {

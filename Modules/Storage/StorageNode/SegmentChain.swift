@@ -37,8 +37,9 @@ struct SegmentChain: Sendable, Equatable {
     let at = firstIsland(above: lsn)  // islands[at - 1].first <= lsn < islands[at].first
     if at > 0 {
       // A record between the ends of an island is ignored. Either it is already part of the island, or the island's
-      // back-links skip it, which means that a truncation has voided it. If it became an island of its own, the search
-      // above would find it instead of the enclosing island, which later records could then no longer extend.
+      // back-links skip it, which means that a truncation has voided it. If it became an island of its own,
+      // `firstIsland(above:)` would lead to it instead of the enclosing island, which later records could then no
+      // longer extend.
       if lsn <= islands[at - 1].last { return }
       if islands[at - 1].last == previous {
         islands[at - 1].last = lsn
@@ -79,7 +80,7 @@ struct SegmentChain: Sendable, Equatable {
   /// Advances the SCL over the islands that now link to it, and removes those that it has passed.
   ///
   /// If two islands link back to the same record, one is void under a truncation that this node does not know yet. The
-  /// higher one comes from the later writer and is therefore the live one.
+  /// higher one comes from the later writer and is therefore the valid one.
   private mutating func connect() {
     var found = true
     while found {

@@ -29,6 +29,7 @@ extension StorageNode {
     counters.messagesReceived += 1
     let before = progressMark
     defer { noteActivity(message, since: before) }
+    // Messages are ignored while the driver saves a copy of acknowledged commits that a truncation list will void.
     guard unsavedLostCommits == nil else { return }
     switch message {
     case .append(let vdl, let minReadPoint, let batch):
@@ -101,10 +102,11 @@ extension StorageNode {
     coalescer.pace.volumeWasOpened()
   }
 
-  /// Returns the index of a request's segment, or rejects the request if there is none or its membership epoch is old.
+  /// Returns the index of a request's segment, or rejects the request and returns nil.
   ///
-  /// A higher membership epoch is accepted, because it only means that this node has not received the writer's latest
-  /// configuration yet. The writer or gossip will deliver that configuration.
+  /// A request is rejected if the node has no segment of its group, or if its membership epoch is lower than the
+  /// segment's. A higher membership epoch is accepted, because it only means that this node has not received the
+  /// writer's latest configuration yet. The writer or gossip will deliver that configuration.
   mutating func segment(for header: MessageHeader, request: UInt64 = 0, into out: inout [Outgoing]) -> Int? {
     guard let i = state.index(of: header.group) else {
       reject(header, request: request, .noSuchSegment, into: &out)
@@ -172,8 +174,8 @@ extension StorageNode {
     guard let i = state.index(of: header.group) else {
       return reject(header, .noSuchSegment, into: &out)
     }
-    // The SCL is unknown until it has been recomputed from the log's index. If that index is being read, the reply is
-    // queued again. Otherwise the reply is dropped, and the sender repeats its request.
+    // While `needsRebuild` is set, the SCL has yet to be recomputed from the log's index. If that index is being read,
+    // the reply is queued again. Otherwise the reply is dropped, and the sender repeats its request.
     guard !state.segments[i].needsRebuild else {
       if reader.reads.isReading(for: .chain(header.group)) { replies.append(reply) }
       return

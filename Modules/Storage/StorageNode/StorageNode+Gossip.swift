@@ -11,8 +11,10 @@ extension StorageNode {
   ) {
     guard let source = header.sender.node, source != id, configuration.group == header.group else { return }
     // `sampledEpoch` is the epoch of the last recovery to which this node may have reported its records. A truncation
-    // list with a lower epoch is ignored: that recovery may not know the list, and may rely on records that it voids.
+    // list with a lower epoch is ignored: that recovery may not know the list, and may rely on records that the list
+    // voids.
     if list.epoch > state.truncation.epoch, list.epoch >= sampledEpoch { adopt(list) }
+    // If the list would void acknowledged commits, the node ignores messages until it has saved them to a file.
     guard unsavedLostCommits == nil else { return }
     adopt(configuration)
     state.adopt(peerRetention, &store)
@@ -37,8 +39,8 @@ extension StorageNode {
       activity.needsTick = true
     }
     // Reply if the peer is behind, or asks for a reply by sending a membership epoch of 0. A peer that is behind gets
-    // no unrequested reply if it has a newer configuration that this node has not adopted. Each side would then find
-    // the other behind, and they would reply to each other forever.
+    // no unrequested reply if it has a newer configuration that this node has not adopted. Each side then finds the
+    // other behind, so without this exception they would reply to each other forever.
     if isPeerBehind && !configuration.supersedes(state.segments[i].configuration) || header.membershipEpoch == .zero {
       state.send(
         gossiper.gossipMessage(state.segments[i], state, store, reader.damages), to: header.sender, group: header.group,
@@ -91,7 +93,8 @@ extension StorageNode {
     _ header: MessageHeader, vdl: LSN, _ batch: RecordBatch, now: Instant, into out: inout [Outgoing]
   ) {
     guard let i = state.index(of: header.group), store.health.logFailure == nil else { return }
-    // Without the latest truncation list, the peer's VDL could be that of a recovery that is being superseded.
+    // The peer's VDL is accepted only if this node has the truncation list of the current volume epoch. Without that
+    // list, the node cannot tell whether the latest recovery has voided that LSN.
     if header.volumeEpoch == state.volumeEpoch, state.truncation.epoch >= state.volumeEpoch { state.learn(vdl: vdl) }
     if let pull = state.segments[i].pull, !pull.isAnswered, batch.firstLSN > pull.after {
       let (count, pulled) = (batch.range.count, state.segments[i].pulled ?? (from: pull.after, bytes: 0))
@@ -142,7 +145,7 @@ extension StorageNode {
     copier.repeatHydration(i, now: now, &state, store, into: &out)
   }
 
-  /// Requests the next pages of a page copy, or finishes it, once the last reply is durable.
+  /// Requests the next pages of a page copy, or finishes the copy, once the pages received so far are durable.
   mutating func continueCopy(now: Instant, into out: inout [Outgoing]) {
     let finished = copier.continueHydration(now: now, &state, store, into: &out)
     if let finished { finishHydration(finished, now: now, into: &out) }
@@ -201,7 +204,8 @@ extension StorageNode {
       if waiter.target <= scl { done.append(waiter.request) }
       return waiter.target <= scl
     }
-    // The next request is sent only when the whole reply is durable. An earlier one would fetch the same records again.
+    // The next request is sent only when the whole reply is durable. A request begins at the SCL, so sending it earlier
+    // would fetch the same records again.
     if let pull = state.segments[i].pull, pull.after != scl, scl >= min(state.segments[i].staged.scl, pull.through) {
       state.segments[i].pull = nil
       if pull.through > scl { self.pull(i, from: pull.source, through: pull.through, now: now, into: &out) }

@@ -23,7 +23,7 @@ extension StorageNode {
     get { copier.comparesPages }
     set { copier.comparesPages = newValue }
   }
-  /// The wall-clock time in seconds since 1970, which the driver keeps up to date.
+  /// The wall-clock time in seconds since 1970, with which the scrubber dates its passes; the driver updates it.
   package var wallClockSeconds: UInt32 {
     get { scrubber.wallClockSeconds }
     set { scrubber.wallClockSeconds = newValue }
@@ -43,15 +43,18 @@ extension StorageNode {
   }
   /// Lets the node continue after the driver has saved `unsavedLostCommits`.
   ///
-  /// It returns false if the node's pages already contain changes of those commits. The node must then be replaced.
+  /// It returns false if those commits may already have been coalesced into the node's pages. The node must then be
+  /// replaced, because coalescing cannot be undone.
   package mutating func lostCommitsWereSaved() -> Bool { lostCommitsExporter.lostCommitsWereSaved(state, store) }
 
-  /// Whether coalescing will soon read the records that are being appended.
+  /// Whether coalescing will soon read the records that are being appended, which is a hint for the storage backend.
   package var readsLogBack: Bool { coalescer.pace.storesPages && !store.log.loads.isLoading }
   /// Whether the log and the disk have enough free space for coalescing to be deferred.
   package var mayDeferCoalescing: Bool { store.mayDeferCoalescing }
 
-  /// Sets whether the node rejects new records as if its disk had failed; it still serves reads and its peers.
+  /// Sets whether the node rejects new records as if its disk had failed.
+  ///
+  /// The node still answers page reads and the requests of other storage nodes.
   package mutating func refuseRecords(_ refuses: Bool) { store.health.refuseRecords(refuses) }
 
   /// Reports a failed background write once to each sender whose reply is waiting for the journal.

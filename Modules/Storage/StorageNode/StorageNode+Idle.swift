@@ -40,6 +40,8 @@ extension StorageNode {
   }
 
   /// The values that are compared before and after a message to detect whether it has changed the node's state.
+  ///
+  /// `barrier` advances whenever the node queues a journal fact that must be durable before the node replies.
   var progressMark: (barrier: UInt64, vdl: LSN, readPoint: LSN) {
     (state.barrier, state.knownVDL, state.volumeReadPoint.lsn)
   }
@@ -59,7 +61,7 @@ extension StorageNode {
 }
 
 extension Segment {
-  /// Whether the segment has a request, a page copy or a `Hold` whose deadline a tick must check.
+  /// Whether the segment has work that ticks must check, such as a request for records, a page copy or a `Hold`.
   ///
   /// A `Hold` is a lease that keeps the segment's log for a peer that is copying pages.
   var hasPendingWork: Bool {

@@ -12,7 +12,7 @@ extension StorageNode {
   /// - N1: The GC point is at or below the SCL, except during a page copy.
   /// - N2: The *islands*, which are runs of linked records that a gap separates from the SCL, are above the SCL and in
   ///   order. The first record of each has a higher LSN than the record to which it links back.
-  /// - N3: No acknowledgements go to a writer whose epoch is below the promised one.
+  /// - N3: No acknowledgements go to a writer whose volume epoch is below the one that the node has promised.
   /// - N4: The count of staged bytes equals the size of the staged batches.
   /// - N5: The segments are ordered by group, and the node is a member of each segment's group, unless that group is in
   ///   a transition.
@@ -53,8 +53,8 @@ extension StorageNode {
 
   /// Verifies that the back-links of each segment form a chain from its GC point to its SCL (N7).
   ///
-  /// Segments that are hydrating are skipped. The index entries of the whole chain are read synchronously, so use this
-  /// only in tests.
+  /// A segment is skipped during a page copy (`isHydrating`), when its GC point may be above its SCL. The index entries
+  /// of the whole chain are read synchronously, so use this only in tests.
   package mutating func checkChains() throws(StorageBackendError) -> [String] {
     var wrong: [String] = []
     var synchronous = FetchedBytes(budget: 0)

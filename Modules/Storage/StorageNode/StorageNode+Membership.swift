@@ -8,6 +8,7 @@ extension StorageNode {
   mutating func receiveConfigure(
     _ header: MessageHeader, _ new: GroupConfiguration, into out: inout [Outgoing]
   ) {
+    // An ID with `isAhead` names no real group; the node uses such IDs to store versions ahead of read points.
     guard new.group == header.group, !new.group.isAhead else {
       counters.messagesMalformed += 1
       return
@@ -22,8 +23,9 @@ extension StorageNode {
         reject(header, .staleMembershipEpoch, configuration: later, into: &out)
         return
       }
-      // The coalescing pass in progress was planned without this segment, so `create` abandons it. That is no longer
-      // possible once the pass is retiring its chunk, in which case the writer has to retry.
+      // A coalescing pass applies the records of a chunk and then retires the chunk. A pass in progress was planned
+      // without this segment, so `create` abandons it. That is no longer possible once the pass is retiring its chunk,
+      // in which case the writer has to retry.
       guard !coalescer.isRetiringChunk else {
         reject(header, .busy, into: &out)
         return
@@ -42,7 +44,8 @@ extension StorageNode {
       configuration: new, node: id, base: .zero, gcPoint: .zero, requestTimeout: configuration.requestTimeout)
     state.segments.insert(segment, at: at)
     coalescer.abandonPass()  // The coalescing pass was planned without this segment.
-    // Any records and pages that remain from an earlier segment of this group are still valid.
+    // Any records and pages that remain from an earlier segment of this group are still valid, so their deletion is
+    // canceled.
     reclaimer.cancel(new.group)
     departures.removeAll { $0.group == new.group }
     store.log.recountChanges(of: new.group)
@@ -69,8 +72,8 @@ extension StorageNode {
   /// the replacement hold all of the segment's data (P18 §4.1).
   ///
   /// A member that is joining the group ignores a removal whose ballot is below this node's promised volume epoch,
-  /// unless the current writer sends it. An earlier writer's undecided proposal can arrive at any time, and the current
-  /// writer may rely on what this segment has reported.
+  /// unless the current writer sends it. Such a removal may be an earlier writer's proposal that was never decided and
+  /// arrives late. Obeying it would delete data that the segment may already have reported to the current writer.
   mutating func adopt(_ new: GroupConfiguration, isFromWriter: Bool = false) {
     guard let i = state.index(of: new.group), new.supersedes(state.segments[i].configuration) else { return }
     if new.index(of: id) == nil, new.pending == nil {
@@ -121,7 +124,8 @@ extension StorageNode {
   /// Converts a tail segment to a full segment.
   ///
   /// If it has discarded records, it must first copy the pages from a full member, and can then coalesce the records
-  /// that it still holds. The SCL is unchanged, but status requests are not answered until the copy has finished.
+  /// that it still holds. The SCL is unchanged, and so does not show that pages are missing. Status requests are
+  /// therefore not answered until the copy has finished.
   private mutating func becomeFull(_ i: Int) {
     guard state.segments[i].gcPoint > .zero else { return }
     copier.endHydration(i, &state)

@@ -30,8 +30,8 @@ extension StorageNode {
       attempt(purpose, into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }
     case .scrub: scrubber.verifyNext(state, &store, &reader)
     case .truncation:
-      // Only a `truncate` request waits in `pendingTruncate`. A truncation list that arrived by gossip is not kept:
-      // gossip will deliver it again, and the node then uses the data that this job has fetched.
+      // `pendingTruncate` is set only if the truncation list came in a `truncate` request. A list that arrived by
+      // gossip is not kept: gossip will deliver it again, and the node then uses the data that this job has fetched.
       guard let (header, list, vdl) = pendingTruncate.take(), admit(header, into: &out) else { return }
       receiveTruncate(header, list, vdl: vdl, into: &out)
     case .chain, .links:
@@ -45,6 +45,8 @@ extension StorageNode {
   }
 
   /// Handles a request for records or pages.
+  ///
+  /// If too many operations are already waiting for read jobs, the request is dropped, and its sender retries.
   mutating func receiveReadRequest(
     _ bytes: [UInt8], _ header: MessageHeader, _ message: Message, _ list: PageList?, now: Instant,
     into out: inout [Outgoing]

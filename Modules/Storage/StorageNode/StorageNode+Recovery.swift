@@ -104,10 +104,9 @@ extension StorageNode {
     state.truncation = list
     defer { (state.truncation, store.log.truncation) = (old, old) }
     var bases: [LSN?] = []
-    // The records in new truncation ranges stay visible here, because they show whether a chain has entered a range.
-    // The records in ranges that the node already knew stay hidden, because no chain includes them. If `clipped` found
-    // such a record, it would needlessly lower the SCL to before that old range, and the chain would be rebuilt from
-    // there.
+    // Lookups in the log skip the records in `store.log.truncation`, so it is set to only those ranges that the node
+    // already knew. `clipped` must see the records in new ranges, to detect that a chain includes them. No chain
+    // includes a record of an old range, and if `clipped` saw such a record, it would lower the SCL needlessly.
     store.log.truncation = TruncationList(ranges: old.ranges.filter { list.ranges.contains($0) })
     do throws(StorageBackendError) {
       for i in state.segments.indices { bases.append(try clipped(i)) }

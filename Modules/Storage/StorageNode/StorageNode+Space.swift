@@ -28,7 +28,7 @@ extension StorageNode {
     updateSpace(freeBytes: store.log.backend.freeBytes)
   }
 
-  /// The disk space that compressed pages will need in addition once they are changed or copied.
+  /// The disk space that compression currently saves, which the pages may need again when they are rewritten.
   ///
   /// It must not be given to new data. Otherwise, updating existing pages could fill the disk although the database
   /// does not grow.
@@ -45,7 +45,8 @@ extension StorageNode {
   package mutating func updateSpace(freeBytes: ByteCount?) {
     let free = freeBytes?.value ?? .max
     let chunk = UInt64(store.log.chunkSize)
-    // Once the disk is full, it counts as full until two chunks are free, so that the pending writes have space.
+    // The disk counts as full when less than one chunk is free. It then stays so until two chunks are free, so that the
+    // writes that have been waiting do not fill it again at once.
     let isNone = free < chunk || (store.log.freeSpace == .none && free < 2 * chunk)
     store.log.freeSpace = isNone ? .none : free < configuration.logLimit / 2 ? .little : .enough
     store.pages.isDiskNearlyFull = store.log.freeSpace != .enough

@@ -48,13 +48,16 @@ public struct StorageNode: ~Copyable, Sendable {
 
   // MARK: Requests
 
-  /// The highest epoch in which a recovery may have been told which records this node holds.
+  /// The highest volume epoch in which a recovery may have been told which records this node holds.
+  ///
+  /// The node ignores a gossiped truncation list of a lower epoch, because that recovery may rely on records that the
+  /// list voids.
   var sampledEpoch: VolumeEpoch
   /// A recovery's `truncate` request that is waiting for the indexes of sealed chunks to be read from the disk.
   var pendingTruncate: (header: MessageHeader, list: TruncationList, vdl: LSN)?
   /// For each segment that was removed from this node, the configuration that removed it; see `receiveConfigure`.
   var departures: [GroupConfiguration] = []
-  /// The replies that wait for the journal.
+  /// The replies that wait until the state that they report is durable in the journal.
   var replies: [Reply] = []
 
   // MARK: Jobs and ticks
@@ -64,6 +67,8 @@ public struct StorageNode: ~Copyable, Sendable {
   private var logJobStart: Instant = .zero
   private var backgroundJob: UInt64?
   /// Whether the state of every segment has been queued for the journal, which is done once before a chunk is sealed.
+  ///
+  /// That state includes the SCL, so a restart need not examine the sealed chunk's records to compute the SCL again.
   private var hasFactsForSealing: Bool = false
   /// Whether coalescing has priority over `reclaimer` in the next background job.
   private var coalescesFirst: Bool = false
@@ -126,7 +131,8 @@ public struct StorageNode: ~Copyable, Sendable {
     if store.hasBackgroundWork { return true }
     if store.pack.isCollecting { return !reader.reads.isReading(for: .coalescing) }
     guard store.pack.bytes.isEmpty else { return false }
-    // After a write failure, no new work is reported until the retry is due.
+    // No new work is reported after a write failure until the retry is due. Nor is any reported while the node holds
+    // lost commits (acknowledged commits that a recovery has voided), which must not be coalesced into the pages.
     guard store.health.backgroundFailure == nil, !lostCommitsExporter.hasLostCommits else { return false }
     let coalesces = coalescer.hasNextStep && !reader.reads.isReading(for: .coalescing)
     return (coalesces && !coalescer.pace.defersCoalescing(store)) || copier.hasPagesToInstall

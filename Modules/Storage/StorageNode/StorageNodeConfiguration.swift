@@ -12,8 +12,9 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var chunkSize: Int
   /// The maximum size of the log in bytes, above which appends are rejected as `busy`.
   ///
-  /// Under load, coalescing waits until the log has an eighth of this size or `indexMemory` is used up, so that a
-  /// frequently changed page is written once for many changes. After that it keeps pace with the appends.
+  /// Under load, coalescing waits until the log has reached an eighth of this size or its indexes fill `indexMemory`,
+  /// so that a frequently changed page is written once for many changes. From then on, coalescing keeps pace with the
+  /// appends.
   public var logLimit: UInt64
   /// The size of the cache for the indexes of log chunks, in bytes.
   public var indexMemory: Int
@@ -31,7 +32,9 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   /// The pause leaves the disk to the database engine, which may be running crash recovery while all of its clients
   /// wait.
   public var openingPause: UInt64
-  /// The maximum number of pages in one reply to a peer's page copy, which bounds the work for nearly empty pages.
+  /// The maximum number of pages in one reply to a peer's page copy.
+  ///
+  /// A reply also has a size limit, but that alone would allow a very large number of nearly empty pages.
   public var baselinePages: Int
   /// The time between two gossip messages of a segment that is changing; idle segments are silent.
   public var gossipInterval: UInt64
@@ -41,11 +44,14 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var pullDelay: UInt64
   /// The shortest timeout of a request for records or pages; it grows with the measured response time.
   public var requestTimeout: UInt64
-  /// The time after a peer's last request for pages during which the node keeps the log that the peer needs next.
-  public var baselineHold: UInt64
-  /// The longest time between two steps of the scrubber; 0 switches it off.
+  /// How long the node keeps the log above the baseline of a peer's page copy, counted from the last request for pages.
   ///
-  /// The size of a step grows with the node's data, so that a pass takes at most seven days.
+  /// The peer fetches that log when it has copied all pages.
+  public var baselineHold: UInt64
+  /// The longest time between two steps of the scrubber; 0 switches the scrubber off.
+  ///
+  /// Each step verifies a part of the node's data. With more data, the steps become larger and then more frequent, so
+  /// that all data is verified within seven days.
   public var scrubInterval: UInt64
   /// The time within which the scrubber verifies all data of the node.
   package var scrubPeriod: UInt64 = 7 * 86_400_000_000_000
@@ -56,7 +62,7 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   /// This bounds the cost of a read, however many records an old read point keeps from being coalesced. A lower value
   /// costs more writes and more space, because one page is stored for this many records.
   public var changesPerVersion: Int
-  /// How long a segment is kept after the node has learned that its group has removed all members of the node's zone.
+  /// How long a segment is kept after the node learns that the segment's group has removed all members in this zone.
   ///
   /// If the zone is added again within this time, the segment needs no full copy.
   package var lostZoneRetention: UInt64 = 3_600_000_000_000

@@ -2,7 +2,8 @@
 enum StorageNodeLimits {
   /// The maximum bytes of records in one reply to a peer that fetches missing records (`Message.pull`).
   ///
-  /// This allows tens of MiB/s, while one reply does not delay appends on the same connection for long.
+  /// The limit is high enough for the peer to catch up at tens of MiB/s, and low enough that one reply delays the
+  /// appends on the same connection only briefly.
   static let pullBytes = 512 << 10
   /// The maximum number of records in one reply to a pull.
   static let pullRecords = 8192
@@ -14,7 +15,9 @@ enum StorageNodeLimits {
   ///
   /// It bounds how long preparing the job delays commits, and how long performing it delays journal writes.
   static let coalescePages = 48
-  /// The factor applied to `coalescePages` when the log is filling up, which amortizes the two syncs of each job.
+  /// The factor applied to `coalescePages` when the log is filling up.
+  ///
+  /// Each job syncs the pages and then the journal, so a larger job needs fewer syncs per page.
   static let urgentCoalesceFactor = 4
   /// The maximum number of pages in one job that need only a journal entry.
   ///
@@ -24,8 +27,8 @@ enum StorageNodeLimits {
   static let recordsPerPage = 16
   /// The bytes appended between two ticks above which the node counts as under load.
   ///
-  /// A few hundred small commits per second exceed it, so a workload counts as load even if a slow disk limits its
-  /// rate.
+  /// Under load, the node defers coalescing or limits its pace, in favor of commits. The threshold is as low as a few
+  /// hundred small commits per second, so that a workload exceeds it even if a slow disk limits its rate.
   static let idleBytes = 1 << 10
   /// The log usage, in percent, at which coalescing is no longer deferred.
   static let urgentLogFullness = 50
@@ -40,7 +43,8 @@ enum StorageNodeLimits {
   static let repliesMax = 1024
   /// The maximum number of waiting `catchUp` requests per segment; a further one replaces the oldest.
   ///
-  /// Each sender has at most one, and only writers and recoveries send them.
+  /// Such a request asks the segment to fetch the records that it lacks. A low limit suffices, because only writers and
+  /// recoveries send these requests, and each sender has at most one waiting.
   static let catchUpsMax = 4
   /// The maximum number of corrupt items that a node tracks; the scrubber finds any others again later.
   static let damagesMax = 256
@@ -50,13 +54,13 @@ enum StorageNodeLimits {
   ///
   /// Recovery needs the back-links of every record above the VDL, so the limit exceeds the number of records that a
   /// group can have above the VDL: at most `VolumeWriter.recordsMax` (1,500,000) from one mini-transaction, and about
-  /// 200,000 from the additional 16 MiB that may be in flight.
+  /// 200,000 from the 16 MiB of other records that may await a write quorum at the same time.
   static let linksMax = 2_000_000
   /// The capacity that the buffer for lookups in the log's index may retain after use; 65,536 entries take 4 MiB.
   static let entriesKept = 65536
   /// The fewest page slots and log records that one step of the scrubber reads; see `ScrubPace`.
   static let scrubsPerTick = 4
-  /// The maximum number of repair requests sent in one tick.
+  /// The maximum number of corrupt items for which a node requests intact data from its peers in one tick.
   static let repairsPerTick = 8
   /// The fewest page slots that one step of the scrubber checks for versions that are no longer needed.
   static let prunesPerTick = 64
@@ -85,11 +89,11 @@ enum StorageNodeLimits {
   ///
   /// At a higher usage, it keeps a record only until two full segments have it.
   static let tailLogFullness = 50
-  /// The number of retries to one source of pages before another source is tried.
+  /// How often a page copy repeats a request to one peer before it tries another peer.
   static let baselineAttempts = 2
   /// The value that replaces `baselineAttempts` if peers cannot skip the pages that the receiver already has.
   ///
-  /// It is higher, because another source would have to send all pages again.
+  /// It is higher, because another peer would have to send all pages again.
   static let baselineAttemptsWithoutComparison = 8
   /// The maximum number of segments for which a node fetches pages at once, and likewise for serving pages.
   static let copiesMax = 4
@@ -100,7 +104,8 @@ enum StorageNodeLimits {
   /// How full the log may be, in percent, for a node to keep a segment after the group has removed all members in the
   /// node's zone.
   ///
-  /// The segment saves a full copy if the zone is added again, but must not fill the log that other segments need.
+  /// If the zone is added again, a kept segment need not copy all its data again. However, it must not fill the log
+  /// that other segments need.
   static let lostZoneLogFullness = 90
   /// The maximum number of peers that copy pages from one segment at once.
   static let holdsMax = 4

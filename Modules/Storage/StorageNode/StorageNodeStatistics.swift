@@ -40,15 +40,15 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var baselinePagesInstalled: UInt64 = 0
   /// Page copies from peers that have finished.
   public var baselinesFinished: UInt64 = 0
-  /// Pages written by coalescing.
+  /// Page versions that coalescing has produced.
   public var pagesCoalesced: UInt64 = 0
-  /// Coalesced pages that a bulk load wrote as full-page images, and whose records serve as the stored versions.
+  /// Pages in `pagesCoalesced` that were not copied, because a full-page image in a kept chunk serves as their version.
   public var pagesKept: UInt64 = 0
   /// Indexes of log chunks that were read from the disk because they were not cached.
   public var indexesRead: UInt64 = 0
   /// Log chunks that were retired because their records were no longer needed.
   public var chunksRetired: UInt64 = 0
-  /// Slots and records that scrubbing has read.
+  /// Page slots and log records that scrubbing has read.
   public var scrubbed: UInt64 = 0
   /// Corrupt pages and records found.
   public var damageFound: UInt64 = 0
@@ -71,7 +71,7 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   package var memoryLimitBytes: UInt64?
   /// The disk space that the node's files take; nil if its backend does not report that.
   package var diskBytes: UInt64?
-  /// The progress of the scrubber; nil if it is switched off.
+  /// The progress of the scrubber; nil if scrubbing is disabled.
   package var scrub: ScrubReport?
   /// The node's progress in catching up with its peers; nil if the node is not far behind.
   package var copy: CopyProgress?

@@ -5,7 +5,8 @@ import BorealisCore
 /// If a request is repeated while its reply is still arriving, the duplicate reply delays the next one. With a fixed
 /// timeout, every request over a slow link could then time out, and the transfer would never finish. A transfer
 /// therefore starts with small replies, and doubles their size while they arrive quickly. As in TCP, the timeout
-/// doubles each time that it expires, and the reply to a repeated request is not measured.
+/// doubles each time that it expires, and the response time of a repeated request is not measured, because the reply
+/// could belong to either attempt.
 struct TransferPace: Sendable, Equatable {
   private static let (bytesMin, firstBytes) = (16 << 10, 64 << 10)
   /// The largest reply, in bytes, whose timeout is the node's `requestTimeout`; larger ones get proportionally more
@@ -17,11 +18,11 @@ struct TransferPace: Sendable, Equatable {
   /// (`baselineHold`). With the default settings, even the longest timeout repeats the request within that time.
   private static let timeoutsMax: UInt64 = 32
 
-  /// The size of the next reply.
+  /// The size to request for the next reply, in bytes.
   private(set) var bytes = TransferPace.firstBytes
   /// The node's `requestTimeout`.
   private let base: UInt64
-  /// The highest recent response time.
+  /// The highest recent response time in nanoseconds, unless `timedOut` has replaced it to extend the timeout.
   private var latency: UInt64 = 0
   /// When the outstanding request was sent; nil if there is none, or if it repeats one that timed out.
   private var sentAt: Instant?
@@ -36,7 +37,8 @@ struct TransferPace: Sendable, Equatable {
 
   /// Notes that a request is sent, and returns its deadline.
   mutating func send(now: Instant) -> Instant {
-    // Measurements of an earlier transfer say nothing about this one.
+    // A request that comes long after the last deadline begins a new transfer, to which the old measurements do not
+    // apply.
     if now > lastDeadline.advanced(byNanoseconds: 4 * base) { self = TransferPace(requestTimeout: base) }
     sentAt = isRepeating ? nil : now
     lastDeadline = now.advanced(byNanoseconds: timeout)
@@ -56,6 +58,7 @@ struct TransferPace: Sendable, Equatable {
   }
 
   mutating func timedOut() {
+    // `timeout` is at least four times `latency`, so this doubles it, within the limit of `timeoutsMax`.
     latency = timeout / 2
     bytes = max(Self.bytesMin, bytes / 2)
     (sentAt, isRepeating) = (nil, true)

@@ -2,9 +2,10 @@ import BorealisCore
 
 /// Decides whether coalescing slows down in favor of page reads that are waiting for the disk.
 ///
-/// A database engine's crash recovery and cache warm-up are short, and finish sooner if they need not share the disk.
-/// The slowdown is limited in time, because under a constant read load the log would otherwise reach half of its limit,
-/// at which point coalescing runs at full speed and delays commits.
+/// A database engine's crash recovery and cache warm-up are short bursts of page reads, which finish sooner if they
+/// need not share the disk with coalescing. The slowdown is limited in time, because the node's log grows while
+/// coalescing is slow. Under a constant read load, the log would otherwise reach half of its size limit, at which point
+/// coalescing runs at full speed and delays commits.
 package struct CoalescingThrottle: Sendable {
   /// The longest time for which page reads have priority.
   private static let yieldNanoseconds: UInt64 = 20_000_000_000

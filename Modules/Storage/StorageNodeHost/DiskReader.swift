@@ -12,7 +12,8 @@ final class DiskReader: Sendable {
   private static let slowNanoseconds: UInt64 = 200_000
   /// The time for which `hasWaitingReads` stays true after a slow read.
   private static let waitNanoseconds: UInt64 = 50_000_000
-  /// The time of the last slow page read on any node, because the nodes of one process usually share a disk.
+  /// The time of the last slow page read, which is common to all nodes of the process because they usually share a
+  /// disk.
   ///
   /// Relaxed ordering suffices, because no other memory depends on the value.
   private static let lastWait = Atomic<UInt64>(0)
@@ -42,6 +43,8 @@ final class DiskReader: Sendable {
       if now >= deadline { break }
     }
     readers.subtract(1, ordering: .sequentiallyConsistent)
+    // Only jobs that serve a page read request have a `ReadRequestID`, so slow reads of background work are not
+    // counted.
     if now.nanoseconds(since: start) >= Self.slowNanoseconds, ReadRequestID(job) != nil {
       Self.lastWait.store(now.nanoseconds, ordering: .relaxed)
     }

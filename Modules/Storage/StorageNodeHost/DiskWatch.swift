@@ -36,9 +36,9 @@ struct DiskWatch {
     next = now.next(multipleOf: DiskWatch.second)
     if let loss = backend.findLoss() {
       losses += 1
-      // The first failed check is ignored, because a file may be missing only briefly, as when it is replaced by a hard
-      // link to the same inode. After that, every check reports the loss, so that the receiver can decide again whether
-      // to stop the node. That decision depends on the other nodes, whose state may change.
+      // The first failed check is ignored, because a file may be missing only briefly, as when it is removed and then
+      // linked again. After that, every check reports the loss, so that the receiver can decide again whether to stop
+      // the node. The node keeps running on its open files until the other nodes form a write quorum without it.
       if losses > 1 { report(.loss(loss)) }
     } else {
       if losses > 1 { report(.isFound) }

@@ -18,6 +18,7 @@ final class FilterJobs: Sendable {
   private struct Job: Sendable {
     let sender: PeerID
     let request: UInt64
+    /// One bit for each requested page, lowest bit first; a page whose bit is 0 is returned empty.
     let wanted: UInt64
     let filter: any PageFilter
   }
@@ -34,6 +35,8 @@ final class FilterJobs: Sendable {
   init(pageSize: Int) { self.pageSize = pageSize }
 
   /// Remembers the filter of a request and returns the plain request, or nil if the message is malformed.
+  ///
+  /// An unknown or invalid filter is ignored, so the reply then has unfiltered pages.
   func begin(_ bytes: [UInt8]) -> [UInt8]? {
     guard let (header, read, filtered) = try? FilteredRead.decode(bytes),
       case .readPages(let request, _, _, _, _) = read

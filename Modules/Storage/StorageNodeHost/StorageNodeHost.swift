@@ -24,11 +24,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let transport: any Transport
   private let logSignal = ThreadSignal()
   private let backgroundSignal = ThreadSignal()
-  // `receive` sets these flags, and the same thread then calls `endOfBurst`. That call clears the flags and starts the
-  // work, unless another thread's call has already done so. The work is therefore never missed.
+  // `receive` sets these flags, and the transport calls `endOfBurst` on the same thread after it has delivered a group
+  // of messages. That call clears the flags and starts the work, unless another thread's call has already done so. The
+  // work is therefore never missed.
   private let wantsLog = Atomic<Bool>(false)
   private let wantsBackground = Atomic<Bool>(false)
-  /// Whether the background thread sleeps beyond the next regular tick; changed only under the node's lock.
+  /// Whether the node is idle, so that the background thread sleeps beyond the next regular tick.
+  ///
+  /// It is changed only under the node's lock.
   private let isResting = Atomic<Bool>(false)
   private let isRunning = Atomic<Bool>(true)
   /// The value of `reservedBytes`, as of the node's last tick.
@@ -44,8 +47,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let onFinding: @Sendable (DiskFinding) -> Void
   /// Called on the background thread when the node has found acknowledged commits that a recovery has voided.
   private let onLostCommits = Callback<@Sendable (LostCommits) -> Void>()
-  /// The node's `logPosition` when it was opened, and a random number that distinguishes this start of the node from
-  /// its other starts.
+  /// A random number that identifies this start of the node, and the node's `logPosition` at this start.
   package let start: (run: UInt64, logPosition: UInt64)
   /// Lets a waiting client thread flush this node's log itself; nil if the backend does not support that.
   package var leadership: (any FlushLeadership)? { backend.leadership }
@@ -59,7 +61,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private static let lockTimeout = 2000
   /// The time for which `stop` waits for the node's last job, in milliseconds.
   private static let stopTimeout: UInt64 = 30_000
-  /// The interval between coalescing steps while page reads are waiting for the disk.
+  /// The minimum interval between coalescing jobs while page reads that are waiting for the disk have priority.
   private static let throttleMilliseconds: UInt64 = 500
   /// Whether an attempt to acquire the lock has timed out, and none has succeeded since.
   private let isStuck = Atomic<Bool>(false)
@@ -143,8 +145,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     // If the node is blocked, the message is dropped as a network might drop it, and the sender retries.
     guard let job = answer else { return }
     send(out)
-    // The reads of Parallel Query go to `readThreads` even if their pages are in memory, so that they use all
-    // processors.
+    // `plain` is set only for a read of Parallel Query. Such reads go to `readThreads` even if their pages are in
+    // memory, so that the pages are filtered on all processors.
     if let job { plain == nil ? tryInline(job) : handOver(job) }
   }
 
@@ -262,7 +264,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// The free bytes on the node's disk, or nil if the backend does not report them.
   package var freeBytes: UInt64? { backend.freeBytes?.value }
-  /// The part of the free space that the node's compressed pages will need if they are rewritten; never blocks.
+  /// The free space that compressed pages will need if they are rewritten at their full size; never blocks.
   package var reservedBytes: UInt64 { reserved.load(ordering: .relaxed) }
 
   /// The node's statistics, or the last known values if it does not respond.
@@ -291,6 +293,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// Sets a handler that saves acknowledged commits that a recovery has voided, which are otherwise discarded.
   ///
+  /// A recovery voids such commits only if it has relied on a disk that was rolled back to an older copy.
+  ///
   /// The handler is called on the node's background thread. It reads the commits with `nextLostRecords`, and then calls
   /// `lostCommitsWereSaved` or arranges for the node to be stopped.
   package func keepLostCommits(_ handler: @escaping @Sendable (LostCommits) -> Void) {
@@ -303,7 +307,9 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       do throws(StoreReadError) { return .success(try node.nextLostRecords()) } catch { return .failure(error) }
     }
   }
-  /// Lets the node continue, or returns false if its pages contain voided commits, so that it must be replaced.
+  /// Tells the node that the voided commits have been saved, and returns whether the node can continue.
+  ///
+  /// The node must be replaced instead if those commits may already have been coalesced into its pages.
   package func lostCommitsWereSaved() -> Bool { node.withLock { $0.lostCommitsWereSaved() } }
   /// A number that grows with each flush of the log, also across restarts; nil if the node does not respond.
   package var logPosition: UInt64? { withNode { $0.logPosition } }
@@ -455,7 +461,9 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     return Format.messageKind.allows(PageList.requestKind, at: source.formatLevel)
   }
 
-  /// Checks the disk's free space and the node's files, without holding the lock during these calls, which can hang.
+  /// Checks the disk's free space and the node's files, and passes any voided commits to `onLostCommits`.
+  ///
+  /// The backend is called without the node's lock, because those calls can hang.
   private func checkDisk(_ watch: inout DiskWatch, _ now: Instant) {
     let free = backend.freeBytes
     let comparesPages = Self.carriesPageLists(transport)
@@ -480,7 +488,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     var throttle = CoalescingThrottle()
   }
 
-  /// Takes the node's read jobs, and passes the urgent ones to the pool so that they do not queue behind coalescing.
+  /// Takes the node's read jobs, and passes the urgent ones to `readThreads`, where they do not wait for coalescing.
   private func takeReads(from node: inout StorageNode, into reads: inout BackgroundReads) {
     while let job = node.nextRead() {
       switch job.purpose {

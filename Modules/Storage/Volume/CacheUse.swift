@@ -8,7 +8,7 @@ package struct CacheUse: Hashable, Sendable {
   package var workingSetBytes: UInt64 = 0
   /// The number of pages that were read from storage.
   package var readIOs: UInt64 = 0
-  /// The size of the batches that were sent, in units of 4 KiB; each batch is rounded up.
+  /// The number of write I/Os, counted as one for every 4 KiB of each batch that was sent, rounded up for each batch.
   package var writeIOs: UInt64 = 0
 
   package init() {}

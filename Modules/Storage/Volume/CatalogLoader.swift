@@ -23,14 +23,19 @@ struct CatalogLoader: Sendable {
   private var nextPage = 0
   private var loaded = 0
 
-  /// Starts a load, for which the caller must first read the superblock.
+  /// Starts loading the catalog as of `readPoint`.
+  ///
+  /// The caller must then request page 0 and pass it to `receive`, because `next` returns only the later pages.
   mutating func start(at readPoint: LSN) {
     self = CatalogLoader()
     self.readPoint = readPoint
     phase = .superblock
   }
   mutating func cancel() { phase = .idle }
-  /// Marks the load as complete when there is no stored catalog to read.
+  /// Sets the phase to `.done` for a new volume, which has no stored catalog yet.
+  ///
+  /// The writer calls it when it creates the catalog. A reader calls it after a load has ended with `.absent`, and then
+  /// receives the catalog in the stream.
   mutating func finish() { phase = .done }
 
   /// Returns the next page to request, or nil if none is left or `parallelMax` reads are in progress.

@@ -4,8 +4,8 @@ import BorealisCore
 ///
 /// A flush costs nearly the same for one commit as for thirty. When a batch reaches its write quorum and its n waiting
 /// clients are woken, most of them return immediately with their next commit. If a batch is sent before they do, the
-/// clients split into two halves that use alternate batches. With 32 clients, this gave 15 commits per batch and
-/// 14,400-17,800 commits/s, compared with 31 per batch and 24,400-31,100 commits/s with the delay.
+/// clients split into two halves that use alternate batches. In a benchmark with 32 clients, the delay raised the
+/// commits per batch from 15 to 31, and the commits per second from 14,400-17,800 to 24,400-31,100.
 ///
 /// Waking n clients therefore starts a *hold*, which is unrelated to the holds of a backup: batches that are not full
 /// stay unsent until n clients wait for a commit again or a deadline has passed. The deadline allows at most the quorum
@@ -52,7 +52,7 @@ struct CommitHold: Sendable {
     isTimed = false
     deadline = now.advanced(byNanoseconds: quorumTime / UInt64(CommitHold.partsMax) * UInt64(allowed))
   }
-  /// Records a client's next wait, and returns true if that client was the last one expected.
+  /// Records that a client waits for a commit again, and returns true if that client was the last one expected.
   mutating func noteReturned(now: Instant) -> Bool {
     guard returned < expected, now < deadline else { return false }
     returned += 1

@@ -16,8 +16,8 @@ struct FormerCatalogs: Sendable {
 
   /// Retains a catalog that is complete up to `end`.
   ///
-  /// It is retained even if no read point needs it yet, because read points are opened at `end` until the reader has
-  /// loaded a new catalog.
+  /// It is retained even if no read point needs it yet. The applied VDL stays at `end` until the reader has loaded a
+  /// new catalog, so the read points that are opened in the meantime need this one.
   mutating func keep(_ catalog: VolumeCatalog, upTo end: LSN) {
     formers.append(Former(catalog: catalog, end: end))
   }

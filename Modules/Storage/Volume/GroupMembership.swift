@@ -75,6 +75,9 @@ struct GroupMembership: Sendable {
   /// The highest LSN that was counted as durable by the rule in force alone.
   var countedAlone = LSN.zero
   /// The SCL that the new members must reach before both rules count.
+  ///
+  /// It starts at zero, so that only `hydrationTarget` applies. Whenever counting by both rules times out, it is raised
+  /// to `countedAlone`.
   private var roundTarget = LSN.zero
   /// The time at which counting by both rules ends, or nil if only the rule in force counts.
   private var jointUntil: Instant?
@@ -84,7 +87,7 @@ struct GroupMembership: Sendable {
   private var nextResend = Instant.zero
   private let plantedBug: PlantedBug?
 
-  /// Starts from the configuration that recovery or creation has decided.
+  /// Starts from the configuration that was decided by recovery or when the group was created.
   init(
     _ configuration: GroupConfiguration, epoch: VolumeEpoch, truncationEpoch: VolumeEpoch, plantedBug: PlantedBug? = nil
   ) {
@@ -141,7 +144,8 @@ struct GroupMembership: Sendable {
 
   /// Proposes `count` as the number of groups in the volume.
   ///
-  /// Only group 0 stores this number. It must be decided before the first record of a new group is issued.
+  /// Only group 0 stores this number. It must be decided before the first record of a new group is issued, because a
+  /// recovery learns from this number which groups may hold records.
   mutating func propose(
     geometry count: UInt32, envelope: MessageHeader, now: Instant, into out: inout [Outgoing]
   ) throws(VolumeError) {
@@ -230,7 +234,10 @@ struct GroupMembership: Sendable {
 
   /// M3: whether the pending rule may come into force.
   private var isHydrated: Bool { hasReached(plantedBug == .handOverUncopiedCommits ? .zero : countedAlone) }
-  /// Whether all new members and a write quorum of the pending rule are complete up to an LSN and `hydrationTarget`.
+  /// Whether all new members and a write quorum of the pending rule have caught up.
+  ///
+  /// Each of them must have reported the volume's truncation list, and an SCL that is at least `lsn` and at least the
+  /// configuration's `hydrationTarget`.
   private func hasReached(_ lsn: LSN) -> Bool {
     guard let pending = decided.pending, decided.isHydrating else { return false }
     if plantedBug == .countUnhydratedMember { return true }
@@ -289,8 +296,8 @@ struct GroupMembership: Sendable {
   ) {
     proposal = Proposal(configuration: next)
     (jointUntil, roundTarget) = (nil, .zero)
-    // M2: A proposal that ends a transition leaves the counting unchanged for now. This is safe because the rules that
-    // are still counted include the one that will remain.
+    // M2: A proposal that drops one of two rules leaves `counted` unchanged until it is decided. This is safe because
+    // acknowledgements are already counted by the rule that will remain.
     if next.pending != nil || counted.pending == nil { counted = next }
     if next.isHydrating { reports.removeAll(keepingCapacity: true) }
     nextResend = now.advanced(byNanoseconds: GroupMembership.resendInterval)

@@ -3,9 +3,10 @@ import BorealisWire
 
 /// The protection groups of each storage node, so that periodic work depends on the number of nodes and not of groups.
 ///
-/// In each period, the writer sends each node one heartbeat, addressed to the next of the node's groups in turn. It
-/// sends nothing else to a group that has no work (an *idle* group), so it must remember the groups whose last messages
-/// an unreachable node has missed.
+/// In each period, the writer sends each node one heartbeat, addressed to the next of the node's groups in turn. The
+/// writer sends nothing else to a group that has no work (an *idle* group), so a node that was unreachable would never
+/// get that group's last messages. This type therefore also records the groups that each node has missed, and the
+/// writer reactivates them when the node responds again.
 struct MemberNodes: Sendable {
   private struct Entry: Sendable {
     let node: NodeID

@@ -29,7 +29,7 @@ public struct OpenedVolume: Hashable, Sendable {
   public var opening: OpeningID
   /// The volume durable LSN; the log is complete up to it, and all records above it are void.
   public var vdl: LSN
-  /// The first LSN that the writer may issue, which is above every LSN issued before.
+  /// The first LSN that the writer may issue, which is above the VDL and all truncation ranges.
   public var nextLSN: LSN
   /// The LSN of the volume's last record that is not void, to which the first new record links back.
   public var lastRecord: LSN
@@ -37,9 +37,10 @@ public struct OpenedVolume: Hashable, Sendable {
   public var groups: [OpenedGroup]
   /// The truncation ranges that the segments store.
   public var truncation: TruncationList
-  /// The setting, stored by the segments, that says which LSN ranges are visible and which old page versions to keep.
+  /// The rules, stored by the segments, that say which records reads apply to pages and which old page versions to
+  /// keep.
   public var retention: Retention
-  /// Whether the volume was just created, so that its catalog has yet to be written.
+  /// Whether the volume has no records, so that its catalog has yet to be written.
   public var isNew: Bool
   /// Creates a result from its fields.
   public init(

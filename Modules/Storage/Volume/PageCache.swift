@@ -141,7 +141,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     failedSweepVDL = nil
   }
 
-  /// Removes the pages that were changed after `lsn`.
+  /// Removes the pages that were changed after `lsn` and resets `evictions`, for a new writer that reuses this cache.
   mutating func removeAll(after lsn: LSN) {
     for frame in frames.indices where frames[frame].isUsed && frames[frame].lsn > lsn { free(frame) }
     evictions = 0
@@ -196,7 +196,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private mutating func evict(vdl: LSN) -> Int? {
     if let failedSweepVDL, failedSweepVDL == vdl { return nil }
     var looked = 0
-    // Two full sweeps suffice, because the first one clears all reference bits.
+    // Two full sweeps find an evictable page if there is one, because the first clears the reference bits of all such
+    // pages. In a large cache, `scanMax` ends the search earlier.
     while looked < min(2 * capacity, PageCache.scanMax) {
       let frame = hand
       hand = hand + 1 == capacity ? 0 : hand + 1

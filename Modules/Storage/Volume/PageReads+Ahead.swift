@@ -16,7 +16,9 @@ extension PageReads {
 
   /// Requests the first run in `pages` whose pages are neither cached nor pending.
   ///
-  /// The pages after that run are given back to `ahead`, so that a later call of `nextRun` returns them.
+  /// A run stays within one protection group. It also excludes pages that are known to be zero, and pages whose last
+  /// change is not durable yet. The pages after the run are given back to `ahead`, so that a later call of `nextRun`
+  /// returns them.
   ///
   /// - Parameter isFirstPending: Whether the caller has already registered the first page for a waiting read.
   /// - Returns: A failed run if no node can serve it, which the caller must pass to `complete`.
@@ -60,7 +62,7 @@ extension PageReads {
     readPoints.close(run.readPoint)
     run.pages?.forEach { number, lsn, image in
       guard let waiting = takeAwaited(run.page(number), at: run.readPoint) else { return }
-      // Do not cache a prefetched page that was never written.
+      // LSN 0 means that storage has no such page. Its zeros are cached only if a read is waiting for them.
       if lsn == .zero, waiting.ids.isEmpty { return }
       install(waiting, lsn: lsn, image, at: run.readPoint, head: storage.head, into: &e)
     }
@@ -70,7 +72,8 @@ extension PageReads {
       if pending.hasCallers(page), let group = storage.group(of: page) {
         askAgain(page, group: group, of: storage, now: now, into: &e)
       } else {
-        // Either no read is waiting, or the page has no group because its extent was discarded, so it reads as zeros.
+        // If no read is waiting, the page is only removed from `pending`. Otherwise, the page has no group because its
+        // extent was discarded, so the reads get zeros.
         for id in pending.take(page)?.ids ?? [] { e.finish(id, with: zeros) }
       }
     }

@@ -4,8 +4,8 @@ import BorealisWire
 /// The read path of a writer or a reader, which serves pages from the cache and fetches misses from storage.
 ///
 /// The *head* is the LSN at which the latest version of a page is fetched: the VDL for a writer, and the applied VDL
-/// for a reader. The *owner*, which is that writer or reader, applies changes to the pages in `cache`, and queues
-/// changes to pages that are being fetched in `pending`.
+/// for a reader. The *owner*, which is that writer or reader, applies changes to the pages in `cache`, and uses
+/// `pending` to queue the changes to pages that are being fetched.
 struct PageReads: ~Copyable, Sendable {
   /// The owner's catalog, groups and head, which it passes to each call that may have to contact storage.
   struct Storage<Group: ReadableGroup> {
@@ -197,8 +197,8 @@ struct PageReads: ~Copyable, Sendable {
   }
   /// Removes and returns a pending page if it was requested at this read point.
   ///
-  /// The page may have been overwritten completely since the request. It is then no longer pending, or is pending for a
-  /// later request.
+  /// A response can be obsolete, because a writer that overwrites a whole page removes the page from `pending`. The
+  /// page may even have been requested again since then, at a later read point.
   mutating func takeAwaited(_ page: PageID, at readPoint: LSN) -> PendingPages.Page? {
     pending.isAwaited(page, at: readPoint) ? pending.take(page) : nil
   }
@@ -262,7 +262,10 @@ struct PageReads: ~Copyable, Sendable {
       for id in waiting.ids { e.fail(id, with: VolumeError(code, operation: "read", page: waiting.page)) }
     }
   }
-  /// Empties the cache and cancels the requests at the head, which must be sent again; reads at read points continue.
+  /// Empties the cache and cancels the requests at the head, when a reader has lost the writer's stream.
+  ///
+  /// The reader must send those requests again after it has attached. Reads for which the caller gave a read point
+  /// continue.
   mutating func forgetHead() {
     cache.removeAll()
     for point in segments.takeRuns() { readPoints.close(point) }

@@ -47,6 +47,7 @@ extension VolumeWriter {
 extension VolumeReader {
   /// Returns the route of a run at an open read point, or nil if the caller must use `read` instead.
   package mutating func route(from first: PageID, count: Int, at readPoint: LSN, evenIfCached: Bool) -> PageRoute? {
+    // A read point from before the reader last attached may need an earlier catalog, but routes use the current one.
     guard isAttached, readPoint >= lowestReadPoint, readPoint <= appliedVDL,
       formerCatalogs.catalog(at: readPoint) == nil
     else { return nil }

@@ -3,8 +3,8 @@ import BorealisWire
 
 /// The pages that are being fetched from storage, with the changes that are made to them in the meantime.
 ///
-/// A fetched image is as of the request's read point. Later changes must be applied when it arrives, or a stale page
-/// would enter the cache (protocol §10). A page is therefore registered here before it is requested.
+/// A fetched image shows the page at the request's read point. Later changes must be applied when the image arrives, or
+/// a stale page would enter the cache (protocol §10). A page is therefore registered here before it is requested.
 struct PendingPages: Sendable {
   struct Change: Sendable {
     var lsn: LSN
@@ -107,6 +107,8 @@ struct PendingPages: Sendable {
     return nil
   }
   /// Marks every page as unrequested and drops its queued changes.
+  ///
+  /// A reader needs this when it loses its stream, because it misses changes until it has attached again.
   mutating func resetAll() {
     waitingCount = 0
     for at in pages.indices where pages[at].isUsed {

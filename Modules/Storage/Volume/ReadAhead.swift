@@ -4,9 +4,9 @@ import BorealisCore
 ///
 /// It tracks a few sequences of accesses (`Stream`, unrelated to the log stream) and replaces the least recently used
 /// one. A stream counts as sequential after `threshold` accesses in ascending order. Small gaps, such as the inner
-/// pages of a B-tree, are ignored. The next `window` pages are then requested in runs, and the window is refilled when
-/// half of it has been consumed. If read latency is high, the window of a long scan grows so that the pages in flight
-/// cover a round trip.
+/// pages of a B-tree, are ignored. The next `window` pages are then requested in runs of consecutive pages, and the
+/// window is refilled when half of it has been consumed. If read latency is high, the window of a long scan grows so
+/// that the scan does not use up its prefetched pages before the next ones arrive.
 ///
 /// Sequential overwrites of uncached pages are tracked in the same way, because the writer needs a page's old version
 /// to log only the changed bytes (a delta) instead of a full image. This matters when PostgreSQL sets hint bits after a
@@ -25,7 +25,8 @@ struct ReadAhead: Sendable {
     var isWriting: Bool
     /// A counter that rises for each overwrite logged as an image and falls for each one logged as a delta.
     ///
-    /// When it reaches `runMax`, prefetching stops, because the old versions do not make the records smaller.
+    /// Overwrites of uncached pages do not count. While the counter is at least `runMax`, nothing is prefetched,
+    /// because the old versions do not make the records smaller.
     var unlike = 0
   }
   /// The number of ascending accesses after which a stream counts as sequential.
@@ -100,6 +101,9 @@ struct ReadAhead: Sendable {
     if dueStream == oldest { dueStream = nil }
     streams[oldest] = new
   }
+  /// Returns whether stream `i` qualifies for prefetching and less than its window has been requested ahead of it.
+  ///
+  /// With `half`, the limit is half of the window.
   private func wants(_ i: Int, half: Bool) -> Bool {
     let (stream, window) = (streams[i], window(of: streams[i]))
     guard stream.inOrder >= ReadAhead.threshold, stream.unlike < ReadAhead.runMax,
@@ -108,7 +112,7 @@ struct ReadAhead: Sendable {
     return max(stream.asked, stream.next) < stream.next + UInt64(half ? (window + 1) / 2 : window)
   }
 
-  /// Returns true once each time a prefetch becomes due; the caller must then arrange for `next` to be called.
+  /// Returns true once each time a prefetch becomes due; the caller must then arrange for `next()` to be called.
   mutating func takePrefetchDue() -> Bool {
     guard dueStream != nil, !isNotified else { return false }
     isNotified = true
@@ -130,7 +134,7 @@ struct ReadAhead: Sendable {
     let object = streams[i].object
     return PageID(object: object, index: start)..<PageID(object: object, index: end)
   }
-  /// Marks the pages from `index` on as unrequested, when the caller has requested only part of a range from `next`.
+  /// Marks the pages from `index` on as unrequested, when the caller has requested only part of a range from `next()`.
   mutating func giveBack(_ object: ObjectID, from index: UInt64) {
     guard let i = dueStream, streams[i].object == object else { return }
     streams[i].asked = min(streams[i].asked, max(index, streams[i].next))

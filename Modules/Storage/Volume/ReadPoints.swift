@@ -2,8 +2,8 @@ import BorealisCore
 
 /// The open read points in LSN order, with a reference count for each.
 ///
-/// A read point that falls too far behind *expires*: storage stops keeping old page versions for it, although its user
-/// has not closed it.
+/// A read point that falls too far behind the end of the log *expires*, so that it cannot fill the storage nodes' logs.
+/// Storage then stops keeping old page versions for it, although its user has not closed it.
 struct ReadPoints: Sendable {
   private struct Point: Sendable {
     var lsn: LSN

@@ -54,8 +54,9 @@ struct Rebalancer {
     var state = Rebalancer(groups, machines)
     let limit = changesMax - groups.count { $0.pending != nil }
     var moves: [Move] = []
-    // Pass 0 drains machines. Pass 1 balances the groups that have several copies on one machine, because separating
-    // those copies also makes the group safer. Pass 2 balances the remaining groups.
+    // Pass 0 drains machines. The other passes balance the disks. Pass 1 moves only segments that share a machine with
+    // another segment of their group, because separating the two also makes the group safer. Pass 2 may move any
+    // segment.
     for pass in 0..<3 {
       for (index, group) in groups.enumerated() where moves.count < limit {
         guard group.pending == nil, !moves.contains(where: { $0.group == group.group }) else { continue }
@@ -125,8 +126,8 @@ extension VolumeWriter {
           && health.configuration.members.allSatisfy { isUp($0.node) }
           && health.members.allSatisfy { !$0.isDamaged && $0.lag <= settings.lagMax }
       }, isReady: isUp)
-    // The periodic health check skips planning while all groups are healthy. Make it plan again, because more moves may
-    // be needed after these.
+    // The writer's periodic health check plans no repairs or moves while all groups are healthy. Make it plan again,
+    // because more moves may be needed after these.
     if !moves.isEmpty { repair?.reviewAllGroups() }
     for move in moves {
       let action = RepairPlanner.Action(

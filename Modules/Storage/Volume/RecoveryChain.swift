@@ -142,10 +142,10 @@ struct RecoveredChain: Sendable, Equatable {
   /// it. The highest result is therefore correct if such a segment yields a result. This is certain in two cases:
   ///
   /// - The most complete segment yields a result. It holds all records up to the recovered PGCL, including the tail.
-  /// - The segments that yield a result form a read quorum. The most complete segment yields none if its SCL is void
-  ///   under a list that it has not received and its earlier log is gone. The tail is then below a truncation range,
-  ///   because a segment with a record above the range would be the most complete. The recovery that wrote the range
-  ///   first put the tail on a write quorum, which intersects every read quorum.
+  /// - The segments that yield a result form a read quorum. This case is needed if the SCL of the most complete segment
+  ///   is void, and that segment's `links` do not reach back to a retained record. The tail is then below a truncation
+  ///   range, because a segment with a record above the range would be the most complete. The recovery that wrote the
+  ///   range first put the tail on a write quorum, which intersects every read quorum.
   ///
   /// Otherwise the function throws, and recovery waits for more responses.
   private static func tail(
@@ -177,12 +177,12 @@ extension RecoveryAnswer {
 }
 
 extension TruncationList {
-  /// Returns the list that a recovery at `epoch` writes, which also voids every LSN that may have been issued above
-  /// `vdl`.
+  /// Returns this list as a recovery at `epoch` extends it, to void every LSN that may have been issued above `vdl`.
   ///
-  /// A writer's first LSN follows the last range, and the writer may assign as many as LAL further LSNs while its VDL
-  /// is still below that range. The new range therefore ends LAL above the higher of `vdl` and the end of the last
-  /// range. Otherwise LSNs could be reused (I16).
+  /// A writer normally assigns no LSN above VDL + LAL. A new writer, however, starts with its VDL below the last range
+  /// and its first LSN above that range, so it counts the LAL from the end of the range until its VDL advances. The new
+  /// range therefore ends LAL above the higher of `vdl` and the end of the last range. Otherwise LSNs could be reused
+  /// (I16).
   func extended(above vdl: LSN, allocationLimit: UInt64, epoch: VolumeEpoch) -> TruncationList {
     var result = TruncationList(epoch: epoch, ranges: ranges)
     guard allocationLimit > 0 else { return result }

@@ -5,11 +5,13 @@ package import BorealisWire
 /// The state of one protection group during recovery.
 ///
 /// Recovery first collects each member's promise to reject older volume epochs. It then *repairs* the group, which here
-/// means copying the recovered log to a write quorum. Finally it stores the truncation list and the configuration.
+/// means copying the recovered log to a write quorum. Finally it stores the truncation list and the group configuration
+/// on the members.
 struct RecoveryGroup: Sendable {
   /// The newest known configuration, or nil if none is known yet.
   var configuration: GroupConfiguration?
-  /// The configuration without the copies that an operator has declared permanently lost, or nil if none is needed.
+  /// The configuration without the copies that an operator has declared permanently lost, or nil if recovery removes no
+  /// copies.
   ///
   /// It is not sent to any node until the recovered log is on a write quorum of this configuration.
   var successor: GroupConfiguration?
@@ -72,7 +74,7 @@ struct RecoveryGroup: Sendable {
       configuration.index(of: answer.node).map { voters.contains(MemberSet(member: $0)) } ?? false
     }
   }
-  /// Whether the nodes form a read quorum.
+  /// Whether the nodes form a read quorum of the rule in force, and in a handover of both rules.
   func isReadQuorum(_ nodes: [NodeID]) -> Bool {
     configuration?.isOpeningQuorum(members { nodes.contains($0) }) ?? false
   }
@@ -93,7 +95,7 @@ extension GroupConfiguration {
   static var handedOver: LSN { .max }
   /// Whether this is a transition whose new rule is not in force yet.
   var isHydrating: Bool { pending != nil && hydrationTarget != GroupConfiguration.handedOver }
-  /// The new members of a transition, which receive a copy.
+  /// The new members of a transition, to which the group's data is being copied.
   var copyingNodes: [NodeID] {
     guard isHydrating else { return [] }
     let new = targetMembers.subtracting(rule.members)

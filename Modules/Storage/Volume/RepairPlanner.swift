@@ -10,8 +10,8 @@ public import BorealisWire
 ///
 /// - Groups with the fewest healthy copies come first, and among them those without a reachable write quorum.
 /// - I18: A member that is up is replaced only if all other members are healthy and the group has no change in
-///   progress. A member that is down is replaced as soon as its zone has a spare, provided that the group has a write
-///   quorum.
+///   progress. A member that is down is replaced as soon as its zone has a recovered node outside the group, provided
+///   that the group has a write quorum and is waiting for neither a proposal nor a handover.
 /// - A node counts as down after `downAfter` without a response, and as recovered only after `backAfter` of uptime.
 /// - Each node receives at most `concurrentRepairsMax` new copies at a time, so a volume with more nodes is repaired
 ///   faster. Groups that are already in a transition are exempt from this limit.
@@ -111,7 +111,7 @@ public struct RepairPlanner: Sendable {
   public var settings: Settings
   /// The replication policy, which determines the number of copies, the quorum rules and the placement.
   public var policy: any ReplicationPolicy
-  /// Whether a lost zone stays in its groups, which is right if each zone is one machine.
+  /// Whether groups keep their members in a lost zone; the writer sets it if each zone is one machine.
   ///
   /// Removing a zone normally changes the write quorum from four of six to three of four, which tolerates one more
   /// failed copy. That gains nothing if the two copies of each zone fail together, and the returning machine would not
@@ -173,6 +173,8 @@ public struct RepairPlanner: Sendable {
   }
 
   /// Returns the change that a group needs and its reason, or nil if none is needed or possible.
+  ///
+  /// `load` has the number of copies on each node of `view`, plus a penalty for a node at `concurrentRepairsMax`.
   private func decide(_ group: GroupHealth, _ view: View, load: [Int]) -> (MembershipPlan, String)? {
     let configuration = group.configuration
     if configuration.isHandedOver { return nil }
@@ -181,7 +183,7 @@ public struct RepairPlanner: Sendable {
       if let taken = reasonToRevert(group, pending, up: up, view) { return (.revert, taken) }
     }
     if group.isProposing { return nil }
-    // Nothing can be decided without a write quorum of the rule in force.
+    // No proposal can be decided without a write quorum of the rule in force.
     guard configuration.rule.isWriteQuorum(up) else { return nil }
     let target = configuration.targetMembers
     if target.count == policy.copies, !keepsLostZones, let lost = lostZone(group, up: up, view) {
@@ -242,7 +244,7 @@ public struct RepairPlanner: Sendable {
     if areLeavingBack, isStillCopying, group.isRepair {
       return "the members that were being replaced are available again"
     }
-    // The transition cannot finish, and it would keep the group from any other change.
+    // The transition cannot finish without a write quorum of the new rule, whereas the old rule still has one.
     if !pending.isWriteQuorum(up), configuration.rule.isWriteQuorum(up) { return "the new members are not responding" }
     return nil
   }
@@ -293,7 +295,7 @@ public struct RepairPlanner: Sendable {
       return load[a] == load[b] ? view.nodes[a].node < view.nodes[b].node : load[a] < load[b]
     }
     guard candidates.count >= kinds.count, let first = candidates.first else { return nil }
-    // The missing copies belong to one zone.
+    // The missing copies were all in one zone, so all replacements come from the zone of the best candidate.
     let zone = view.nodes[first].zone
     let chosen = candidates.filter { view.nodes[$0].zone == zone }.prefix(kinds.count)
     guard chosen.count == kinds.count, !kinds.isEmpty else { return nil }
@@ -343,6 +345,8 @@ private struct View {
     return now.nanoseconds(since: nodes[at].upSince) >= settings.backAfter
   }
   /// Whether all nodes of the zone have been unreachable for `zoneLostAfter`, and most other nodes are up.
+  ///
+  /// If the other nodes are unreachable too, the cause may be the writer's own network instead of this zone.
   func isLost(_ zone: ZoneID) -> Bool {
     let inside = nodes.filter { $0.zone == zone }
     let outside = nodes.filter { $0.zone != zone }

@@ -1,9 +1,9 @@
 import BorealisCore
 import BorealisWire
 
-// A run is a range of consecutive pages that is requested in one message. It is tried once, on one segment. If it
-// fails, the pages for which reads are waiting are requested individually, and those requests are repeated on other
-// segments if a response is late.
+// In this file, a run is a range of consecutive pages that is requested in one message, in order to read ahead. It is
+// tried once, on one segment. If it fails, the pages for which reads are waiting are requested individually, and those
+// requests are repeated on other segments if a response is late.
 extension SegmentReads {
   /// The limit on concurrent runs, which bounds the number of pending pages during a network outage.
   static let runsMax = 16
@@ -69,8 +69,9 @@ extension SegmentReads {
   /// Handles the response to a run, and returns nil if the run is no longer in flight.
   mutating func receiveRun(request: UInt64, pages: PageRun, pageSize: Int, now: Instant) -> CompletedRun? {
     guard let at = runs.firstIndex(where: { $0.request == request }) else {
-      // The run has timed out, but its node was only slow. Double the timeout, or the pages of each run would be
-      // transferred twice: in the late response, and again individually.
+      // The run has timed out, but its node was only slow. Double the timeout of runs (`hedgeAfter << runBackoff`), up
+      // to a quarter of the timeout of reads. Otherwise, the pages of each run would be transferred twice: in the late
+      // response, and again individually.
       if hedgeAfter << (runBackoff + 1) <= timeout / 4, runBackoff < 16 { runBackoff += 1 }
       return nil
     }

@@ -18,7 +18,10 @@ protocol ReadableGroup {
 ///
 /// Responses can be lost, so requests to the same node are repeated with exponential backoff. A node that is still
 /// processing the request responds with `busy` and does not restart it. That response resets the timeout, so a read
-/// does not fail while a node is working on it. Reads of the catalog never time out.
+/// does not fail while a node is working on it.
+///
+/// Reads of the catalog never time out, because a writer or reader cannot do anything without its catalog. The driver
+/// that waits for the writer to open, or for the reader to attach, has a timeout of its own.
 struct SegmentReads: Sendable {
   /// What a read is for.
   enum Purpose: Sendable, Equatable {
@@ -69,7 +72,9 @@ struct SegmentReads: Sendable {
   private var pending: [Pending] = []
   /// The requests for several consecutive pages (*runs*) that are in flight, sorted by request number.
   var runs: [Run] = []
-  /// The exponent in the timeout of runs, `hedgeAfter << runBackoff`; late responses raise it, and fast ones lower it.
+  /// The number of times that `hedgeAfter` is doubled to get the timeout of a run.
+  ///
+  /// Late responses raise this number, and fast ones lower it.
   var runBackoff: UInt64 = 0
   private var latencies: [Latency] = []
   var nextRequest: UInt64
@@ -203,7 +208,9 @@ struct SegmentReads: Sendable {
       return Completion(purpose: read.purpose, page: read.page, readPoint: read.readPoint, result: .failure(error))
     }
     if reason == .damaged { pending[at].sawDamage = true }
-    // The configuration changed during the read, so the same node may accept it with the new membership epoch.
+    // After `.staleMembershipEpoch`, the same node may be asked again, with the new membership epoch.
+    // Once the read is older than `hedgeAfter`, the retry is left to `tick`, so that repeated rejections do not cause a
+    // busy loop.
     if reason == .staleMembershipEpoch { pending[at].asked.remove(at: asked) }
     if reason == .staleMembershipEpoch, now.nanoseconds(since: pending[at].begun) > hedgeAfter { return nil }
     _ = ask(at, now: now, groups: groups, into: &sends)

@@ -43,7 +43,7 @@ package struct StreamBuffer: Sendable {
   mutating func stop() {
     self = StreamBuffer()
   }
-  /// Starts the chain after `vdl`, and adds the batches of this epoch that arrived earlier.
+  /// Starts the chain after `vdl`, and adds the batches of volume epoch `epoch` that arrived before this call.
   package mutating func start(after vdl: LSN, epoch: VolumeEpoch) throws(DecodeError) {
     let early = slots
     self = StreamBuffer()

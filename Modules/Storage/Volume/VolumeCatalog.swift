@@ -9,10 +9,14 @@ import BorealisWire
 struct VolumeCatalog: Sendable {
   /// The size of an entry in bytes.
   ///
-  /// Layout: object u64 | extent u64 | group u32 | state u32 (0 never used, 1 live, 2 free) | zero u64.
+  /// Layout: object u64 | extent u64 | group u32 | state u32 (0 never used, 1 live, 2 free) | zero u64. The stored
+  /// state differs from `State`: `planned` is stored as live, and `dying` as free.
   static let entrySize = 32
   private static let magic: UInt64 = 0x474F_4C54_4143_5242
-  /// The supported format versions, of which version 2 adds the size of the first extent.
+  /// The supported format versions, of which version 2 adds the size of an object's first extent.
+  ///
+  /// In version 1, all extents have the same size. In version 2, an object begins with smaller extents, so that a small
+  /// file takes little of a group's capacity.
   private static let versions: ClosedRange<UInt32> = 1...2
   /// The size of the superblock in bytes.
   ///
@@ -20,6 +24,7 @@ struct VolumeCatalog: Sendable {
   /// pages of the first extent u64.
   static let superblockSize = 48
 
+  /// The state of an entry, which is `planned` from the call of `plan` until the writer logs the entry.
   enum State: UInt8, Sendable {
     case free, planned, live, dying
   }
@@ -79,7 +84,9 @@ struct VolumeCatalog: Sendable {
     guard let entry = entry(of: page) else { return nil }
     return ProtectionGroupID(entries[entry].group)
   }
-  /// Whether a page was certainly never written, which is known only for extents that `plan` has mapped.
+  /// Whether a page was certainly never written.
+  ///
+  /// This is known only for extents that this writer has mapped with `plan`, because `touched` is not stored.
   func isUntouched(_ page: PageID, entry: Int) -> Bool {
     place(of: page, entry) >= UInt64(entries[entry].touched)
   }

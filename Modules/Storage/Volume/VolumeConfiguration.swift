@@ -28,6 +28,8 @@ public struct VolumeWriterConfiguration: Sendable {
   /// The size at which a batch is sent even if another batch of its group is in flight.
   public var batchBytesMax = 256 << 10
   /// Whether a batch waits briefly for the next commits of the clients whose last commits were just acknowledged.
+  ///
+  /// The wait lets more commits share one flush on the storage nodes.
   public var holdsForWoken = true
   /// The maximum size of the records above the VDL, beyond which a commit fails with `.wouldBlock`.
   ///
@@ -78,14 +80,14 @@ public struct VolumeWriterConfiguration: Sendable {
   package var compressesImages = false
   /// The base length of the LSN gap before a mini-transaction that writes to an extent for the first time.
   ///
-  /// The gap is two LSNs longer for each such extent. A secondary Region logs its own catalog entries in the gap. With
-  /// 0, the writer leaves no gaps.
+  /// Each such extent of the mini-transaction adds two LSNs to the base length. A secondary Region uses the gap to log
+  /// its own catalog entries for those extents. With 0, the writer leaves no gaps.
   package var gap: UInt64 = 0
   /// Whether the volume belongs to a secondary Region and stores the primary's records with their original LSNs.
   ///
-  /// The recovery of such a volume does not void the usual LAL LSNs above the VDL, because the primary's next records
-  /// need those LSNs. Ordinary commits are refused, because a later recovery would not void their LSNs, which could
-  /// then be issued twice.
+  /// An ordinary recovery voids the LSNs up to VDL + LAL. The recovery of a mirroring volume leaves them usable,
+  /// because the primary's next records need them. Ordinary commits are refused, because a later recovery would not
+  /// void their LSNs, which could then be issued twice.
   package var isMirroring = false
   /// A deliberate bug, with which tests verify the simulator's checkers.
   package var plantedBug: PlantedBug?
@@ -113,7 +115,7 @@ public struct VolumeReaderConfiguration: Sendable {
   /// Whether the reader also reports expired read points that are still open.
   ///
   /// Such a read point can still read the pages that have not changed since, so the report lets the writer delay
-  /// freeing them.
+  /// freeing those pages.
   package var reportsExpiredReadPoints = false
   /// The time after which an unanswered `attach` request is resent.
   public var attachRetryAfter: UInt64 = 200_000_000

@@ -7,9 +7,9 @@ public import BorealisWire
 /// must be able to find that many groups. After a crash, another attempt with the same groups and a higher epoch
 /// resumes the creation.
 ///
-/// Each node is first asked for its inventory. An additional group or a later membership epoch there shows that the
-/// volume is already in use. The creation then fails, because its higher volume epoch would otherwise overwrite the
-/// existing configurations.
+/// Each node is first asked for its inventory. If that lists a group beyond the initial ones, or a later membership
+/// epoch than the initial one, the volume is already in use. The creation then fails, because continuing with its
+/// higher volume epoch would overwrite the existing configurations.
 public struct VolumeCreation: ~Copyable, Sendable {
   /// The phases of a creation.
   public enum Phase: String, Sendable, Hashable {
@@ -47,7 +47,7 @@ public struct VolumeCreation: ~Copyable, Sendable {
   ///
   /// - Parameters:
   ///   - epoch: The volume epoch that the metadata store issued for this attempt.
-  ///   - opening: A random ID that is unique to this attempt; see `VolumeRecovery`.
+  ///   - opening: A random ID that is unique to this attempt, by which nodes distinguish attempts with the same epoch.
   public init(
     volume: VolumeID, epoch: VolumeEpoch, instance: PeerID, groups: [GroupConfiguration],
     opening: OpeningID = .none, now: Instant

@@ -38,7 +38,7 @@ public enum VolumeEvent: Sendable, Hashable {
   case fenced(by: VolumeEpoch)
   /// The volume has grown by this group, which may be written to from now on.
   case grown(ProtectionGroupID)
-  /// A new group is needed, but the policy cannot place it or its members do not respond.
+  /// A new group is needed, but the replication policy cannot place it or its members do not respond.
   case growthStalled(ProtectionGroupID, reason: String)
   /// A new configuration of a group has been decided.
   case configured(GroupConfiguration)
@@ -48,7 +48,7 @@ public enum VolumeEvent: Sendable, Hashable {
   case readerExpired(PeerID)
   /// The read points below this LSN expired because the log written after them exceeds the limit `readPointBytesMax`.
   case readPointsExpired(below: LSN)
-  /// This reader (re)attached to its writer at a VDL, with an empty cache.
+  /// This reader has attached to its writer, and shows the volume at `vdl` with an empty cache.
   case attached(vdl: LSN)
   /// This reader lost its stream and is attaching again.
   case lostStream(reason: String)

@@ -60,9 +60,9 @@ extension VolumeReader {
     case .attached(let vdl, let lowest, let tails, let configurations):
       guard phase == .attaching else { return }
       attached(at: vdl, tails: tails, configurations: configurations, header, now: now, into: &e)
-      // Read points below `lowest` have expired, and storage rejects reads at them. If the reader kept reporting such
-      // an old read point, its new registration would expire too, and would no longer hold back garbage collection for
-      // the reader's newer read points.
+      // Read points below `lowest` have expired, so storage may have discarded their page versions. If the reader kept
+      // reporting such a read point, the amount of log written since would make the new registration expire too. The
+      // registration would then no longer hold back garbage collection for the reader's newer read points.
       if phase == .loading { _ = pages.readPoints.removeAll(below: lowest) }
     case .stream(let vdl, let batch):
       guard phase == .attaching || header.volumeEpoch == epoch else { return }
@@ -92,7 +92,7 @@ extension VolumeReader {
     attachSentAt = now
     send(.attach, into: &e)
   }
-  /// Tells the writer that this reader ends, so that it need not wait for the registration to expire.
+  /// Tells the writer that this reader ends, so that the writer need not wait for the registration to expire.
   package func sendDetached(into e: inout VolumeEffects) { send(.detached, into: &e) }
   private func send(_ message: Message, into e: inout VolumeEffects) {
     let header = MessageHeader(volume: volume, sender: instance, volumeEpoch: epoch, opening: opening)
@@ -162,7 +162,8 @@ extension VolumeReader {
       return
     }
     loader.receive(completion.page, lsn: lsn, image: image, into: &catalog)
-    // The volume's first mini-transaction is not durable yet, so the catalog will arrive in the stream.
+    // An absent catalog means that the volume's first mini-transaction, which creates it, was not yet durable when the
+    // reader attached. The catalog will then arrive in the stream.
     if loader.phase == .absent { loader.finish() }
     if loader.phase == .failed {
       lose("the volume catalog is damaged", now: now, into: &e)
@@ -313,8 +314,9 @@ extension VolumeReader {
   private var isReportOutdated: Bool { lowestReadPoint != lastReport.lowest || appliedVDL != lastReport.applied }
   /// The time of the next read point report.
   ///
-  /// The reader counts as idle only after three identical reports. The writer answers a report from a lagging reader
-  /// with the current VDL, so the repetitions let the reader notice that the last messages of the stream were lost.
+  /// An idle reader can report less often, but counts as idle only after three identical reports. The writer answers a
+  /// report from a lagging reader with the current VDL, so the repetitions let the reader notice that the last messages
+  /// of the stream were lost.
   private var nextReport: Instant {
     let isIdle = lastReport.repeats >= 2 && !isReportOutdated
     return reportedAt.advanced(
@@ -346,6 +348,7 @@ extension VolumeReader {
         lastReport = (lowestReadPoint, appliedVDL, isReportOutdated ? 0 : lastReport.repeats + 1)
         send(.readPoint(lowest: lowestReadPoint, applied: appliedVDL), into: &e)
         if configuration.reportsExpiredReadPoints, let expired = pages.readPoints.lowestExpired {
+          // An `applied` of zero marks the report of a read point that has expired but is still open.
           send(.readPoint(lowest: expired, applied: .zero), into: &e)
         }
       }

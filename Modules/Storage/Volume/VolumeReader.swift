@@ -42,7 +42,9 @@ public struct VolumeReader: ~Copyable, Sendable {
   var opening = OpeningID.none
   var attachSentAt = Instant.zero
   var reportedAt = Instant.zero
-  /// The read points of the last report, and the number of reports before it that had the same ones.
+  /// The read points that were last reported to the writer, and how many times in a row that report was repeated.
+  ///
+  /// After two repetitions, the reader counts as idle and can report less often.
   var lastReport = (lowest: LSN.zero, applied: LSN.zero, repeats: 0)
   /// The time since which a missing record at or below the VDL has blocked progress.
   var holeSince: Instant?
@@ -160,8 +162,9 @@ public struct VolumeReader: ~Copyable, Sendable {
 
   /// Starts a page read at `readPoint`, or at the applied VDL if that is nil.
   ///
-  /// The result is delivered in `VolumeEffects.reads`, with the same errors as for the writer. While the reader is not
-  /// attached, a read at the applied VDL waits until the timeout, and a read at a read point fails immediately.
+  /// The result is delivered in `VolumeEffects.reads`, and has the same errors as that of `VolumeWriter.read`. While
+  /// the reader is not attached, a read at the applied VDL waits until the timeout, and a read at a read point fails
+  /// immediately.
   public mutating func read(
     _ page: PageID, at readPoint: LSN?, id: ReadID, now: Instant, into e: inout VolumeEffects
   ) {
@@ -176,7 +179,8 @@ public struct VolumeReader: ~Copyable, Sendable {
       return pages.ask(page, group: group, at: readPoint, purpose: .point(id), groups: groups, now: now, into: &e)
     }
     if pages.pending.join(page, id: id) {
-      // The scan may have caught up with the read-ahead, so request more pages.
+      // The page is already being fetched. A sequential scan may have caught up with the read-ahead, so prefetch more
+      // pages.
       _ = readAhead(now: now, into: &e)
       return
     }
@@ -204,7 +208,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// The driver then calls `readAhead` on a thread other than that of the scan.
   public mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
 
-  /// Requests the next run of pages to prefetch, and returns whether more may be due.
+  /// Requests the next range of consecutive pages to prefetch, and returns whether more may be due.
   public mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {
     guard let run = pages.nextRun(isOpen: isAttached) else { return false }
     askForRun(run, isFirstPending: false, now: now, into: &e)

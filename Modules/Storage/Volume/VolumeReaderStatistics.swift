@@ -54,8 +54,9 @@ extension VolumeReader {
     if appliedVDL > knownVDL { problems.append("I8: applied \(appliedVDL) above the known VDL \(knownVDL)") }
     if !lastAppliedIsConsistencyPoint { problems.append("I8: applied \(appliedVDL) is inside a mini-transaction") }
     problems += pages.cache.checkInvariants(lastIssued: appliedVDL)
-    // Only an attached reader's tails are checked. If the reader lost the stream while it was applying a
-    // mini-transaction, they can exceed the applied VDL until it attaches again.
+    // A group's tail is the LSN of its last record that the reader has applied. Tails are checked only while the reader
+    // is attached. If the reader lost the stream while it was applying a mini-transaction, a tail can exceed the
+    // applied VDL until the reader attaches again.
     for group in groups where phase == .attached && group.tail.current > appliedVDL {
       problems.append("I8: the tail of \(group.configuration.group) is above the applied VDL")
     }

@@ -11,13 +11,14 @@ import BorealisWire
 //
 // An operator must declare the nodes lost, because nodes that do not respond may still be running. Two read quorums of
 // three can be disjoint, so another recovery could otherwise do the same with the other three nodes, and the volume
-// would diverge. If the declared disks really never return, these conditions make the recovery safe:
+// would diverge. If the nodes that were declared lost never return, these conditions make the recovery safe:
 //
 // - Every other node has responded, so no remaining node can hold an unseen acknowledged record or a later
 //   configuration.
 // - The responding nodes are a read quorum of the rule in force, so the end of the log is found as usual. All records
 //   up to that end are on a write quorum of the new rule before that rule is sent to any node.
-// - The volume opens only when a read quorum of the old rule holds the new configuration, so later recoveries find it.
+// - The volume opens only when a read quorum of the old rule holds the new configuration. Every write quorum of the old
+//   rule overlaps that read quorum, so no later recovery can finish without finding the new configuration.
 extension VolumeRecovery {
   /// A declaration of permanently lost nodes, which allows recovery to proceed without them.
   public struct Rebuild: Sendable {

@@ -9,7 +9,7 @@ import BorealisWire
 extension VolumeRecovery {
   /// The maximum number of groups, which bounds the effect of a corrupt inventory.
   ///
-  /// It is enough for 256 TiB in groups of 10 GiB.
+  /// With groups of 10 GiB, the limit corresponds to 640 TiB.
   static var groupsMax: Int { 65_536 }
 
   /// Resends the unanswered requests of the current phase.
@@ -36,6 +36,7 @@ extension VolumeRecovery {
       askToCatchUp(id, configuration, into: &out)
     case .truncating:
       guard let chain, id < geometry else { return }
+      // Group 0 stores the number of groups, so its configuration is sent only after all other groups are decided.
       let isProposed = id > 0 || isFirstProposed
       for member in configuration.members {
         if isProposed, mayBeConfigured(member.node, id, configuration), !groups[id].configured.contains(member.node) {
@@ -78,9 +79,11 @@ extension VolumeRecovery {
   /// A member that missed an earlier recovery may have an SCL inside a truncation range. It cannot catch up without the
   /// list, because no record from its peers links back to that SCL. After responding to `prepare`, the member accepts
   /// no list of an earlier epoch through gossip, because such a list could void records that it has just reported.
-  /// Recovery can safely send the list that it found, because it has computed the end of the log under that list. The
-  /// message repeats the VDL that the member reported, but a VDL inside a truncation range is lowered to the LSN just
-  /// before that range.
+  /// Recovery can safely send the list that it found, because it has already ignored the records that this list voids
+  /// when it computed the end of the log.
+  ///
+  /// A `truncate` message must carry a VDL. The recovered VDL can still change in this phase, so the message repeats
+  /// the VDL that the member reported. If that VDL is void, it is lowered to the LSN just before its truncation range.
   private func sendFoundList(_ id: Int, into out: inout [Outgoing]) {
     guard id < geometry, let chain else { return }
     for answer in groups[id].answers where answer.truncation.epoch < found.epoch {
@@ -92,8 +95,8 @@ extension VolumeRecovery {
 
   /// Whether the configuration should be sent to this member during truncation.
   ///
-  /// A member that counts toward recovery's quorums is skipped if it has not responded to `prepare`. The writer
-  /// configures such a member later.
+  /// Every member that has responded gets it. So does a member whose response recovery does not count, such as a new
+  /// member during a transition. The other members get it once they respond, or later from the writer.
   private func mayBeConfigured(_ node: NodeID, _ id: Int, _ configuration: GroupConfiguration) -> Bool {
     let group = groups[id]
     guard let index = configuration.index(of: node) else { return false }

@@ -5,7 +5,9 @@ import BorealisWire
 // computes the VDL (`preparing`), copies the log up to the VDL to write quorums (`repairing`), and voids the rest
 // (`truncating`). A segment's *completeness* is the LSN up to which it is known to hold all records that are not void.
 //
-// The step numbers refer to protocol §6, and the rules R1 to R8 are listed on `VolumeRecovery`.
+// `geometry` is the number of groups, `chain` is the recovered end of the log, `found` is the newest truncation list
+// among the responses, and `list` is the truncation list that this recovery writes. The step numbers refer to protocol
+// §6, and the rules R1 to R8 are listed on `VolumeRecovery`.
 extension VolumeRecovery {
   // MARK: Responses
 
@@ -70,11 +72,12 @@ extension VolumeRecovery {
       let known = groups[id].answers.firstIndex(where: { $0.node == node })
     else { return }
     if status.truncationEpoch == epoch {
-      // The segment holds this recovery's list, so its SCL is exact. The status counts only after the segment's first
-      // `truncated` response has reset the completeness.
+      // The segment holds this recovery's list, so its SCL covers no void record. The completeness from before the
+      // truncation may be too high, so statuses are ignored until the `truncated` response has replaced that value.
       guard groups[id].truncated.contains(node) else { return }
       groups[id].completeness[known] = max(groups[id].completeness[known], status.scl)
     } else if status.truncationEpoch > groups[id].answers[known].truncation.epoch {
+      // The segment has adopted a newer truncation list since it responded. A new response will contain that list.
       send(.prepare, to: node, group: id, into: &out)
     } else {
       let before = groups[id].completeness[known]
@@ -181,7 +184,10 @@ extension VolumeRecovery {
   /// Whether all groups but group 0 meet the phase's condition.
   private var isEveryOtherGroupReady: Bool { readyCount - (groups[0].isReady ? 1 : 0) == geometry - 1 }
 
-  /// Discards the responses and requests them again (R6), which is safe because nodes keep their promises and records.
+  /// Discards the responses and requests them again, after the phase `repairing` has stalled (R6).
+  ///
+  /// The only node with the end of the log may have become unreachable, so the new responses may yield a shorter log.
+  /// That is safe, because a record that a whole read quorum lacks was never acknowledged.
   mutating func sampleAgain(into out: inout [Outgoing]) {
     for id in groups.indices {
       groups[id].answers.removeAll()
@@ -192,7 +198,8 @@ extension VolumeRecovery {
     for id in 0..<geometry { ask(id, into: &out) }
   }
 
-  /// Whether no more answers are worth waiting for: all members have answered, or a few ticks have passed.
+  /// Whether no more answers are worth waiting for: all members have answered, or `graceTicks` ticks have passed since
+  /// every group reached a read quorum.
   private var isGraceOver: Bool {
     if ticksReady >= VolumeRecovery.graceTicks || plantedBug == .recoverWithTwoAnswers { return true }
     for group in groups.prefix(geometry) {
@@ -222,8 +229,8 @@ extension VolumeRecovery {
       if !configuration.isCommitQuorum(group.members { group.configured.contains($0) }) { return false }
       if plantedBug == .skipTruncation { return true }
       guard configuration.isCommitQuorum(group.members { group.truncated.contains($0) }) else { return false }
-      // Check completeness again, because a segment that adopted another list after responding may have dropped
-      // records.
+      // Check completeness again, because a segment that adopted another truncation list after responding may have
+      // dropped records.
       if plantedBug == .skipRepairBeforeOpening { return true }
       return configuration.isCommitQuorum(group.members(completeTo: chain.tails[id]))
     }
@@ -290,7 +297,8 @@ extension VolumeRecovery {
 
   /// Proposes the group's configuration with this epoch as the ballot (R4).
   ///
-  /// If the group has a `successor`, which is its configuration without a lost zone, that is proposed instead.
+  /// If the group has a `successor`, that is proposed instead. A successor is the group's configuration without a zone
+  /// whose nodes an operator has declared permanently lost.
   ///
   /// During a transition, recovery has ensured only that the old members hold the records up to the group's tail, its
   /// last LSN at or below the VDL. The new members must therefore reach the tail (`hydrationTarget`) before the

@@ -8,7 +8,7 @@ public import BorealisWire
 /// which obtains the volume epoch from the metadata store.
 ///
 ///     phase        sends                        ends when
-///     learning     inventoryRequest             a configuration of every group is known (group 0 has the count; R8)
+///     learning     inventoryRequest             a configuration of every group is known (group 0 stores how many; R8)
 ///     preparing    prepare              (2)     read quorums have promised the epoch; then steps 3-5, `RecoveredChain`
 ///     repairing    catchUp              (6)     write quorums have SCL >= tail(g, VDL')
 ///     truncating   truncate, configure  (7)     write quorums hold the truncation list and the configuration
@@ -37,8 +37,9 @@ public import BorealisWire
 ///   members holds it, because it may be left over from a writer that crashed before it had finished adding the group.
 ///
 /// Every request is idempotent and is resent until it is answered. A node that has lost its disk must not return with
-/// the same ID, because it would count toward a read quorum without the records that it had acknowledged. A member that
-/// reports no segment has therefore never had one, and is given an empty one.
+/// the same ID, because it would count toward a read quorum without the records that it had acknowledged. Recovery
+/// relies on this rule: it assumes that a member that reports no segment has never had one, and gives it an empty
+/// segment.
 public struct VolumeRecovery: ~Copyable, Sendable {
   /// The phases of a recovery.
   public enum Phase: String, Sendable, Hashable {
@@ -58,7 +59,8 @@ public struct VolumeRecovery: ~Copyable, Sendable {
 
   /// The interval at which unanswered requests are resent, in nanoseconds.
   static let resendInterval: UInt64 = 50_000_000
-  /// The number of ticks to wait for further responses once every group has a read quorum.
+  /// The number of ticks for which the phase `preparing` waits for the remaining members, once a read quorum of every
+  /// group has responded.
   static let graceTicks = 4
   /// The number of ticks without progress in the phase `repairing` after which recovery restarts at step 2 (R6).
   static let stallTicks = 400
@@ -101,12 +103,12 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   /// Whether the test defect `sampleBeforeFencing` has collected its responses and started fencing.
   var isFencingSampled = false
   package var plantedBug: PlantedBug?
-  /// Whether to void another LAL of LSNs for each epoch, up to three, between the newest truncation list and this
-  /// epoch.
+  /// Whether to void another LAL of LSNs for each epoch between that of `found` and this epoch.
   ///
-  /// Every successful recovery stores a truncation list, so such an epoch normally belongs to a failed recovery, which
-  /// issued no LSNs. If a node's disk was restored from an old copy, however, the epoch may have had a writer whose
-  /// truncation list this recovery has not found. That writer's LSNs must not be reused.
+  /// At most three such epochs are counted. Every successful recovery stores a truncation list, so such an epoch
+  /// normally belongs to a failed recovery, which issued no LSNs. If a node's disk was restored from an old copy,
+  /// however, the epoch may have had a writer whose truncation list this recovery has not found. That writer's LSNs
+  /// must not be reused.
   package var voidsUnknownWriters = false
 
   /// The current phase.

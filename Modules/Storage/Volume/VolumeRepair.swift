@@ -4,10 +4,10 @@ import BorealisWire
 
 /// Schedules the writer's health checks of storage nodes and runs `RepairPlanner`, about once per second.
 ///
-/// Acknowledgements of records and heartbeats already show which members are up. To detect corruption, each check also
-/// asks every member node for the status of one of its groups in turn, and of each group that it has reported as
-/// damaged. A node that is in no group is asked for its inventory. This shows whether a spare is up, and finds nodes
-/// that were removed from a group while they were down.
+/// The nodes' acknowledgements of the writer's records and heartbeats already show which members are up. To detect
+/// corruption, each check also asks every member node for the status of one of its groups in turn, and of the groups
+/// that it has reported as damaged. A node that is in no group is asked for its inventory. The reply shows that the
+/// node is up, and whether it still has segments of groups from which it was removed while it was down.
 ///
 /// A run of the planner (a *review*) examines all groups, so it is skipped if the last one found every group healthy
 /// and nothing has changed since.
@@ -16,7 +16,7 @@ struct VolumeRepair: Sendable {
 
   private enum NodeState { case down, returning, up }
 
-  /// The number of checks for which a group is skipped after a change was rejected.
+  /// The number of checks for which a group is skipped after the writer has rejected the planner's change of it.
   static let refusalChecks: UInt64 = 10
   /// The maximum number of damaged segments whose status is requested in one check.
   static let damagedAsked = 64
@@ -51,8 +51,8 @@ struct VolumeRepair: Sendable {
 
   /// The time of the next required tick.
   ///
-  /// It can precede the next check, because `NodeHealthTracker` takes a long gap between ticks to mean that this
-  /// process was suspended.
+  /// It can precede the next check. `NodeHealthTracker` takes a gap of a quarter of `downAfter` between ticks to mean
+  /// that this process was suspended, and extends its timeouts, so ticks must be more frequent than that.
   var nextTick: Instant { min(nextCheck, nodes.lastTick.advanced(byNanoseconds: planner.settings.downAfter / 8)) }
 
   /// Makes the next check review all groups.
@@ -82,6 +82,7 @@ struct VolumeRepair: Sendable {
     for i in groups.indices {
       groups[i].noteUnhealthyMembers(lagMax: planner.settings.lagMax, now: now) { nodes.isUp($0, now: now) }
       var health = groups[i].health(now: now)
+      // A postponed group is reported as proposing, so that the planner starts no new change of it.
       if postponed.contains(where: { $0.group == health.configuration.group }) { health.isProposing = true }
       known.append(health)
     }

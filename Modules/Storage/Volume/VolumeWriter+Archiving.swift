@@ -8,7 +8,8 @@ import BorealisWire
 struct ArchiveTap: Sendable {
   /// The limit on the memory of the retained batches.
   ///
-  /// If a batch does not fit, the consumer fetches its records from the storage nodes.
+  /// Once the limit is reached, further batches are dropped, and the consumer fetches their records from the storage
+  /// nodes.
   private static let bytesMax = 64 << 20
   var isOpen = false
   /// The LSN above which the nodes must retain records, as they do for a read point, or nil if there is none.
@@ -51,9 +52,9 @@ extension VolumeWriter {
   /// also ends when a node reports a full or failed disk.
   ///
   /// The hold works by keeping the PGMRPL from advancing beyond `lsn`, so an `lsn` below the PGMRPL normally sets no
-  /// hold. However, if the PGMRPL is still at the VDL of this writer's recovery, the hold keeps the PGMRPL there.
-  /// That protects the older records too, because a node with free space postpones coalescing them until the PGMRPL
-  /// advances beyond that VDL (see `Coalescer`).
+  /// hold. However, if the PGMRPL is still at the VDL of this writer's recovery, the hold keeps the PGMRPL there. That
+  /// also protects the records between `lsn` and that VDL, which an earlier writer left unarchived, because a node with
+  /// free space postpones coalescing them until the PGMRPL advances beyond that VDL (see `Coalescer`).
   package mutating func holdLog(after lsn: LSN?) {
     tap.archive.hold = lsn.flatMap { $0 >= minReadPoint || minReadPoint < firstLSN ? max($0, minReadPoint) : nil }
     updateMinReadPoint()

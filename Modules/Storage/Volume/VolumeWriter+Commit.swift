@@ -16,9 +16,10 @@ extension VolumeWriter {
   ///     at most.
   /// - Returns: The LSN of the consistency point. If the mini-transaction only discards pages of unmapped extents, it
   ///   needs no record, and the result is the last LSN issued.
-  /// - Throws: `.wouldBlock`, in which case nothing was applied and the caller can retry after `hasRoom`; `.tooLarge`;
-  ///   `.unavailable` if the volume is full; `.fenced`; `.closed`; or `.invalidArgument` for an empty mini-transaction,
-  ///   a different page size, a page index that is too high, or a page of the catalog (object 0).
+  /// - Throws: `.wouldBlock`, in which case nothing was applied and the caller can retry after a step has set
+  ///   `VolumeEffects.hasRoom`; `.tooLarge`; `.unavailable` if the volume is full; `.fenced`; `.closed`; or
+  ///   `.invalidArgument` for an empty mini-transaction, a different page size, a page index that is too high, or a
+  ///   page of the catalog (object 0).
   public mutating func commit(
     _ mtr: borrowing MiniTransaction, isAwaited: Bool = true, timestamp: UInt64, now: Instant,
     into e: inout VolumeEffects
@@ -122,6 +123,7 @@ extension VolumeWriter {
         continue
       }
       planned.append(Int32(number))
+      // A `dying` extent has been discarded, but its space has not been reused yet. A write maps it again.
       if !entry.isDiscard, catalog.entries[number].state == .dying, !newEntries.contains(number) {
         newEntries.append(number)
       }
@@ -192,8 +194,8 @@ extension VolumeWriter {
 
   // MARK: Records of the catalog
 
-  /// Logs the entries of the extents that this mini-transaction maps, and the catalog's header page with the new entry
-  /// count.
+  /// Logs the entries of the extents that this mini-transaction maps, and the catalog's header page (the superblock)
+  /// with the new entry count.
   private mutating func emitCatalog(now: Instant, into e: inout VolumeEffects) {
     guard !newEntries.isEmpty else { return }
     for i in newEntries.indices {
@@ -306,9 +308,9 @@ extension VolumeWriter {
     delta.compare(old: old + offset, new: new, count: bytes.count, at: offset)
     if delta.spans.isEmpty {
       counters.identicalWrites += 1
-      // The write changes nothing, so it normally needs no record. In a global database, however, the writer leaves an
-      // LSN gap before each write to an extent until it has logged a record for that extent. In that case one byte is
-      // logged, so that further writes of unchanged data cause no more gaps.
+      // The write changes nothing, so it normally needs no record. The exception is an extent of a global database for
+      // which this writer has logged no record yet. Each write to that extent is preceded by an LSN gap, in which a
+      // secondary Region can map the extent. Logging one byte keeps further writes from causing more gaps.
       guard configuration.gap > 0, !catalog.entries[entry].hasRecords else { return }
       delta.set(offset: offset, count: 1)
     }
@@ -357,6 +359,7 @@ extension VolumeWriter {
     // An image of less than half a page is not compressed. It is typical of a small commit, for which the time matters
     // more than the bytes saved.
     let isCompressed = image.count >= bytes.count / 2 && images?.compress(image) == true
+    // The record format stores a compressed image as a `delta` with the flag `isCompressed`.
     let kind: RecordKind = isCompressed ? .delta : .image
     let start = beginRecord(
       page, group: group, kind: kind, isCompressed: isCompressed, previous: previous, now: now, into: &e)
@@ -383,7 +386,8 @@ extension VolumeWriter {
 
   /// Records a blind write, which is a change to an uncached page.
   ///
-  /// A later fetch of the page must wait until the VDL reaches the change, and a fetch in progress must apply it.
+  /// Pages are fetched from storage as of the VDL, so a later fetch of this page must wait until the VDL reaches the
+  /// change. A fetch that is already in progress must apply the change to the page that it receives.
   mutating func noteBlind(_ page: PageID, group: Int, kind: RecordKind, start: Int) {
     counters.blindWrites += 1
     if pages.pending.contains(page) {

@@ -14,7 +14,7 @@ extension VolumeWriter {
   ) throws(VolumeError) -> LSN? {
     try discardExtent(of: object, within: 0..<UInt64.max, timestamp: timestamp, now: now, into: &e)
   }
-  /// Discards one extent of an object that lies entirely within `pages`, or returns nil if there is none.
+  /// Discards one of the object's extents that lie entirely within `pages`, or returns nil if there is none.
   package mutating func discardExtent(
     of object: ObjectID, within pages: Range<UInt64>, timestamp: UInt64, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN? {
@@ -39,7 +39,8 @@ extension VolumeWriter {
       let address = PageID(object: object, index: catalog.firstPage(ofEntry: number) + page)
       emitDiscard(address, entry: number, now: now, into: &e)
     }
-    // `emitEntry` logs the freeing of the extent as the next record, so that record's LSN is `nextLSN`.
+    // `markDying` needs the LSN of the record that frees the extent. That is `nextLSN`, because `emitEntry` logs this
+    // record next.
     catalog.markDying(number, at: nextLSN)
     emitEntry(number, now: now, into: &e)
     finishTransaction(timestamp: timestamp, now: now, into: &e)

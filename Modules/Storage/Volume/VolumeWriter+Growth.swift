@@ -66,10 +66,12 @@ extension VolumeWriter {
   /// Places a new group, preferably on nodes that are up, because a write quorum of its members must respond.
   ///
   /// If too few are up, the candidates also include the nodes that are down but still members of some group, and as a
-  /// last resort all nodes.
+  /// last resort all nodes. A writer without automatic repair does not track which nodes are up, and always chooses
+  /// among all nodes.
   ///
-  /// On a new writer, `isUp` is true for every node until a timeout has passed. A node that is in no group may have
-  /// failed and been replaced long ago, so it counts as up here only if it has also responded to this writer.
+  /// `isUp` means that a node has not been silent for a certain time, so it is at first true for every node on a new
+  /// writer. A node that is in no group may have failed and been replaced long ago, so it counts as up here only if it
+  /// has also responded to this writer.
   private func firstConfiguration(
     of group: ProtectionGroupID, now: Instant
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -81,7 +83,7 @@ extension VolumeWriter {
       // The first attempt also leaves out the nodes of machines that are full or being drained.
       let avoided = machines.filter { !$0.acceptsSegments }.flatMap(\.nodes)
       for some in [up.filter { !avoided.contains($0) }, up, known] {
-        // A failure leads to the next larger set of nodes, and the last attempt below reports its error.
+        // If the policy cannot place the group, the next larger set is tried. Only the attempt on all nodes throws.
         if let found = try? policy.firstConfiguration(group: group, over: some, proposedBy: epoch) { return found }
       }
     }
@@ -111,7 +113,7 @@ extension VolumeWriter {
       sendGrowth(now: now, into: &e)
       reportUnresponsiveMembers(now: now, into: &e)
     case .configured: recordGeometry(now: now, into: &e)
-    // The `GroupMembership` of group 0 resends the proposal.
+    // In this phase, the `GroupMembership` of group 0 resends the proposed geometry.
     case .recording: return
     }
   }

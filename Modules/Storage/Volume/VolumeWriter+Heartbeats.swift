@@ -32,7 +32,7 @@ extension VolumeWriter {
   private func hasPendingWork(_ group: Int) -> Bool {
     !groups[group].open.isEmpty || !groups[group].batches.isEmpty || groups[group].membership.phase != .stable
   }
-  /// Whether the VDL or the PGMRPL has passed records of the group since they were last sent to its members.
+  /// Whether the VDL or the PGMRPL has passed records of the group since these LSNs were last sent to its members.
   private func hasUnsentPositions(_ group: Int) -> Bool {
     let last = groups[group].lastIssued
     return groups[group].sentVDL < min(vdl, last) || groups[group].sentReadPoint < min(minReadPoint, last)
@@ -45,6 +45,9 @@ extension VolumeWriter {
     activeGroups.insertSorted(group)
   }
   /// Reactivates the groups that became idle while this node was unreachable.
+  ///
+  /// In each group, the node's count of unanswered heartbeats is set to 1. The group then stays active until the node
+  /// answers or the count reaches `unansweredMax` again.
   mutating func activateGroups(missedBy node: NodeID) {
     for group in memberNodes.takeMissed(by: node) {
       guard let member = groups[group].configuration.index(of: node) else { continue }
@@ -66,9 +69,9 @@ extension VolumeWriter {
 
   /// Sends the VDL and the PGMRPL to the members of an active group.
   ///
-  /// All members get both LSNs if either LSN has passed further records of the group since they were last sent, or if
-  /// the group has batches above the VDL. Otherwise, only the members that have not confirmed the group's last record
-  /// get them, once per round.
+  /// All members get both LSNs if `hasUnsentPositions` is true, or if the group has batches above the VDL. Otherwise, a
+  /// member gets them once per round, and only while it has not acknowledged the group's last record or has an
+  /// unanswered heartbeat.
   mutating func heartbeat(_ group: Int, isRound: Bool, now: Instant, into e: inout VolumeEffects) {
     guard now.nanoseconds(since: groups[group].positionsSentAt) >= configuration.heartbeatInterval else { return }
     // Heartbeats continue while batches are outstanding, because a member that has restarted does not know where to

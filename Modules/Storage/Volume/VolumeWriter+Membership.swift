@@ -25,8 +25,9 @@ extension VolumeWriter {
     try checkUsable("change")
     let number = Int(group.value)
     guard number < groups.count else { throw VolumeError(.notFound, operation: "change", group: group) }
-    // After a recovery, the PGCL that this writer has computed from acknowledgements can be too low. The group's tail
-    // is its last record at or below the VDL, so a write quorum has all records up to the tail.
+    // After a recovery, the PGCL that this writer has computed can be too low, because the members may not have
+    // acknowledged anything to this writer yet. The group's tail is a lower bound of the true PGCL: it is the group's
+    // last record at or below the VDL, so a write quorum has all records up to it.
     let pgcl = max(groups[number].pgcl, groups[number].tail.current)
     try groups[number].membership.propose(
       plan, policy: configuration.policy, pgcl: pgcl, envelope: envelope(number), now: now, into: &e.sends)
@@ -51,6 +52,7 @@ extension VolumeWriter {
     guard header.volumeEpoch == epoch, header.opening == opening else { return }
     let number = Int(configured.group.value)
     guard number < groups.count else {
+      // The report can only concern a group that is being added to the volume.
       receiveGrowth(configured, from: node, now: now, into: &e)
       return
     }
@@ -61,6 +63,7 @@ extension VolumeWriter {
     let decided = groups[number].membership.decided
     if decided != before { e.events.append(.configured(decided)) }
     adoptCounted(number, now: now, into: &e)
+    // The configuration of group 0 records the number of groups, so deciding it can complete the addition of a group.
     if number == 0 { considerEndOfGrowth(now: now, into: &e) }
   }
   /// Handles a member's status, which reports corruption and the progress of hydration.
@@ -83,7 +86,7 @@ extension VolumeWriter {
     groups[number].membership.tick(envelope: envelope(number), now: now, into: &e.sends)
     adoptCounted(number, now: now, into: &e)
   }
-  /// Switches the group to the configuration that its `GroupMembership` now requires for acknowledgements.
+  /// Makes the group count acknowledgements by the configuration that its `GroupMembership` now prescribes.
   ///
   /// If the configuration has changed, it also resends the batches that members lack and notifies the readers.
   mutating func adoptCounted(_ number: Int, now: Instant, into e: inout VolumeEffects) {

@@ -34,7 +34,7 @@ extension VolumeWriter {
     }
     do throws(VolumeError) {
       // The primary has checked the limit on a mini-transaction's records per group, but the check is repeated, because
-      // pages that the primary stores in several groups may share one group here.
+      // pages that the primary stores in different groups may share one group here.
       if planned.count > VolumeWriter.recordsMax { try checkRecordsPerGroup() }
       try checkLimits(records: Int(clamping: next.value - nextLSN.value), bytes: bytes)
     } catch {
@@ -56,6 +56,7 @@ extension VolumeWriter {
     _ record: MirroredTransaction.Record, _ payload: UnsafeRawBufferPointer, entry: Int, now: Instant,
     into e: inout VolumeEffects
   ) {
+    // A record without a kind frees the page's extent, whose pages earlier records have discarded.
     guard let kind = record.kind else {
       catalog.markDying(entry, at: record.lsn)
       return emitEntryAlone(entry, now: now, into: &e)
@@ -107,8 +108,9 @@ extension VolumeWriter {
   package mutating func resetGaps() { catalog.forgetRecords() }
   /// Returns the number of LSNs to skip before the mini-transaction that was last passed to `admit`.
   ///
-  /// A secondary Region may need LSNs to map each extent that is written for the first time. It also needs one LSN per
-  /// second for a record of its own that stores the primary's commit time.
+  /// A secondary Region has its own catalog, so it may need LSNs to log an entry for each extent that is written for
+  /// the first time, or for the first time since `resetGaps`. It also needs one LSN per second for a record of its own
+  /// that stores the primary's commit time.
   func gap(before mtr: borrowing MiniTransaction, isNewSecond: Bool) -> UInt64 {
     guard configuration.gap > 0 else { return 0 }
     var (extents, last): (UInt64, Int32) = (0, -1)

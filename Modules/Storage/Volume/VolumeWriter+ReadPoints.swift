@@ -1,7 +1,9 @@
 public import BorealisCore
 import BorealisWire
 
-/// A *mark*: the last LSN issued and the cumulative size of the log at one moment, for estimating a read point's age.
+/// A *mark*: the last LSN issued and the cumulative size of the log at one moment.
+///
+/// The writer uses marks to estimate how many bytes of log have been written since a read point.
 struct LogMark: Sendable {
   var last: LSN
   var bytes: UInt64
@@ -48,10 +50,10 @@ extension VolumeWriter {
 
   /// Expires the read points that are more than `readPointBytesMax` of log behind.
   ///
-  /// Nodes cannot coalesce records above the lowest read point, and they reject writes when their logs are full. Every
-  /// commit would then wait for the holder of that read point, which may itself be waiting for a commit. The archiver
-  /// and replication to other Regions each retain the log above an LSN (`hold`). These LSNs expire for the same reason,
-  /// and also as soon as a node reports a full or failed disk.
+  /// Nodes cannot coalesce records above the lowest read point, so an old read point makes their logs fill up until
+  /// they reject writes. Every commit would then wait for the holder of that read point, which may itself be waiting
+  /// for a commit. The archiver and replication to other Regions each retain the log above an LSN (`hold`). These LSNs
+  /// expire for the same reason, and also as soon as a node reports a full or failed disk.
   mutating func expireReadPoints(into e: inout VolumeEffects) {
     let most = configuration.readPointBytesMax
     if marks.last.map({ logBytes - $0.bytes >= most / 16 }) ?? true {

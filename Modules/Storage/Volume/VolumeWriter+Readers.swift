@@ -2,9 +2,10 @@ public import BorealisCore
 import BorealisWire
 
 // The writer keeps a *registration* for each attached reader, with the reader's lowest read point, which holds back the
-// PGMRPL. The reader renews the registration with periodic reports. A report whose applied VDL is zero names an expired
-// read point that is still in use. Such read points are kept in `expiredReaders`. They no longer hold back the PGMRPL,
-// but they count in `oldestReadPoint`, so that the file system postpones freeing pages that those reads may need.
+// PGMRPL. The reader renews the registration with periodic reports. A registration expires if the reports stop, or if
+// too much log has been written since its read point. A reader that still uses an expired read point reports it with an
+// applied VDL of zero. Such read points are kept in `expiredReaders`. They no longer hold back the PGMRPL, but they
+// count in `oldestReadPoint`, so that the file system postpones freeing pages that the reader may still read.
 extension VolumeWriter {
   /// The maximum number of attached readers, each of which is sent the whole stream.
   static var readersMax: Int { 64 }
@@ -62,9 +63,10 @@ extension VolumeWriter {
     send(
       .attached(vdl: vdl, lowest: held ?? vdl, tails: tails, configurations: configurations),
       to: peer, into: &e)
-    // Skip the batches of a very large mini-transaction, which could overflow the reader's buffer and make it attach in
-    // a loop. The reader can serve reads at the current VDL without them. When they become durable, it notices that
-    // they are missing and attaches once more.
+    // A very large mini-transaction can exceed `bytesInFlightMax`. Its batches are skipped, because they could overflow
+    // the reader's buffer, after which the reader would attach again and receive the same batches. The reader can serve
+    // reads at the current VDL without them. When they become durable, the reader notices that they are missing and
+    // attaches once more.
     guard bytesInFlight <= configuration.bytesInFlightMax else { return }
     for group in activeGroups {
       for i in 0..<groups[group].sentCount where groups[group].batches[i].last > vdl {

@@ -50,7 +50,8 @@ extension VolumeWriter {
       return pages.ask(page, group: group, at: readPoint, purpose: .point(id), groups: groups, now: now, into: &e)
     }
     if pages.pending.join(page, id: id) {
-      // The scan may have caught up with the read-ahead, so request more pages.
+      // This read now waits for an earlier request for the same page. That request may be a prefetch with which a
+      // sequential scan has caught up, so prefetch further pages if any are due.
       _ = readAhead(now: now, into: &e)
       return
     }

@@ -130,7 +130,9 @@ extension VolumeWriter {
 
   // MARK: Rejections
 
-  /// Handles the effect of a rejection on the volume or the node, and returns whether to pass it on to the read path.
+  /// Handles a node's rejection of a request.
+  ///
+  /// - Returns: Whether to pass the rejection on to `pages`, in case the rejected request was a page read.
   private mutating func handleRejection(
     _ reason: RejectReason, _ offered: GroupConfiguration?, from node: NodeID, _ header: MessageHeader, now: Instant,
     into e: inout VolumeEffects
@@ -143,11 +145,12 @@ extension VolumeWriter {
         becomeFenced(by: header.volumeEpoch, into: &e)
         return false
       }
-      // A rejection that names an older epoch, or this writer's own recovery attempt (`opening`), is a delayed message.
-      // Otherwise two attempts were given the same epoch, and the node promised it to the other attempt, which did not
-      // reach a quorum. The node accepts this writer once it receives this writer's truncation list
-      // (`StorageNode.follow`). A new volume has no such list, so the writer fences itself, and the volume must be
-      // opened again with a higher epoch.
+      // `opening` is the random ID of the attempt with which this writer opened the volume. A rejection that names an
+      // older epoch or this attempt is a delayed message. Otherwise another attempt was given the same epoch, and
+      // obtained this node's promise but not a quorum of promises. The node accepts this writer once it receives the
+      // truncation list of this writer's recovery (`StorageNode.follow`). A newly created volume has had no recovery
+      // and has no such list, so its writer stops as if it were fenced, and the volume must be opened again with a
+      // higher epoch.
       guard header.volumeEpoch == epoch, header.opening != opening else { return false }
       if openedIsNew {
         becomeFenced(by: epoch, into: &e)
@@ -189,7 +192,7 @@ extension VolumeWriter {
     counters.messagesSent += 1
     counters.bytesSent += UInt64(bytes.count)
   }
-  /// Stops this writer because another has opened the volume, and fails all waiters with an unknown outcome.
+  /// Stops this writer because another is opening the volume, and fails the waiting commits with an unknown outcome.
   mutating func becomeFenced(by other: VolumeEpoch, into e: inout VolumeEffects) {
     guard !fenced else { return }
     fenced = true

@@ -24,8 +24,8 @@ extension VolumeWriter {
   }
   /// Sends the queued batches that fit in the send window, and the open batch if it is due.
   ///
-  /// A full batch is always due. Any other batch waits if a batch of the group is in flight and not yet overdue, if
-  /// `isDeferred` is true, or if `isHolding` is true because more commits are expected to join the batch.
+  /// A full batch is always due. Any other batch waits while `isDeferred` or `isHolding` is true, or while an earlier
+  /// batch of the group is in flight and not yet due to be resent.
   mutating func sendIfDue(_ group: Int, now: Instant, into e: inout VolumeEffects) {
     if groups[group].queued > 0 { sendQueued(group, now: now, into: &e) }
     guard !groups[group].open.isEmpty else { return }
@@ -46,9 +46,11 @@ extension VolumeWriter {
   /// Every member flushes its log for each batch. Without the delay, a bulk load would send a small batch as soon as
   /// the previous batch is acknowledged.
   private func isDeferred(_ group: Int, now: Instant) -> Bool {
+    // A commit that was refused with `.wouldBlock` (`isBlocked`) or a waiting page read may also depend on the batch.
     groups[group].openFirst > awaited && !isBlocked && !isMirroring && pages.pending.waitingCount == 0
       && now.nanoseconds(since: groups[group].lastSentAt) < Self.deferralNanoseconds
   }
+  /// Whether to delay open batches briefly, because clients whose commits were just acknowledged may commit again.
   private func isHolding(now: Instant) -> Bool {
     configuration.holdsForWoken && bytesInFlight < configuration.bytesInFlightMax / 2 && hold.isHolding(now: now)
   }
@@ -99,7 +101,7 @@ extension VolumeWriter {
 
   // MARK: Time
 
-  /// Performs the work that depends on time: retransmissions, heartbeats, deadlines, growth and repair.
+  /// Performs the work that depends on time: retransmissions, heartbeats, deadlines, adding groups, and repair.
   ///
   /// Call it about every 5 ms. The drivers in this package omit the calls while the writer is idle (`restsUntil`).
   public mutating func tick(now: Instant, into e: inout VolumeEffects) {

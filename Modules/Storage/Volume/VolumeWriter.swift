@@ -82,8 +82,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   package internal(set) var isMirroring: Bool
   /// The time of the last commit in whole seconds.
   ///
-  /// In a global database, the first commit of each second follows an LSN gap, in which a secondary Region records the
-  /// commit time.
+  /// In a global database, the first commit of each second follows an LSN gap, which leaves a secondary Region an LSN
+  /// for a record of its own that stores the commit time.
   var lastSecond: UInt64 = 0
 
   // State
@@ -104,7 +104,10 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var waiters = WaiterQueue()
   var wakeCount: UInt64 = 0
   var hold = CommitHold()
-  /// Whether a commit with `isAwaited: false` may still be unsent, so that `wait` must check for batches to send.
+  /// Whether a commit with `isAwaited: false` may still be unsent.
+  ///
+  /// Sending such a commit is deferred, because no caller is waiting for it yet. While this is true, `wait` must
+  /// therefore check for batches to send.
   var hasUnsent = false
   /// The highest LSN that was passed to `wait` or committed with `isAwaited: true`.
   var awaited = LSN.zero
@@ -125,6 +128,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   // Readers
   var readers: [ReaderRegistration] = []
   /// The readers' read points that have expired and may still be in use.
+  ///
+  /// They no longer hold back the PGMRPL, but the file system postpones freeing the pages that they may need.
   var expiredReaders: [ReaderRegistration] = []
   /// The last VDL that was sent to the readers.
   var streamedVDL: LSN
@@ -248,6 +253,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
     guard lsn <= lastRecord else { throw VolumeError(.invalidArgument, operation: "wait", lsn: lsn) }
     waiters.insert(lsn, id: waiter)
     awaited = max(awaited, lsn)
+    // With `holdsForWoken`, batches that are not full are briefly held back after callers are woken, so that the next
+    // commits of those callers share a batch. `isLast` means that this is the last caller that was expected.
     let isLast = configuration.holdsForWoken && hold.noteReturned(now: now)
     if isLast || hasUnsent {
       hasUnsent = awaited < lastRecord

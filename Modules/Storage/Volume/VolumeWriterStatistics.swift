@@ -10,13 +10,15 @@ public struct VolumeWriterStatistics: Sendable, Hashable {
   public var recordBytes: UInt64 = 0
   /// Writes that changed nothing and made no record.
   public var identicalWrites: UInt64 = 0
-  /// Records of pages that were not in the cache.
+  /// Records that changed a page that was not in the cache.
   public var blindWrites: UInt64 = 0
   /// Batches sent, counted once regardless of the number of members.
   public var batches: UInt64 = 0
   /// The write I/Os for the cost estimate: the size of each batch in units of 4 KiB, rounded up.
   public var writeIOs: UInt64 = 0
-  /// Batches that reached their write quorum before the next batch of their group was sent.
+  /// The number of samples of write latency in `quorumNanoseconds`.
+  ///
+  /// A batch is sampled if it reaches its write quorum before the next batch of its group is sent.
   public var quorums: UInt64 = 0
   /// The total time from sending to the write quorum for the batches counted in `quorums`.
   public var quorumNanoseconds: UInt64 = 0

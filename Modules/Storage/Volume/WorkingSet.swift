@@ -9,7 +9,10 @@ struct WorkingSet: Sendable {
   private static let registers = 1 << registerBits
   private static let minutes = 6
 
-  /// The concatenated sketches, in which a register holds the highest number of leading zeros in a hash, plus 1.
+  /// The concatenated sketches, with one byte for each register.
+  ///
+  /// The low bits of a page's hash select a register. The register holds one more than the highest number of leading
+  /// zeros among its hashes, or 0 if it has had none.
   private var ranks = [UInt8](repeating: 0, count: WorkingSet.minutes * WorkingSet.registers)
   /// The offset of the current minute's sketch in `ranks`.
   private var current = 0
@@ -25,6 +28,9 @@ struct WorkingSet: Sendable {
   }
 
   /// Clears the expired sketches and returns the estimate.
+  ///
+  /// Only this method advances the current minute, so it must be called regularly for reads to count in the right
+  /// minute.
   mutating func pages(at now: Instant) -> Int {
     let new = now.nanoseconds / 60_000_000_000
     let passed = new - min(new, minute ?? new)

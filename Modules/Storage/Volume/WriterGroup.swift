@@ -32,7 +32,7 @@ struct WriterMember: Sendable {
   var latency: UInt64 = 0
   /// The batch whose acknowledgement time is being sampled; the next sample starts only after it is acknowledged.
   var timed: (last: LSN, sentAt: Instant)?
-  /// The acknowledgements that were timed.
+  /// The number of those samples and their total duration.
   var timing = Timing()
   /// Whether the member's last status reported corruption.
   var isDamaged = false
@@ -42,7 +42,7 @@ struct WriterMember: Sendable {
 
 /// The writer's state for one protection group: its members, their progress, and the batches above the VDL.
 struct WriterGroup: ReadableGroup, Sendable {
-  /// The configuration for requests and for evaluating quorums, copied from `membership.counted` by `adopt`.
+  /// The configuration for requests and for evaluating quorums, which `membership` chooses and `adopt` stores here.
   private(set) var configuration: GroupConfiguration
   var membership: GroupMembership
   private(set) var quorum: QuorumTable
@@ -62,8 +62,9 @@ struct WriterGroup: ReadableGroup, Sendable {
   private(set) var batches = Ring(filler: SentBatch(bytes: [], first: .zero, last: .zero, epoch: .zero, sentAt: .zero))
   /// The number of batches at the front of `batches` that are known to have a write quorum.
   private var covered = 0
-  /// The number of batches at the end of `batches` that are unsent because the bytes in flight are at their limit (the
-  /// *send window*).
+  /// The number of batches at the end of `batches` that are unsent.
+  ///
+  /// Batches stay unsent while the bytes in flight are at their limit, the *send window*.
   private(set) var queued = 0
   /// The total size of the batches in flight.
   private var inFlightBytes = 0
@@ -72,7 +73,9 @@ struct WriterGroup: ReadableGroup, Sendable {
   var lastSentAt: Instant
   /// Size that the next batch is likely to reach.
   var batchSizeHint = 1024
+  /// The VDL that was last sent to the members.
   var sentVDL = LSN.zero
+  /// The PGMRPL that was last sent to the members.
   var sentReadPoint = LSN.zero
   var positionsSentAt: Instant
   /// Whether automatic repair started the membership change in progress.

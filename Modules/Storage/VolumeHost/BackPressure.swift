@@ -45,6 +45,7 @@ final class BackPressure: Sendable {
       defer { queue.removeAll(keepingCapacity: true) }
       return queue
     }
+    // `.durable` only ends the wait without an error; nothing has been committed yet.
     for id in ids { waiters.finish(id, .durable) }
   }
   /// Fails all current and future waits.

@@ -58,9 +58,12 @@ package final class CommitGate: Sendable {
     }
     for waiter in admitted { waiter.body() }
   }
-  /// Resets the gate after the volume was closed, which has already failed all waiters with an unknown outcome.
+  /// Drops the waiting commits after the volume was closed, without calling their callbacks.
   ///
-  /// It clears `voidsAll`, because another host may start mirroring on the volume before it is opened here again.
+  /// Closing the volume has already failed those commits with an unknown outcome.
+  ///
+  /// The method also clears `voidsAll`, because another host may start mirroring on the volume before it is opened here
+  /// again.
   package func reset() {
     state.withLock { $0.waiting = [] }
     voidsAll = false

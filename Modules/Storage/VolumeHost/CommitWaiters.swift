@@ -30,7 +30,8 @@ final class CommitWaiters: Sendable {
 
   /// Passes a new waiter ID to `begin`, and blocks until that waiter is finished.
   ///
-  /// `begin` returns true if there is no need to wait.
+  /// `begin` returns true if the commit is already durable. Otherwise, it must arrange for `finish` to be called with
+  /// the ID.
   func wait(_ begin: (WaiterID) throws(VolumeError) -> Bool) throws(VolumeError) {
     let (blocked, id, closed) = state.withLock { state in
       let blocked = state.idle.popLast() ?? Blocked()

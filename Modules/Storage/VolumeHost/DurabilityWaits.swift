@@ -4,7 +4,7 @@ import BorealisVolume
 /// Holds the threads, tasks and callbacks that wait until a commit may be acknowledged.
 ///
 /// A commit must first be *stored*, which means durable on write quorums in this Region. In a global database, it must
-/// then pass the `CommitGate`, which delays it while the secondary Regions lag by more than the RPO.
+/// then pass the `CommitGate`, which delays it while all secondary Regions lag by more than the RPO.
 ///
 /// Each `begin` argument registers a waiter ID with the writer, or returns true if the commit is already stored.
 final class DurabilityWaits: Sendable {

@@ -13,7 +13,7 @@ import BorealisWire
 package final class FilteredReads {
   /// A run that has been requested.
   package final class Request {
-    /// The number of pages that it covers, which can be less than was asked for.
+    /// The number of pages that it covers, which is less than was asked for if the extent ends earlier.
     package var count: Int { route.count }
     fileprivate let first: PageID
     fileprivate let wanted: UInt64
@@ -85,7 +85,7 @@ package final class FilteredReads {
     send(request)
     return request
   }
-  /// Sends a request to the node with the fewest unanswered requests, skipping the nodes that it was already sent to.
+  /// Sends a request to the responsive node with the fewest unanswered requests, but never twice to the same node.
   private func send(_ request: Request) {
     lastNumber += 1
     let nodes = request.route.nodes.filter {
@@ -133,6 +133,9 @@ package final class FilteredReads {
 
 extension VolumeWriterHost {
   /// Creates the `FilteredReads` for a scan at an open read point, or nil if the nodes cannot filter its pages.
+  ///
+  /// The nodes cannot do so while the volume inherits pages from a backup. Unless `evenIfCached` is set, a run whose
+  /// pages are mostly cached is left to ordinary reads.
   package func filteredReads(at readPoint: LSN, _ filter: some PageFilter, evenIfCached: Bool) -> FilteredReads? {
     guard inheritedSlot.active(at: readPoint) == nil else { return nil }
     return FilteredReads(access, at: readPoint, filter) { [self] first, count in

@@ -15,7 +15,7 @@ package final class InheritedPageReader: Sendable {
   package let pages: any InheritedPages
   /// The LSN of the inheritance header, which is reported as the page LSN of every inherited page.
   private let since: LSN
-  /// The LSN from which nothing is inherited any more, once that is known.
+  /// The LSN from which nothing is inherited any more, or `Int64.max` until that LSN is known.
   ///
   /// It is signed because `Atomic.min` of Swift 6.3 compares unsigned numbers as signed ones.
   private let endedAt = Atomic<Int64>(.max)
@@ -63,7 +63,7 @@ package final class InheritedPageReader: Sendable {
     buffer.copyBytes(from: bytes)
     return since
   }
-  /// Reads a page for a task, using a separate thread because a read from the backup blocks.
+  /// Reads a page for an async caller, on a separate thread because a read from the backup blocks.
   func image(
     _ page: PageID, _ read: @escaping @Sendable (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
   ) async throws(VolumeError) -> PageImage {
@@ -83,7 +83,9 @@ package final class InheritedPageReader: Sendable {
   }
 }
 
-/// Holds a driver's optional `InheritedPageReader`, so that a volume without one needs an atomic load and no lock.
+/// Holds a driver's optional `InheritedPageReader`.
+///
+/// On a volume that has no such reader, a lookup costs one atomic load and takes no lock.
 final class InheritedReaderSlot: Sendable {
   private let isSet = Atomic(false)
   private let base = Guarded<InheritedPageReader?>(nil)

@@ -16,7 +16,8 @@ final class ReadAheadThread: Sendable {
 
   /// Wakes the thread, which calls `work` until it returns false.
   ///
-  /// - Parameter work: The prefetch step, which must be the same in every call because only the first one is kept.
+  /// - Parameter work: The prefetch step, which must be the same in every call because the thread keeps the closure
+  ///   from the first call.
   func wake(_ work: @escaping @Sendable () -> Bool) {
     signal.raise()
     thread.withLock { thread in

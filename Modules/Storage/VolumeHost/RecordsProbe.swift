@@ -6,9 +6,12 @@ import BorealisTransport
 import BorealisWire
 
 /// Checks whether storage nodes hold records of a volume that, according to the metadata store, does not exist yet.
+///
+/// If they do, the volume must not be created again, because the nodes would mistake its first records for duplicates
+/// of those that they hold.
 final class RecordsProbe: MessageReceiver {
-  /// The time in milliseconds after which a majority of responses suffices, so that a hung disk cannot block creating a
-  /// volume.
+  /// The time in milliseconds after which responses from a majority of the running nodes suffice, so that a hung disk
+  /// cannot block creating a volume.
   private static let majorityAfter: UInt64 = 2000
   private let answers = Guarded<[NodeID: Bool]>([:])
   private let answered = ThreadSignal()

@@ -12,7 +12,7 @@ import BorealisWire
 /// *Shared* objects are replicated, and all others are local to a Region. A secondary *mirrors* the log when it stores
 /// the primary's records with their original LSNs. Only the replication thread may use this object.
 package final class ReplicatedVolume: RegionVolume {
-  /// The cache size of the separate reader that keeps page comparisons between Regions out of the writer's cache.
+  /// The cache size of `reader`, through which page comparisons read so that they do not fill the writer's cache.
   private static let cacheBytes = ByteCount.mebibytes(16)
 
   private var volume: Volume
@@ -20,7 +20,7 @@ package final class ReplicatedVolume: RegionVolume {
   private let onStopReaders: (VolumeEpoch) -> Bool
   /// Whether other processes may have readers, which must be fenced by reopening the volume before the next commit.
   ///
-  /// Their caches may hold pages that do not match those that the primary is about to send.
+  /// Their caches may hold outdated pages, such as those with a former primary's changes that the new primary lacks.
   private var hasOtherReaders = false
   private let onReopen: () throws(VolumeError) -> Volume
   /// The reader for page comparisons, and the time of its last use.
@@ -45,8 +45,8 @@ package final class ReplicatedVolume: RegionVolume {
   package func stopReaders() { hasOtherReaders = onStopReaders(volume.epoch) }
 
   package func span(from page: PageID) -> PageSpan? {
-    // The list can be cached, because all pages of an object created during a comparison reach the secondary through
-    // the log.
+    // The list of objects is refreshed only when a page comparison begins, at the first page of object 1. That
+    // suffices, because all pages of an object created during a comparison reach the secondary through the log.
     if objects == nil || page <= PageID(object: ObjectID(1), index: 0) { objects = volume.objects.filter(\.isShared) }
     let all = objects ?? []
     for object in all[partitionPoint(all.count) { all[$0] >= page.object }...] {
@@ -87,6 +87,7 @@ package final class ReplicatedVolume: RegionVolume {
   package func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError)
   {
     if hasOtherReaders { try reopenVolume() }
+    // The backup must not offer a commit as a restore point if it applies only part of a change from the primary.
     volume.gate?.hidesCommits = !isWhole
     let lsn = try volume.driver.issue { [volume] writer, now, effects throws(VolumeError) in
       try writer.commit(
@@ -113,6 +114,7 @@ package final class ReplicatedVolume: RegionVolume {
     let isIssued = try volume.driver.issue { writer, now, effects throws(VolumeError) in
       try writer.mirror(transaction, now: now, into: &effects)
     }
+    // Mirrored commits are restorable, and the next recovery must not void LSNs that the primary has yet to send.
     if isIssued, let gate = volume.gate { (gate.hidesCommits, gate.voidsAll) = (false, false) }
     return isIssued
   }
@@ -126,6 +128,7 @@ package final class ReplicatedVolume: RegionVolume {
     try volume.waitUntilStored(lsn)
   }
   package func reopenVolume() throws(VolumeError) {
+    // This makes the recovery void all LSNs up to VDL + LAL, even if the volume is mirroring.
     volume.gate?.voidsAll = true
     (reader, logs) = (nil, [])
     volume = try onReopen()

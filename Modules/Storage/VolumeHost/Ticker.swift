@@ -10,10 +10,10 @@ final class Ticker: Sendable {
   private let signal = ThreadSignal()
   /// Whether the thread sleeps beyond the next regular tick.
   private let resting = Atomic<Bool>(false)
-  /// The time in nanoseconds at which the state machine has requested an early tick, or `.max` if it has not.
+  /// The time in nanoseconds at which the tick requested by `request(at:)` is due, or `.max` if none is requested.
   private let timer = Atomic<UInt64>(.max)
 
-  /// Whether a step that leaves work for the state machine must call `resume`.
+  /// Whether regular ticks are suspended, in which case the driver must call `resume` after a step that leaves work.
   var isResting: Bool { resting.load(ordering: .relaxed) }
 
   /// Starts a thread that calls `tick` until it returns nil.

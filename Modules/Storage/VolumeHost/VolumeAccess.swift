@@ -40,16 +40,17 @@ public struct VolumeAccess: Sendable {
   public let metadataStore: any MetadataStore
   /// The settings of the storage nodes.
   public let limits: NodeLimits
-  /// Returns the reason why a node is down for use in error messages, or nil if it is unknown.
+  /// Returns a text for error messages that says why a node is down, or nil if the reason is unknown.
   ///
   /// It must not block.
   public var whyDown: @Sendable (NodeID) -> String? = { _ in nil }
   /// Returns the free disk space in bytes that a majority of the nodes each have, or nil if it is unknown.
   package var freeBytes: @Sendable () -> UInt64? = { nil }
-  /// Returns the most disk space that a node in this process reserves for its compressed pages, without blocking.
+  /// Returns the disk space that a node reserves for its compressed pages, without blocking.
   ///
-  /// Such a page takes its full size again when it is changed. `freeBytes` has already subtracted the reserve, but a
-  /// caller that measures a disk's free space itself must subtract it.
+  /// The result is the largest reserve among the nodes in this process. The reserve is needed because a compressed page
+  /// takes its full size again when it is changed. `freeBytes` has already subtracted the reserve, but a caller that
+  /// measures a disk's free space itself must subtract it.
   package var reservedBytes: @Sendable () -> UInt64 = { 0 }
   /// The read timeout in nanoseconds for a storage backend that can stall longer than a disk, or nil for the default.
   package var readTimeout: UInt64?
@@ -60,7 +61,9 @@ public struct VolumeAccess: Sendable {
   let peers = PeerNumbers()
   /// The nodes for which a recovery in this process was last seen waiting.
   let recoveryWait = Guarded((nodes: [NodeID](), at: Instant.zero))
-  /// The nodes for which a recovery is waiting; the list stays valid for 10 s, to cover the pause between attempts.
+  /// The nodes for which a recovery was waiting within the last 10 s, or nil if there are none.
+  ///
+  /// The 10 s cover the pause between two attempts at recovery.
   package var awaitedNodes: [NodeID]? {
     let (nodes, at) = recoveryWait.withLock { $0 }
     return nodes.isEmpty || SystemClock.now > at.advanced(byMilliseconds: 10_000) ? nil : nodes
@@ -71,7 +74,7 @@ public struct VolumeAccess: Sendable {
 
   /// Creates the access to a volume's storage nodes.
   ///
-  /// All users of one transport must use copies of the same value, because it allocates their peer IDs.
+  /// All users of one transport must use copies of the same `VolumeAccess` value, because it allocates their peer IDs.
   public init(
     volume: VolumeID, topology: [NodePlacement], transport: any Transport, metadataStore: any MetadataStore,
     limits: NodeLimits

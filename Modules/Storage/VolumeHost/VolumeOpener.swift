@@ -36,7 +36,8 @@ struct VolumeOpener: Sendable {
       volume: access.volume, epoch: .zero, pageSize: pageSize, extentPages: options.extentPages,
       groupPages: groupPages, policy: options.policy.name, allocationLimit: options.allocationLimit)
     metadata.isBeingCreated = true
-    // Storage nodes on other machines may run an earlier release, so their transport supplies the format level instead.
+    // A new volume gets this release's highest format level, unless the transport knows the cluster's level. Such a
+    // transport reaches storage nodes on other machines, which may run an earlier release.
     if !(access.transport is any FormatLevelSource) { metadata.formatLevel = FormatLevel.supported }
     let epoch: VolumeEpoch
     let first: GroupConfiguration
@@ -58,7 +59,8 @@ struct VolumeOpener: Sendable {
         volume: access.volume, epoch: epoch, instance: .instance(epoch.value), groups: [first], opening: opening,
         now: SystemClock.now)
     }
-    // This must precede the first record, so that a volume with data is always recovered and never created again.
+    // The creation is marked as finished before the first record is written, so that a volume with data is always
+    // recovered and never created again.
     do { try access.metadataStore.finishCreation(at: opened.epoch) } catch { throw notCreated(error) }
     metadata.isBeingCreated = false
     metadata.epoch = opened.epoch
@@ -150,7 +152,8 @@ struct VolumeOpener: Sendable {
     // A secondary Region stores the primary's records with their original LSNs, so its recovery must not void the LSNs
     // that are still to come. Only the volume's pages say whether it is such a secondary, and reading them needs a
     // recovery. In a global database, the first recovery therefore voids nothing, and is repeated if the pages then
-    // show that LSNs must be voided.
+    // show that LSNs must be voided. The exception is `voidsAll`, which requests an ordinary recovery. `voided` is the
+    // number of LSNs to void, or nil for the LAL.
     var (voided, former): (UInt64?, Volume?) = (options.gate?.voidsAll == false ? 0 : nil, former)
     while true {
       guard let volume = try open(voiding: voided, succeeding: former, lost: lost) else {

@@ -6,9 +6,10 @@ import BorealisVolume
 import BorealisWire
 import Synchronization
 
-/// Runs the state machine that creates or recovers a volume until it ends, blocking the calling thread.
+/// Drives the state machine that creates or recovers a volume, and blocks the calling thread until it has a result.
 ///
-/// It fails before the timeout if nodes keep reporting full or failed disks, because that requires an operator.
+/// It fails before the timeout if nodes keep reporting full or failed disks, because such a problem lasts until an
+/// operator resolves it.
 final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageReceiver {
   private let machine: Mutex<Machine>
   private let transport: any Transport

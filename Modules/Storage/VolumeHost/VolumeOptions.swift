@@ -30,9 +30,10 @@ public struct VolumeOptions: Sendable {
   ///
   /// The cache is kept until the closed volume is passed to `Volume.open` as `succeeding`, or is deallocated.
   public var cacheSurvives = false
-  /// The settings for automatically replacing members and for removing and restoring zones, or nil to disable this.
+  /// The settings for automatic repair, or nil to disable it.
   ///
-  /// The writer makes these decisions while it is open, and reports each one through `Volume.onEvent`.
+  /// The writer replaces failed members, removes a lost zone from the protection groups, and restores the zone when it
+  /// returns. It reports each decision through `Volume.onEvent`.
   public var repair: RepairPlanner.Settings? = RepairPlanner.Settings()
   /// Applies the rules of a global database, such as the RPO; if it is nil, opening a secondary Region's volume fails.
   package var gate: CommitGate?

@@ -62,6 +62,7 @@ public final class VolumeReaderHost: MessageReceiver {
     try self.init(
       rawOn: access, following: epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds,
       isWanted: isWanted)
+    // This object holds the header page that names the volume's origin. Without that page, nothing is inherited.
     guard try pagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
     inheritedSlot.set(
       try InheritedPageReader.find(on: access) { page, buffer throws(VolumeError) in
@@ -95,7 +96,8 @@ public final class VolumeReaderHost: MessageReceiver {
     step { reader, effects in reader.start(now: SystemClock.now, into: &effects) }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     while !reader.withLock({ $0.isAttached }) {
-      // Fail immediately, because the calling thread may also be responsible for replacing the stopped writer.
+      // Do not wait for the timeout. The calling thread may be the one that must start the next writer, so waiting
+      // would delay the failover.
       if hasWriterEnded {
         close()
         throw VolumeError(.unavailable, operation: "attach", detail: "the writer has stopped")
@@ -122,7 +124,8 @@ public final class VolumeReaderHost: MessageReceiver {
   /// Whether `close` was called.
   package var hasEnded: Bool { isClosed.load(ordering: .acquiring) }
 
-  /// Sets a handler that is called before a blocking read throws an error, if the reader is fenced or closed.
+  /// Sets a handler that is called before a blocking read or `pagesInUse` throws an error, if the reader is fenced or
+  /// closed.
   ///
   /// A file system can use it to stop its client processes before they see what looks like a disk failure.
   package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.current = body }
@@ -198,9 +201,10 @@ public final class VolumeReaderHost: MessageReceiver {
   private func isSame(_ lsn: LSN, at readPoint: LSN?) -> Bool { readPoint.map { lsn > .zero && lsn <= $0 } ?? true }
   /// Reads a page at a read point, when neither cache could supply that version.
   ///
-  /// Most pages have not changed since the read point, so the latest version is tried first, because reading it fills
-  /// the main cache and triggers read-ahead. That attempt is skipped if `isNewer` is set, which means that the version
-  /// in the main cache is newer than the read point.
+  /// During a scan of old versions, `readRun` supplies the page. Otherwise the latest version is tried first: most
+  /// pages have not changed since the read point, and reading the latest version also fills the main cache and triggers
+  /// read-ahead. That attempt is skipped if `isNewer` is set, which means that the version in the main cache is newer
+  /// than the read point.
   private func read(_ page: PageID, at readPoint: LSN, isNewer: Bool) throws(VolumeError) -> PageImage {
     if let image = readRun(from: page, at: readPoint) { return image }
     if !isNewer, reader.withLock({ $0.isAttached && readPoint <= $0.appliedVDL }) {
@@ -259,8 +263,8 @@ public final class VolumeReaderHost: MessageReceiver {
   }
   /// Opens a read point at the applied VDL, which must be passed to `closeReadPoint` exactly once.
   ///
-  /// If the reader is attaching again, the call waits for that, because storage may no longer retain the page versions
-  /// at its previous applied VDL.
+  /// If the reader is attaching again, the call waits up to five seconds for that, because storage may no longer retain
+  /// the page versions at the reader's previous applied VDL.
   public func openReadPoint() -> LSN {
     waitUntilAttached()
     return reader.withLock { $0.openReadPoint() }
@@ -291,10 +295,12 @@ public final class VolumeReaderHost: MessageReceiver {
   package func trackChanges() { reader.withLock { $0.trackChanges() } }
   /// Forgets the changes at or below the lowest open read point.
   package func forgetChanges() { reader.withLock { $0.forgetChanges() } }
-  /// Returns at least the pages that were changed after an open read point, except for those of discarded objects.
+  /// Returns the pages that were changed after an open read point.
   ///
-  /// The result is nil if the stream has had a gap since then, or if the volume has stopped inheriting pages, or if a
-  /// read fails. The call blocks.
+  /// The list may include unchanged pages, and may omit the pages of an object that was discarded as a whole.
+  ///
+  /// The result is nil if the stream has had a gap since the read point, if the volume has stopped inheriting pages
+  /// since the read point, or if a read fails. The call blocks.
   package func pagesChanged(after readPoint: LSN) -> [PageID]? {
     guard let changed = reader.withLock({ $0.pagesChanged(after: readPoint) }) else { return nil }
     guard let base = inheritedSlot.active(at: readPoint) else { return changed }
@@ -318,7 +324,9 @@ public final class VolumeReaderHost: MessageReceiver {
     } catch { return nil }
   }
 
-  /// The lowest open read point, which holds back garbage collection, or the applied VDL if none is open.
+  /// The lowest open read point that has not expired, or the applied VDL if there is none.
+  ///
+  /// It holds back garbage collection.
   public var lowestReadPoint: LSN { reader.withLock { $0.lowestReadPoint } }
 
   /// Returns the first range of whole extents of `object`, from page `index`, that may hold data, or nil if there is

@@ -56,14 +56,14 @@ extension VolumeWriterHost {
   }
   /// Discards all pages of an object, including the inherited ones.
   func discard(_ object: ObjectID, as base: InheritedPageReader) throws(VolumeError) -> LSN? {
-    // Discard the stored pages before marking the object's pages as owned. Owned pages are read from the nodes, which
-    // still hold outdated pages after a backtrack. In the opposite order, a crash between the two steps would make
-    // those outdated pages visible.
+    // Discard the stored pages before marking the object's pages as owned. Owned pages are read from the nodes, and
+    // after a backtrack the nodes still hold the pages from before it. In the opposite order, a crash between the two
+    // steps would make those outdated pages visible.
     _ = try discardRaw(object)
     let lsn = try commitLocked(of: base) { transaction throws(VolumeError) in
       try base.inheritance.ownAll(of: object, into: &transaction, readHead)
     }
-    // The background copy may have written pages in the meantime.
+    // Discard again, because the background copy may have written pages of the object between the two steps above.
     return try discardRaw(object) ?? lsn
   }
   private func commitLocked(of base: InheritedPageReader, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void)
@@ -111,6 +111,7 @@ extension VolumeWriterHost {
     let lsn = try commitLocked(of: base) { base.inheritance.end(into: &$0) }
     base.end(at: lsn)
     try waitUntilStored(lsn)
+    // This range of objects holds the ownership bits, which are no longer needed.
     for object in objects where object > Inheritance.firstReserved && object < MirrorMark.page.object {
       _ = try discardRaw(object)
     }

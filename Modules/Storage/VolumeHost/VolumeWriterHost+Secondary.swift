@@ -6,8 +6,10 @@ import BorealisSystem
 import BorealisVolume
 
 // Operations on the volume of a secondary Region. Such a volume normally *mirrors* the primary's log: it stores the
-// primary's records with their original LSNs, and can write its own only in LSN gaps. Its recovery must leave the
-// primary's LSNs usable, so a page of the volume, the `MirrorMark`, says how many LSNs to void. All methods block.
+// primary's records with their original LSNs, and can write its own only in LSN gaps. An ordinary recovery voids all
+// LSNs up to VDL + LAL, which would include those of records that the primary has yet to send. A page of the volume,
+// the `MirrorMark`, therefore tells recovery to void fewer. `gate` is set only if a Region has opened the volume. All
+// methods block.
 extension VolumeWriterHost {
   private func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
     try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
@@ -52,7 +54,8 @@ extension VolumeWriterHost {
     do throws(VolumeError) { return try waitUntilStored(try write { $0.write(page, at: 0, bytes) }) } catch {
       guard isMirroring else { throw error }
     }
-    // The page may already have these bytes: a call that times out leaves its write queued for the next LSN gap.
+    // The volume is mirroring, so the write must wait for an LSN gap. That is unnecessary if the page already has these
+    // bytes, which happens when the write of an earlier call was performed after that call had timed out.
     guard !(try ownPage(page).starts(with: bytes)) else {
       return try waitUntilStored(driver.withWriter { $0.lastRecord })
     }

@@ -35,6 +35,8 @@ public final class VolumeWriterHost: MessageReceiver {
   let gate: CommitGate?
   let gapWrite: PendingGapWrite = PendingGapWrite()
 
+  /// Starts a writer on a volume that has just been created or recovered.
+  ///
   /// - Parameter former: A previous writer, which is fenced and whose cache is reused.
   init(
     metadata: VolumeMetadata, opened: OpenedVolume, configuration: VolumeWriterConfiguration, instance: PeerID,
@@ -99,6 +101,7 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Applies a mini-transaction like the blocking `commit`, but suspends under back-pressure.
   public func commit(_ transaction: MiniTransaction) async throws(VolumeError) -> LSN {
+    // On a volume that inherits pages, a commit can block to fetch a page from the backup, so it runs on a thread.
     if inheritedSlot.active() != nil {
       return try await onThread(throwing: { [self] () throws(VolumeError) in try commit(transaction, isAwaited: true) })
     }
@@ -112,9 +115,9 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Applies a mini-transaction without waiting under back-pressure.
   ///
-  /// It behaves like `commit` if `isAwaited` is true, and like `commitLater` otherwise. On a clone or restored volume,
-  /// the call can still block: if the mini-transaction changes only part of an inherited page, that page is first
-  /// fetched from the backup.
+  /// It behaves like `commit` if `isAwaited` is true, and like `commitLater` otherwise. On a volume that inherits
+  /// pages, the call can still block: if the mini-transaction changes only part of an inherited page, that page is
+  /// first fetched from the backup.
   ///
   /// - Throws: The same errors as `commit`, or `.wouldBlock`, in which case nothing was applied and `waitForRoom` waits
   ///   until a retry can succeed.
@@ -127,8 +130,9 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Discards all pages of an object.
   ///
-  /// The pages then read as zeros, and their space is reused once no read point needs them. Each extent is a separate
-  /// mini-transaction, so a crash may leave some extents in place. The call blocks until all but the last are durable.
+  /// The pages then read as zeros, and their space is reused once no read point needs them. Each extent is discarded in
+  /// a separate mini-transaction, so a crash may leave some extents in place. The call blocks until all of these
+  /// mini-transactions except the last are durable.
   ///
   /// - Returns: The LSN of the last consistency point, or nil if the object has no pages.
   /// - Throws: The same errors as `commit`.
@@ -137,6 +141,7 @@ public final class VolumeWriterHost: MessageReceiver {
     if let base = inheritedSlot.active() { return try discard(object, as: base) }
     return try discardRaw(object)
   }
+  /// Discards an object's extents on the storage nodes like `discard`, but leaves its inherited pages unaffected.
   package func discardRaw(_ object: ObjectID, within pages: Range<UInt64> = 0..<UInt64.max) throws(VolumeError) -> LSN?
   {
     var last: LSN?
@@ -220,6 +225,7 @@ public final class VolumeWriterHost: MessageReceiver {
     _ page: PageID, atOrAfter readPoint: LSN, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
     if let base = inheritedSlot.active(at: readPoint) {
+      // The read also needs the bitmap page that records whether `page` is inherited, and must not wait for it either.
       let needed = [page, base.inheritance.bit(of: page).map]
       let isOutOfReach = driver.withWriter { writer in needed.contains { writer.isHeadOutOfReach($0) } }
       return try read(page, at: isOutOfReach ? readPoint : nil, into: buffer)
@@ -240,7 +246,7 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Calls `body` with a read point at the current volume durable LSN.
   ///
   /// The read point is valid until `body` returns or until later records amount to half of a storage node's log
-  /// capacity (`logLimit`). After that, reads fail with `.readPointTooOld`.
+  /// capacity (`logLimit`). In the second case, it has *expired*, and reads can fail with `.readPointTooOld`.
   public func withReadPoint<T, E: Error>(_ body: (LSN) throws(E) -> T) throws(E) -> T {
     let point = openReadPoint()
     defer { closeReadPoint(point) }
@@ -259,6 +265,8 @@ public final class VolumeWriterHost: MessageReceiver {
   /// none.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     let own = rawPagesInUse(of: object, from: index)
+    // Even after all inherited pages have been copied, an older read point still reads them from the backup. They are
+    // therefore included as long as they are inherited at the PGMRPL.
     guard let base = inheritedSlot.active(at: inheritedSlot.any.map { _ in driver.withWriter { $0.minReadPoint } })
     else { return own }
     return try base.pagesInUse(of: object, from: index, own: own)
@@ -276,7 +284,10 @@ public final class VolumeWriterHost: MessageReceiver {
   ///
   /// The writer keeps batches for this method only after it has been called once.
   package func takeDurableBatches() -> [RecordBatch] { driver.withWriter { $0.takeDurableBatches() } }
-  /// Makes the nodes retain the records above `lsn` unless that would block commits, or releases them if `lsn` is nil.
+  /// Makes the nodes retain the records above `lsn` for the archiver, or releases them if `lsn` is nil.
+  ///
+  /// Commits take priority, so the records are also released when too much further log has been written, or when a node
+  /// reports a full or failed disk.
   package func holdLog(after lsn: LSN?) { driver.withWriter { $0.holdLog(after: lsn) } }
 
   // MARK: Operating
@@ -338,7 +349,8 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Sets a non-blocking handler that is called when this writer is fenced, before its waiting commits fail.
   ///
-  /// A file system can use it to stop its client processes before they see what looks like a disk failure.
+  /// A file system can use it to stop its client processes before they get I/O errors from those commits, which would
+  /// look like a disk failure.
   package func whenLost(_ body: @escaping @Sendable () -> Void) { driver.whenLost(body) }
 
   /// Closes the volume.

@@ -86,7 +86,8 @@ final class WriterDriver: MessageReceiver {
   private func surrenderCache(to successor: VolumeEpoch) -> SurvivingCache {
     var effects = VolumeEffects()
     let cache = writer.withLock { $0.surrenderCache(to: successor, into: &effects) }
-    // If the driver is closed, all waiters have already failed, and fencing it is no event to report.
+    // The effects fail the waiters and report the fencing. A closed driver has no waiters left, and its fencing is
+    // expected.
     if !isClosed.load(ordering: .acquiring) { perform(effects) }
     return cache
   }
@@ -99,8 +100,10 @@ final class WriterDriver: MessageReceiver {
 
   /// The timestamp for a commit, in nanoseconds since 1970, or 0 if the backup must not offer it as a restore point.
   ///
-  /// Read it under the writer's lock, so that timestamps rise with LSNs. The backup takes a decreasing timestamp to
-  /// mean that the clock was set back.
+  /// It is 0 while a secondary Region has applied only part of a change from the primary.
+  ///
+  /// Read this property under the writer's lock, so that timestamps rise with LSNs. The backup takes a decreasing
+  /// timestamp to mean that the clock was set back.
   var timestamp: UInt64 { gate?.hidesCommits == true ? 0 : SystemClock.wallClock }
 
   func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
@@ -142,6 +145,8 @@ final class WriterDriver: MessageReceiver {
     return image.lsn
   }
   /// Reads the latest version of a page, or the one at `readPoint` if the latest is neither cached nor durable.
+  ///
+  /// Storage nodes serve only durable versions, so reading the latest one would have to wait in that case.
   func read(_ page: PageID, atOrAfter readPoint: LSN, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError)
     -> LSN
   {
@@ -243,6 +248,7 @@ final class WriterDriver: MessageReceiver {
       writer.keepLostZones(zonesAreMachines)
       writer.tick(now: SystemClock.now, into: &effects)
     }
+    // The VDL of a fenced writer never advances, so `.max` is reported to release all observers that wait for it.
     let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }
     // A commit that backpressure has blocked may begin to wait just after `wakeAll` was called, and so miss that call.
     // Every tick therefore lets all blocked commits retry.

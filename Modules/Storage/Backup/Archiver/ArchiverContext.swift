@@ -17,7 +17,7 @@ struct ArchiverContext: Sendable {
   let status: Guarded<BackupStatus>
   /// The time until which the last verification of the backup counts as recent.
   ///
-  /// After that time, the status shows no restorable window.
+  /// After that time, the status shows no restorable window, because objects may have been lost unnoticed.
   let verifiedUntil: Guarded<Instant> = Guarded(.zero)
 
   /// Whether new log files and base backups are compressed.
@@ -59,7 +59,9 @@ struct ArchiverContext: Sendable {
     })
     return LivePages(volume: volume, objects: volume.objects, reader: reader)
   }
-  /// Reads the volume's record of its history and runs, or returns one for a new history if there is none.
+  /// Reads the volume's record of its backup history and archiver runs.
+  ///
+  /// If the record is missing or cannot be decoded, the result describes a new history.
   func readLineage() async throws(BackupError) -> VolumeLineage {
     let (volume, new) = (volume, VolumeLineage(history: .random(in: 1...UInt64.max)))
     guard volume.rawPagesInUse(of: VolumeLineage.page.object, from: 0) != nil else { return new }
@@ -82,8 +84,9 @@ struct ArchiverContext: Sendable {
   }
   /// Commits the volume's record of its backup history and archiver runs.
   ///
-  /// The current time is appended, so that the commit produces a log record even if `lineage` is unchanged.
-  /// `BaseBackupWriter` relies on that when it needs a new log file.
+  /// The current time is appended, so that the commit produces a log record even if `lineage` is unchanged. A base
+  /// backup needs a log file that contains its first LSN. If the latest log file is lost or has expired,
+  /// `BaseBackupWriter` calls this method only to make a commit that goes into a new one.
   func write(_ lineage: VolumeLineage) async throws(BackupError) {
     let bytes = lineage.encoded + withUnsafeBytes(of: SystemClock.wallClock.littleEndian) { Array($0) }
     try await onThread(throwing: { [volume] () throws(BackupError) in

@@ -8,6 +8,10 @@ import BorealisVolumeHost
 /// A job is one of the archiver's long-running tasks. It has a problem from a failed attempt until its next successful
 /// one. The status shows the oldest problem.
 final class ArchiverJobs {
+  /// The archiver's jobs.
+  ///
+  /// In the order of the cases, they archive the log, write base backups, delete expired objects, verify the backup,
+  /// run `watchCalls`, copy inherited pages into the volume, and maintain the backup's copy of a clone's source.
   enum Job { case log, base, maintenance, verify, watch, copy, source }
   /// The time in nanoseconds for which a problem must persist before it is reported and waiting callers fail.
   static let stallTimeout: UInt64 = 5_000_000_000
@@ -53,10 +57,11 @@ final class ArchiverJobs {
         setProblem(error.description, of: job, isReported: !hasEnded)
         if hasEnded { throw error }
         if error.sinkError?.code == .full { onFullSink() }
-        // Base backups back off longer, because each attempt may read the whole volume. A waiting caller can end the
-        // backoff early with `wake`, so an additional sleep of 100 ms, which `wake` cannot end, limits the retry rate.
+        // A caller that waits for the job can end the second sleep with `wake`. The first sleep limits the retry rate
+        // in that case.
         try? await Task.sleep(for: .milliseconds(100))
         await sleep(job, for: pause)
+        // Base backups back off longer, because each attempt may read the whole volume.
         pause = min(pause * 2, .seconds(job == .base ? 1800 : 10))
       }
     }
@@ -100,7 +105,10 @@ final class ArchiverJobs {
     owner?.assertIsolated()
     timers[job]?.cancel()
   }
-  /// Sleeps briefly for a caller that has waited since `begin`, and throws if one of `jobs` keeps failing.
+  /// Sleeps for 1 ms in the polling loop of a caller that has waited for `jobs` since `begin`.
+  ///
+  /// It throws if one of those jobs has had a problem for more than `stallTimeout` of that wait, if the archiver has
+  /// stopped, or if the task is cancelled.
   func pause(since begin: Instant, for jobs: [Job]) async throws(BackupError) {
     for problem in jobs.compactMap({ problems[$0] })
     where SystemClock.now.nanoseconds(since: max(begin, problem.since)) > Self.stallTimeout {

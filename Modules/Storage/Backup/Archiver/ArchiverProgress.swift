@@ -8,13 +8,17 @@ struct ArchiverRun: Sendable {
   let history: BackupHistory
   let lineage: VolumeLineage
   let number: UInt32
-  /// The last position that is in the sink.
+  /// The position up to which the log is in the sink.
+  ///
+  /// If the run does not continue an archived log, this starts at the VDL, with the run number 0.
   var archived: ArchivePosition
   /// The end of the history when the run began.
   let former: ArchivePosition?
-  /// Whether the run continues a history that had a base backup, so that a missing base backup means damage.
+  /// Whether the run continues, without a gap, a history that had a base backup.
+  ///
+  /// If so, the absence of a base backup means that the history is damaged.
   let isResumed: Bool
-  /// A time such that every commit acknowledged up to it is archived.
+  /// A time, in nanoseconds since 1970, such that every commit acknowledged up to it is archived.
   var completeAt: UInt64 = 0
   /// The end of the history; after a backup gap, it stays at `former` until this run has stored a log file.
   var head: ArchivePosition? { archived.run == 0 ? former : archived }
@@ -30,7 +34,7 @@ final class ArchiverProgress {
   private(set) var run: ArchiverRun?
   /// The highest LSN that a caller is waiting to have archived.
   private(set) var wanted: LSN = .zero
-  /// The run that must end without storing its last log file, because the sink is full.
+  /// The number of the run that must end without storing its pending log file, because the sink is full.
   private(set) var abandonedRun: UInt32?
   /// The name prefix of the parts of the base backup in progress, which garbage collection must not delete.
   private(set) var baseInProgress: String?
@@ -44,7 +48,8 @@ final class ArchiverProgress {
     run = new
   }
   func endRun() { run = nil }
-  /// Records that a log file is durable in the sink, and lets the storage nodes discard its records.
+  /// Records that a log file is durable in the sink, and lets the storage nodes discard the records that the file
+  /// holds.
   func didStore(_ layer: LogLayer) {
     ensure(layer.after == run?.archived, "storage nodes would discard log that is not in the backup")
     ensure(layer.through.run == run?.number, "a log file of another archiver run would count as archived")

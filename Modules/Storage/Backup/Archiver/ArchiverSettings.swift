@@ -27,13 +27,17 @@ package struct ArchiverSettings: Sendable {
   package var callTimeout = Duration.seconds(30)
   /// The time between two backup checkpoints (`ArchiveCheckpoint`) of a running cluster.
   package var checkpointInterval = Duration.seconds(300)
-  /// The time between verifications, each followed by garbage collection, and the minimum time between base backups.
+  /// The intervals of the backup's periodic maintenance.
+  ///
+  /// Every `collectionInterval`, the backup is verified and its garbage is collected. `baseInterval` is the time that
+  /// must pass after a base backup before the log's growth can trigger the next one.
   package var (collectionInterval, baseInterval) = (Duration.seconds(60), Duration.seconds(600))
   /// The size in bytes up to which the log's growth does not trigger a base backup, however small the volume is.
   package var logBytesMin: UInt64 = 256 << 20
-  /// The maximum size of the log from which a base backup is built without reading the volume.
+  /// The maximum total size of the log files that are merged with the previous base backup to build a new one.
   ///
-  /// The size is limited because the page indexes of all those log files are held in memory during the build.
+  /// With more log, the pages are read from the volume instead. The size is limited because the page indexes of all
+  /// those log files are held in memory during the build.
   package var mergedLogBytesMax = SystemInfo.memoryBytes / 2
   /// Whether a clone's backup includes a copy of the cloned state, if that state is in another destination.
   package var copiesSource = false

@@ -22,6 +22,8 @@ final class BackupMaintenance {
   private var layerSizes: [String: Int] = [:]
   private var isSinkFull: Bool = false
   /// The earliest time at which the volume may be read again to estimate the size of a base backup.
+  ///
+  /// The wait lasts 20 times as long as the last estimate took, which limits the load on the volume.
   private var nextSizing: ContinuousClock.Instant = .now
 
   init(
@@ -37,7 +39,9 @@ final class BackupMaintenance {
   /// Records the size of a log file before compression, which determines whether it is small enough to be joined.
   func recordUncompressedSize(_ size: Int, of layer: LogLayer) { layerSizes[layer.name] = size }
 
-  /// Writes checkpoints, deletes expired objects and joins small log files after each periodic verification.
+  /// Writes backup checkpoints, deletes expired objects and joins small log files.
+  ///
+  /// Each round uses the list of objects from the latest verification, which is the periodic check of the backup.
   func runJob() async throws(BackupError) {
     while !Task.isCancelled {
       guard let found = verification.recentListing else {
@@ -66,6 +70,7 @@ final class BackupMaintenance {
     // announcements would accumulate if collections began while nothing can be deleted.
     if let undeleted { try await run.history.delete(undeleted) }
     undeleted = nil
+    // The restorable window is shortened if its objects exceed this many bytes.
     let budget = isFull ? 0 : settings.place.sink.capacity.map { $0 / 2 } ?? .max
     var map = try await collector(of: run).collect(
       upTo: head, keeping: .window(since: context.retentionStart, budget: budget), from: found)
@@ -145,8 +150,9 @@ final class BackupMaintenance {
   /// continue.
   ///
   /// Older base backups are deleted first, then the log since the newest base backup, and then that base backup.
-  /// Nothing is deleted if a new base backup would still not fit. On a disk that other files can fill, the newest base
-  /// backup is always kept, because the freed space might be taken before a new one is complete.
+  /// Nothing is deleted if a new base backup would still not fit. If the sink has no capacity of its own, the newest
+  /// base backup is always kept, because other files on its disk might take the freed space before a new base backup is
+  /// complete.
   private func startOverIfStuck(_ stuck: ArchiverRun) async throws(BackupError) {
     guard progress.baseInProgress == nil, ContinuousClock.now >= nextSizing else { return }
     var available = await settings.place.freeBytes()
@@ -167,9 +173,9 @@ final class BackupMaintenance {
     let choices: [ArchiveCollection.Kept] = [.window(since: 0, budget: 0), .newestBase, .nothing]
     for kept in choices.dropLast(space.usableBytes == nil ? 1 : 0) {
       guard free + Int64(try await collector.freedBytes(upTo: head, keeping: kept)) >= needed else { continue }
-      // The deletion can remove the end of the archived log, which the current run would continue, so `abandon` begins
-      // a new run. That call precedes the deletion, because a new run needs that end to verify that the history belongs
-      // to this volume.
+      // The deletion can remove the last log files, and the current run cannot continue after such a gap. `abandon`
+      // therefore begins a new run. It is called before the deletion, because a new run uses the end of the archived
+      // log to verify that the history belongs to this volume.
       try await progress.abandon(stuck)
       ensure(progress.run?.number != stuck.number, "the log that the archiver continues would be deleted")
       context.status.withLock { ($0.earliest, $0.latest) = (nil, nil) }

@@ -24,9 +24,9 @@ final class BackupSpace {
   /// Whether space is so low that a new base backup is needed, after which the older log files can be deleted.
   var isLow: Bool {
     guard let capacity = settings.place.sink.capacity else {
-      // A new base backup needs at most `baseBytes + logBytes`. It is due when less than three times that is free,
-      // which leaves a margin for the log that is archived meanwhile. It is not due if it is unlikely to fit, or if
-      // there is little log to delete.
+      // A new base backup needs at most `baseBytes + logBytes`. The base backup is due when the free space is less than
+      // three times that sum, which leaves a margin for the log that is archived meanwhile. It is not due if the free
+      // space does not exceed even the size of the last base backup, or if there is little log to delete.
       guard let freeBytes, freeBytes > baseBytes, logBytes > max(baseBytes / 2, 1 << 20) else { return false }
       return freeBytes < 3 * (baseBytes + logBytes)
     }

@@ -8,15 +8,16 @@ import BorealisVolumeHost
 /// Knows what a backup can restore and which of its objects are damaged.
 ///
 /// A verification lists the destination and passes the listing to an `ArchiveVerifier`. Only a verification makes the
-/// backup count as restorable. The archiver's other jobs report here what they write, delete and find damaged.
-/// A periodic verification also checks the snapshots, the holds and the origin, and then starts `BackupMaintenance`.
+/// backup count as restorable. The archiver's other jobs report here what they write, delete and find damaged. A
+/// periodic verification also checks the snapshots, the holds and the origin, and then starts `BackupMaintenance`,
+/// which performs a backup collection.
 final class BackupVerification {
   /// What a periodic verification has read, which the collection that follows it reuses.
   struct Listing: Sendable {
     let run: ArchiverRun
     let objects: ArchiveMap
     let unusable: Set<String>
-    /// The prefixes of the base backups that were being written during the listing.
+    /// The object name prefixes of the base backups that were being written during the listing.
     let basesInProgress: [String]
     /// The snapshots and holds, or nil if one of them cannot be read.
     let pins: [(name: String, pin: ArchivePin)]?
@@ -34,7 +35,7 @@ final class BackupVerification {
   private var damagedPins: [String] = []
   /// The sink's warnings that have already been reported.
   private var warnings: Set<String> = []
-  /// What is wrong with the backups from which the volume inherits pages, or nil if nothing is.
+  /// The problem with the backups from which the volume inherits pages, or nil if there is none.
   private var sourceProblem: String?
   /// The number of objects at the last verification.
   private var objectCount: Int = 0
@@ -59,7 +60,7 @@ final class BackupVerification {
   var isRestorable: Bool { restorableHead != nil }
   /// The time between two periodic verifications, which is at least 3 ms for each object that has to be listed.
   private var verificationInterval: Duration { max(settings.collectionInterval, .milliseconds(3) * objectCount) }
-  /// The time after which a call to the destination counts as hung.
+  /// The time after which a call to the destination counts as hung, including 1 ms for listing each object.
   var callTimeout: Duration { settings.callTimeout + .milliseconds(1) * objectCount }
 
   // MARK: Reports from the other jobs
@@ -125,7 +126,8 @@ final class BackupVerification {
   private func verify(isPeriodic: Bool) async throws(BackupError) -> Bool {
     guard let current = progress.run else { return false }
     let (history, number, begin, time) = (current.history, verifications.wanted, SystemClock.now, SystemClock.wallClock)
-    // A listing that overlaps with deletions may show objects that are gone, so the next collection must not use it.
+    // If `BackupMaintenance` is deleting objects during this listing, the listing may show objects that are gone, so
+    // the next collection must not use it.
     let (baseBefore, wasMaintenanceIdle) = (progress.baseInProgress, recentListing == nil)
     guard try await history.maintainKey() else {
       throw BackupError(
@@ -135,6 +137,7 @@ final class BackupVerification {
     let listed = try await history.listing()
     var objects = ArchiveMap(listed.sizes)
     let basesInProgress = [baseBefore, progress.baseInProgress].compactMap(\.self)
+    // `listed.archived` names the objects in cold storage, such as S3 Glacier, which cannot be read directly.
     let readable = objects.without(listed.archived)
     let announced = Set(try await history.announcedNames(in: readable))
     for (name, list) in try await history.baseLists(verifier.unknownBases(in: readable)) {
@@ -153,8 +156,8 @@ final class BackupVerification {
       context.notify(
         .damaged("the entry of backup \(history.identifier) in \(history.place.address) was lost and rewritten"))
     }
-    // Objects that are announced for deletion count as present, because a collection keeps those that a snapshot or
-    // hold turns out to need.
+    // For the check of the pins, objects that are announced for deletion count as present, because a collection keeps
+    // those that a snapshot or hold turns out to need.
     if let pins { reportDamage(of: pins, in: readable.without(unusable), upTo: current.head) }
     for warning in settings.place.sink.warnings where warnings.insert(warning).inserted { context.warn(warning) }
     adopt(report, of: current)
@@ -190,8 +193,9 @@ final class BackupVerification {
   /// Publishes the verified window, reports losses and repairs, and starts a base backup if one is needed.
   private func adopt(_ report: ArchiveVerifier.Report, of current: ArchiverRun) {
     let (wasRestorable, isFirst, address) = (isRestorable, verifiedRun != current.number, settings.place.address)
-    // `archived.run` is 0 until a run that began after a backup gap has stored its first log file. Until then, the head
-    // is the end of the log before the gap, so a plan that restores the head does not restore the latest commits.
+    // A plan names the objects from which the head can be restored. `archived.run` is 0 until a run that began after a
+    // backup gap has stored its first log file. Until then, the head is the end of the log before the gap, so a plan
+    // that restores the head does not restore the latest commits.
     let plan = current.archived.run == 0 ? nil : report.plan
     (restorableHead, isBaseExpired) = (plan.map { _ in current.archived }, plan != nil && report.isBaseExpired)
     (verifiedRun, verifiedBase) = (current.number, plan?.base)
@@ -222,7 +226,8 @@ final class BackupVerification {
       status.gaps = max(0, report.windows.count - (plan == nil ? 0 : 1))
       status.problems = problems.isEmpty ? nil : problems
     }
-    // The base backup job may be in a long backoff, which should end as soon as an outage is over.
+    // Wake the base backup job, which decides whether a base backup is needed. If the previous verification attempt
+    // failed, an outage has just ended, and that job may still be in a long backoff.
     if isFirst || wasRestorable != isRestorable || jobs.problem(of: .verify) != nil { jobs.wake(.base) }
   }
   private func reportDamage(

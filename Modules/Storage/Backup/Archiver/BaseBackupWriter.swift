@@ -58,8 +58,8 @@ final class BaseBackupWriter {
   }
   private func writeBase(in run: ArchiverRun) async throws(BackupError) {
     // A base backup needs the log file that contains its first LSN. The latest log file may be lost or older than the
-    // retention period. In that case, the page that lists the volume's archiver runs (`VolumeLineage`) is rewritten,
-    // only to make a commit that goes into a new log file.
+    // retention period. In that case, a commit is made so that the base backup begins in a new log file. The commit
+    // merely rewrites the page that lists the volume's archiver runs (`VolumeLineage`).
     if verification.isDamaged || verification.isBaseExpired { try await context.write(run.lineage) }
     var base = ArchiveBase(begin: context.volume.vdl, end: .zero, run: run.number, time: SystemClock.wallClock)
     // A second base backup that began at the same LSN would reuse the part names of the first.
@@ -114,7 +114,8 @@ final class BaseBackupWriter {
         context.status.withLock { $0.fullCopyBytes = bytes }
       }
       // The pages were read through a reader, which may lag behind the writer, but pages that the writer had already
-      // freed were skipped. The base backup is therefore consistent only with the log up to the writer's VDL.
+      // freed were skipped. The base backup therefore becomes consistent only when the log has been applied to it up to
+      // the writer's current VDL.
       (base.end, base.time) = (context.volume.vdl, SystemClock.wallClock)
       return list
     } catch {
@@ -196,7 +197,8 @@ extension BackupHistory {
       var isChanged = list.parts.indices.map { $0 == list.parts.count - 1 }
       for layer in plan.steps.map(\.layer) where layer.through.lsn > plan.base.begin {
         guard !Task.isCancelled else { throw BackupError(.cluster, "the base backup was cancelled") }
-        // The base backup already contains the first changes of the log file in which it begins.
+        // If the base backup begins within this log file, it already contains the file's earlier changes. The whole
+        // file is then read, so that those changes can be recognized by their LSNs and ignored.
         let whole = layer.after.lsn < plan.base.begin ? try await wholeLayer(layer.name) : nil
         let index = if let whole { whole.index } else { try await self.index(of: layer.name, size: layer.size) }
         var at = 0

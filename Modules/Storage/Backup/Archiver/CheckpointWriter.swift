@@ -5,7 +5,8 @@ import BorealisVolumeHost
 
 /// Writes the `ArchiveCheckpoint` objects of a history, and deletes those that are superseded.
 ///
-/// A checkpoint lets a restore without a running cluster distinguish an idle period from log that is missing.
+/// A checkpoint records that the archived log was complete at a certain time. A restore that cannot ask a running
+/// cluster can thus tell a period in which the cluster was idle from a period whose log is missing.
 final class CheckpointWriter {
   private let context: ArchiverContext
   private let progress: ArchiverProgress
@@ -40,7 +41,7 @@ final class CheckpointWriter {
       let age = max(new.time, last.time) - min(new.time, last.time)
       guard age >= context.settings.checkpointInterval.nanoseconds else { return }
       // More than one old checkpoint means that an earlier deletion has failed. If the destination still refuses
-      // deletions, this one throws before a new checkpoint is written, so that checkpoints do not accumulate.
+      // deletions, the call below throws before a new checkpoint is written, so that checkpoints do not accumulate.
       if old.count > 1 { try await run.history.delete(old[0].name) }
     }
     try await run.history.write(new.name, ArchiveCheckpoint.contents)

@@ -20,8 +20,10 @@ final class CloneSourceCopier {
   }
   private var settings: ArchiverSettings { context.settings }
 
-  /// Passes the identifier of this volume's backup history to `settings.onPosition` once it is known, and then
-  /// maintains the copy of the source while it is needed.
+  /// Waits until archiving has begun, and then maintains the copy of the source for as long as that copy is needed.
+  ///
+  /// The identifier of the volume's backup history is known after the wait, so this job also passes it to
+  /// `settings.onPosition`, whether or not the volume is a clone.
   func runJob() async {
     guard settings.isOn else { return }
     if let (origin, source) = context.inherited, !origin.address.isEmpty {
@@ -33,6 +35,7 @@ final class CloneSourceCopier {
     }
     guard !Task.isCancelled else { return }
     await context.reportPosition(end: nil)
+    // The object `firstReserved` records a volume's origin, so it has no pages if the volume has never inherited any.
     guard context.volume.rawPagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
     var pause = settings.collectionInterval
     while !Task.isCancelled {
@@ -72,7 +75,8 @@ final class CloneSourceCopier {
       context.status.withLock { $0.dependsOn = nil }
       return true
     }
-    // Objects that are announced for deletion count as present, because a new hold may still keep them.
+    // The volume no longer inherits from another history, but earlier commits in its backup may. Objects that are
+    // announced for deletion count as present here, because a new hold may still keep them.
     let map = ArchiveMap(try await history.sizes())
     guard map.stretches(upTo: map.head).contains(where: { !$0.bases.isEmpty }) else { return true }
     guard let origin = try await history.oldestOrigin(in: map) else {

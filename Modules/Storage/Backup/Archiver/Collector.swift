@@ -26,8 +26,9 @@ struct Collector {
     // snapshots and holds in `recentListing` suffice. The second read must be current, so that it finds every hold that
     // was stored before the announcement.
     var (knownPins, isDeleting) = (recentListing?.pins, false)
-    // An object may be obsolete only because of a newer one that is still in the spool, so the spool is forwarded
-    // first. The exception is a full destination, where the spooled objects need the space that the deletion frees.
+    // An object may be obsolete only because of a newer one that is still in the spool, so the spool's objects are
+    // moved to the destination first. If that fails because the destination is full, the collection continues, because
+    // the spooled objects need the space that the deletion frees.
     do throws(BackupError) { try await history.place.forward() } catch {
       guard error.sinkError?.code == .full else { throw error }
     }
@@ -73,6 +74,8 @@ struct Collector {
         number: number,
         unusable: recentListing.unusable)
     }
+    // The parts of an unfinished base backup must be kept. A base backup can begin or end during the listing, so the
+    // base backup in progress is noted both before and after it.
     let before = progress.baseInProgress
     var all = ArchiveMap(try await history.sizes())
     let bases = [before, progress.baseInProgress].compactMap(\.self)

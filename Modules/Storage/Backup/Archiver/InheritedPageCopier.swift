@@ -6,8 +6,9 @@ import BorealisVolumeHost
 
 /// Copies the pages that a volume inherits from a backup to its storage nodes, which makes the volume independent.
 ///
-/// A restored or backtracked volume starts the copy at once, and a clone only when a user detaches it. Each
-/// mini-transaction copies one portion of the pages and stores a cursor, from which a later writer resumes.
+/// If `VolumeOrigin.isCopied` is set, as after a restore or a backtrack, the copy starts at once. Otherwise the volume
+/// is a clone that waits until a user requests the copy through `detach`. Each mini-transaction copies one portion of
+/// the pages and stores a cursor, from which a later writer resumes.
 final class InheritedPageCopier {
   /// The number of portions, of about 4 MiB each, that may have been copied but not yet archived.
   private static let unarchivedPortionsMax = 8
@@ -53,7 +54,7 @@ final class InheritedPageCopier {
     context.status.withLock { $0.origin = "\(history.place.address), \(point.described)" }
     if !origin.isCopied, try await !onVolume({ [volume] () throws(VolumeError) in try volume.hasBegunCopy(as: reader) })
     {
-      // A clone waits here until it is detached.
+      // A clone waits here until `detach` sets `copiedBytes`.
       while context.status.withLock({ $0.copiedBytes }) == nil {
         guard !Task.isCancelled else { return }
         await jobs.sleep(.copy, for: .seconds(3600))
@@ -88,8 +89,9 @@ final class InheritedPageCopier {
       left -= min(left, UInt64(portion.pages.count))
       jobs.setProblem(nil, of: .copy)
       // The copied pages are logged, and the nodes retain only a limited amount of unarchived log. The copy therefore
-      // waits for the archiver, to avoid a backup gap. It does not wait while archiving fails, because the source
-      // backup may expire meanwhile. The error is ignored here, because the job that archives the log reports it.
+      // waits for the archiver, to avoid a backup gap. It does not wait while archiving fails, because a source backup
+      // that has no hold may expire meanwhile. The error is ignored here, because the job that archives the log reports
+      // it.
       if settings.isOn, let committed { unarchived.append(committed) }
       if unarchived.count > Self.unarchivedPortionsMax {
         try? await progress.waitForLog(upTo: unarchived.removeFirst(), returnsOnProblem: true)
@@ -147,8 +149,9 @@ final class InheritedPageCopier {
     async throws(BackupError) -> Spans
   {
     guard let left = origin.left else { return Spans { page throws(BackupError) in try source.span(from: page) } }
-    // After a backtrack, the only pages that differ are those that the log has changed since the target commit. This
-    // holds only if the volume was not inheriting any pages at that commit.
+    // `origin.left` is set only by a backtrack, and is the volume's position before that backtrack. The pages that
+    // differ are those that the log changed between the target commit and that position. If that log is incomplete, or
+    // the volume was inheriting pages at the target commit, all pages of the source and of the volume are returned.
     if !source.inherits, let steps = try await history.map().steps(backFrom: left, to: origin.commit.lsn) {
       let indexes = try await concurrentMap(steps) { step async throws(BackupError) in
         try await history.index(of: step.layer.name, size: step.layer.size)

@@ -9,10 +9,11 @@ import BorealisWire
 
 /// Runs the continuous backup of one writer.
 ///
-/// It writes the log files that a `LogArchiver` produces, and starts a task for each of the other jobs, which its
-/// components implement. The components are not `Sendable`, and their methods run on the caller's actor, which is
-/// always this one. Code between two suspension points is therefore atomic across all components. An async closure in a
-/// component must have no capture list, because Swift 6.3 runs such a closure outside the actor.
+/// It writes the log files that a `LogArchiver` produces, and starts a task for each of the other jobs, such as base
+/// backups and verification. Those jobs are implemented by *components*, such as `BaseBackupWriter`. The components are
+/// not `Sendable`, and their methods run on the caller's actor, which is always this one. Code between two suspension
+/// points is therefore atomic across all components. An async closure in a component must have no capture list, because
+/// Swift 6.3 runs a closure that has one outside the actor.
 ///
 /// Commits never wait for the backup. The backup objects describe only durable records and never become invalid, so the
 /// archiver of a fenced writer cannot corrupt the backup.
@@ -107,9 +108,14 @@ package actor LogArchiverHost {
     tasks.append(Task { await sourceCopier.runJob() })
     tasks.append(Task { await jobs.run(.copy) { () async throws(BackupError) in try await pageCopier.runJob() } })
   }
-  /// Makes a clone copy its inherited pages, even after a restart, and returns whether it inherits any.
+  /// Makes a clone copy its inherited pages, and returns whether it inherits any.
+  ///
+  /// The copying continues after a restart.
   package func detach() async throws(BackupError) -> Bool { try await pageCopier.detach() }
-  /// Makes the hold on an origin that the volume no longer inherits expire after the retention period.
+  /// Sets the hold on a former origin of the volume to expire after the retention period.
+  ///
+  /// The hold is needed for that long, because earlier commits in the volume's own backup still inherit from the
+  /// origin.
   package func retire(_ origin: VolumeOrigin) async { await pageCopier.retire(origin) }
   /// Passes the history's identifier to `settings.onPosition`, with the volume's last LSN if the writer has stopped.
   package func reportPosition(end: LSN?) async { await context.reportPosition(end: end) }
@@ -130,7 +136,8 @@ package actor LogArchiverHost {
       let end = volume.vdl
       // `warnIfIncomplete` reports a failure to archive the log or to forward the spool.
       _ = await withTimeout(milliseconds: 30_000) { try? await self.waitForLastLog(upTo: end) }
-      // The first base backup of a small volume takes only milliseconds, so it is worth a short wait.
+      // A backup cannot be restored without a base backup. That of a small volume takes only milliseconds, so wait
+      // briefly if one is in progress.
       for _ in 0..<100 where !verification.isRestorable && progress.baseInProgress != nil {
         try? await Task.sleep(for: .milliseconds(5))
       }
@@ -148,7 +155,8 @@ package actor LogArchiverHost {
     for task in tasks { task.cancel() }
     jobs.stop()
     volume.access.transport.unregister(peer)
-    // `holdLog` stays in effect, so that the nodes keep the records that the next writer has to archive.
+    // The `volume.holdLog` request is not withdrawn, so that the nodes keep the records that the next writer has to
+    // archive.
     let ending = tasks
     tasks = []
     // A graceful stop waits for the jobs to end, because the caller may remove the cluster directory next.
@@ -280,6 +288,8 @@ package actor LogArchiverHost {
 
   /// Archives until the task is cancelled, the run is abandoned, the next writer's archiver takes over, or the storage
   /// nodes no longer have the records that are needed.
+  ///
+  /// A run is *abandoned* if it must end without storing its last log file, because the destination is full.
   private func follow(_ machine: inout LogArchiver) async throws(BackupError) {
     var due = SystemClock.now
     while !Task.isCancelled, !machine.isLost, let current = progress.run, current.number != progress.abandonedRun {
