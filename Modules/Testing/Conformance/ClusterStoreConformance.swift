@@ -10,7 +10,7 @@ import Synchronization
 ///
 /// The checks block, and cannot simulate a power loss. They require a healthy store that loses no responses.
 public enum ClusterStoreConformance {
-  /// Opens the same initially empty store on each call, as another host would.
+  /// Returns a new client of the same store on each call; the store must be empty when the check begins.
   public typealias Open = @Sendable () throws -> any ClusterStore
 
   /// One named check.

@@ -73,7 +73,7 @@ private func ask(
 private func answerIsAMember(_ resolver: any EndpointResolver) throws {
   var random = DeterministicGenerator(seed: 1)
   for _ in 0..<500 {
-    // Use a fresh copy each time, because other checks cover a resolver whose list of instances changes.
+    // Each list of members gets a fresh copy of the resolver. Other checks test a list that changes between calls.
     var resolver = resolver
     let members = someMembers(&random)
     let zone = someZone(&random)

@@ -18,6 +18,8 @@ public enum ModelEndpointConformance {
 
     /// Runs the check for each kind of `ModelTask` to which it applies.
     ///
+    /// Check 6 applies to the unsupported tasks, whose batch size is 0, and all other checks to the supported ones.
+    ///
     /// - Throws: A description of the violation.
     public func run(_ endpoint: any ModelEndpoint) async throws(ConformanceFailure) {
       for task in ModelTask.allCases where (endpoint.batchSize(for: task) > 0) != name.hasPrefix("6") {

@@ -10,7 +10,8 @@ public import BorealisStorageBackend
 ///       #expect(try check.run { MyPlace() } == .passed)
 ///     }
 ///
-/// A check opens, closes, crashes and fills the storage, so it takes a storage factory instead of a backend.
+/// A check opens, closes, crashes and fills the storage, so it takes a closure that creates a `StorageBackendPlace`
+/// instead of an open backend.
 public enum StorageBackendConformance {
   /// A fault that some checks need to inject into the storage under test.
   public enum Ability: String, Sendable, Hashable, CaseIterable {

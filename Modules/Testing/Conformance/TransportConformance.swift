@@ -6,12 +6,12 @@ import Synchronization
 
 /// The checks that every `Transport` has to pass.
 ///
-/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
+/// The number in a check's name refers to the contract, the list of requirements in the documentation of `Transport`.
 ///
 ///     @Test(arguments: TransportConformance.checks)
 ///     func conforms(check: TransportConformance.Check) throws { try check.run(myEnd, itsOtherEnd) }
 ///
-/// Messages may be lost, so the checks resend them. The checks block.
+/// Messages may be lost, so the checks resend them. Each check blocks the calling thread.
 public enum TransportConformance {
   /// One named check.
   public struct Check: Sendable, CustomStringConvertible {

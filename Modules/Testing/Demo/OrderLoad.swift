@@ -4,7 +4,7 @@ import Synchronization
 
 /// A workload that places orders through the writer endpoint and checks totals through the reader endpoint.
 ///
-/// It records each acknowledged order and its latency, so that `verify` can detect lost commits.
+/// It counts the acknowledged orders, so that `verify` can detect lost commits. It also records their latencies.
 public final class OrderLoad: Sendable {
   /// The results that the clients have observed.
   public struct Seen: Sendable {
@@ -116,7 +116,8 @@ public final class OrderLoad: Sendable {
           if orders != sold { seen.wrong.append("a reader saw \(orders) orders and \(sold) items sold") }
         }
       } catch {
-        // The instance has stopped, and the next call is routed to another one.
+        // Reads are expected to fail when an instance stops. The endpoint then routes the next read to another
+        // instance.
         try? await Task.sleep(for: .milliseconds(2))
       }
       // The pause leaves CPU time for the rest of the demo, which may have only two cores.

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// I7: write and read quorums of adjacent configurations intersect, and a new member counts only once hydrated.
+/// Checks I7: the quorums of consecutive group configurations intersect, and a new member counts only once hydrated.
 struct QuorumChecker {
   private var known: [GroupConfiguration] = []
   /// All proposed configurations, in the order in which they were first seen.
@@ -16,7 +16,7 @@ struct QuorumChecker {
   mutating func seen(
     _ configuration: GroupConfiguration, tail: LSN, fleet: FleetHistory, _ verdicts: inout ViolationLog
   ) {
-    // Most calls repeat a recent configuration.
+    // A known configuration is not checked again. The search runs backward, because most calls repeat a recent one.
     for other in known.reversed() where other == configuration { return }
     let group = known.filter { $0.group == configuration.group }
     check(configuration, configuration, &verdicts)
@@ -80,8 +80,9 @@ struct QuorumChecker {
 
   /// Checks that when the pending rule takes effect, a write quorum of it holds every record announced as durable.
   ///
-  /// The pending rule normally takes effect at a handover. A member counts only for the records of its current segment,
-  /// and not for those of a segment of the same group that its node dropped earlier.
+  /// The pending rule normally takes effect at a handover, which a `hydrationTarget` of `.max` marks. A member counts
+  /// only for the records of its current segment, and not for those of a segment of the same group that its node
+  /// dropped earlier.
   private func checkHydration(
     from old: GroupConfiguration, to new: GroupConfiguration, tail: LSN, fleet: FleetHistory,
     _ verdicts: inout ViolationLog
@@ -89,8 +90,8 @@ struct QuorumChecker {
     guard let pending = old.pending, old.hydrationTarget < .max,
       new.pending == nil ? new.rule != old.rule || new.members != old.members : new.hydrationTarget == .max
     else { return }
-    // Only a completed change is checked. Its new rule has the members of the pending rule, whereas a rollback keeps
-    // those of the old rule.
+    // A membership change that was rolled back is not checked. After a rollback, `new.rule` has the members of the old
+    // rule instead of those of the pending rule.
     func named(_ rule: QuorumRule, _ c: GroupConfiguration) -> [NodeID] {
       let set = rule.write.joined().reduce(into: MemberSet()) { $0.formUnion($1.members) }
       return c.members.indices.filter { set.contains(MemberSet(member: $0)) }.map { c.members[$0].node }.sorted()

@@ -1,7 +1,9 @@
 import BorealisCore
 import BorealisWire
 
-/// I9: a segment serves a read at P only if PGMRPL <= P and SCL >= tail(g, P), and the page matches the oracle.
+/// I9: a segment of group g serves a read at the read point P only if PGMRPL <= P and SCL >= tail(g, P).
+///
+/// The page that it returns must also match the oracle.
 struct SegmentReadChecker {
   /// A read that an instance asked a node for.
   struct Request {

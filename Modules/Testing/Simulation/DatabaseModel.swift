@@ -2,10 +2,10 @@ import BorealisCore
 
 /// Models the contents of a database after each transaction.
 ///
-/// The database consists of the oracle's pages `0..<size`, which stand for an SQLite file and its attached files. Every
-/// page stores the number of the transaction that last wrote it, its page number and a checksum. Page 0 also stores a
-/// change counter and the size. A snapshot, which here means all pages as of one read point, can therefore be checked
-/// without LSNs: it must be the state after one transaction.
+/// The database consists of the oracle's first `Transaction.size` pages, which stand for an SQLite file and its
+/// attached files. Every page stores the number of the transaction that last wrote it, its page number and a checksum.
+/// Page 0 also stores a change counter and the size. A snapshot, which here means all pages as of one read point, can
+/// therefore be checked without LSNs: it must be the state after one transaction.
 ///
 /// Transactions form a tree, because a fenced writer continues on its own branch until it detects the fencing.
 package final class DatabaseModel {
@@ -98,7 +98,7 @@ package final class DatabaseModel {
   private func plan(_ pages: [Int], on size: Int, size after: Int) -> Plan {
     var writes: [Int] = []
     for page in ([0] + pages).sorted() where page != writes.last { writes.append(page) }
-    // The first transaction must write every page of the database.
+    // The first transaction creates the database, so it writes every page up to the new size.
     if size == 0 { writes = Array(0..<max(after, (writes.last ?? 0) + 1)) }
     return Plan(reads: writes.filter { $0 == 0 || $0 < size }, writes: writes, size: max(after, (writes.last ?? 0) + 1))
   }

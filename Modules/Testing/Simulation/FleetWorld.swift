@@ -35,12 +35,12 @@ final class FleetWorld {
   var isCutOff: [Bool]
   /// The number of messages in a thousand that are lost.
   var loss: UInt64 = 0
-  /// Whether the writer replaces lost nodes; it takes effect with the next writer.
+  /// Whether the writer replaces lost nodes; a change applies only to writers that are opened afterwards.
   var repairs = true
   /// The machines over which the current writer and its successors balance the segments.
   var machines: [StorageMachine] = [] { didSet { writer?.machine.machines = machines } }
   var plantedBug: PlantedBug?
-  /// The nodes that receive at most `slowBytesPerSecond` of the data that they fetch from other nodes.
+  /// The nodes that fetch data from other nodes through one shared link, which carries `slowBytesPerSecond`.
   var slowNodes: [NodeID] = []
   var slowBytesPerSecond: UInt64 = 1
   private var slowLink: [(arrival: Instant, message: Outgoing)] = []
@@ -60,7 +60,7 @@ final class FleetWorld {
     for i in nodes.indices { try startNode(i) }
   }
 
-  /// Starts a node from what its disk holds, in place of its running process.
+  /// Starts a node from the data on its disk; a node that is running is restarted as after a crash.
   func startNode(_ i: Int) throws {
     var configuration = StorageNodeConfiguration()
     (configuration.chunkSize, configuration.logLimit, configuration.openingPause) = (64 << 10, 4 << 20, 0)

@@ -151,7 +151,9 @@ package struct LargeCommitSimulation {
 
   // MARK: Checks
 
-  /// Checks each new prefix as a reader and as a recovering writer, and occasionally fails over to that prefix.
+  /// Checks each new prefix of the mini-transactions as a reader and as a recovering writer.
+  ///
+  /// Occasionally it simulates a failover: the run continues from that prefix, and later mini-transactions are lost.
   private mutating func judge() throws {
     let last = space.pages.lastLSN
     while judged.lastLSN < last {

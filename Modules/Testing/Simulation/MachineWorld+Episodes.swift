@@ -5,7 +5,9 @@ import BorealisLeadership
 struct Episode {
   /// The scenarios.
   ///
-  /// `start` and `storm` must stay first, because `beginEpisode` drops the first two cases to choose among the others.
+  /// `start` is the cluster's startup, `storm` is a series of random faults, `handover` is a planned failover, and
+  /// *control* means a failover controller. `start` and `storm` must stay first, because `beginEpisode` drops the first
+  /// two cases to choose among the others.
   enum Kind: String, CaseIterable, CustomStringConvertible {
     case start, storm
     case writerMachineLost, writerKilled, writerPaused, writerCutOff, writerWithoutNodes
@@ -27,9 +29,9 @@ struct Episode {
   ///
   /// If `until` is nil, the limit applies to the whole episode.
   var limit: (moves: Int, until: Instant?)?
-  /// Whether the writer has to stay open.
+  /// Whether `writer` has to keep its volume open for as long as `limit` applies.
   var keepsWriter = false
-  /// The time within which a new writer must accept connections, in milliseconds, or nil once one does.
+  /// The time within which a new writer must accept connections, in milliseconds, or nil if none is awaited.
   var replacement: UInt64?
   /// The time at which the last fault ended.
   var healedAt: Instant?
@@ -107,9 +109,10 @@ extension MachineWorld {
       "the control of \(machine.name) is cut off from \(isFromAll ? "all hosts" : "the writer")", for: time)
   }
 
-  /// Injects a store fault, and checks that commits are acknowledged while the fault lasts.
+  /// Injects a fault of the cluster store, and checks that commits are acknowledged while the fault lasts.
   ///
-  /// The commits of the fault's last 1.5 s are not checked.
+  /// Commits that begin in the fault's last 1.5 s are not checked, so that every checked commit has that long to
+  /// finish.
   private func injectOnlyStoreFault() {
     let time = expectNoMove() + 2000
     let first = simulation.oracle.transactions.count

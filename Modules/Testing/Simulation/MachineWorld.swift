@@ -24,7 +24,7 @@ final class MachineWorld {
   ///
   /// `Simulation.metadata` holds the store's volume epoch and availability.
   var stored: WriterAssignment?
-  /// The state of the store before each successful compare-and-swap.
+  /// The state of the store before each successful compare-and-swap; a fault can roll the store back to any of them.
   var backups: [(assignment: WriterAssignment?, epoch: VolumeEpoch)] = []
   var isStoreSlow = false
 
@@ -40,7 +40,7 @@ final class MachineWorld {
   var moves = 0
   /// The nanoseconds from each power loss of the writer's machine until another host wrote.
   var failovers: [UInt64] = []
-  /// The epoch with which the volume was opened each time, and when.
+  /// The volume epoch and the time of each opening of the volume.
   var openings: [(epoch: VolumeEpoch, at: Instant)] = []
   /// Whether any writer has opened the volume with version 1, and with version 2, of the message format.
   var versions = (first: false, second: false)
@@ -132,6 +132,8 @@ final class MachineWorld {
   }
 
   /// Replaces the stored assignment if it equals `expected`, and returns whether it did.
+  ///
+  /// `isNew` is false if the swap only restores an assignment that the store has lost.
   func swap(_ expected: WriterAssignment?, for assignment: WriterAssignment, isNew: Bool, why: String) -> Bool {
     guard stored == expected else { return false }
     backups.append((stored, simulation.metadata.epoch))

@@ -87,13 +87,16 @@ package final class Oracle {
     return number
   }
   /// Adds a write that was not yet known when the writer accepted mini-transaction `number`.
+  ///
+  /// When the writer discards pages of an object, the simulator learns which pages only from the records that are sent.
   package func add(_ write: Write, to number: Int) {
     transactions[number].writes.append(write)
     refer(to: number, write: transactions[number].writes.count - 1)
   }
   private func refer(to number: Int, write: Int) {
     let page = transactions[number].writes[write].page
-    // The write usually belongs at the end, but a writer that has not detected its fencing issues lower LSNs.
+    // A page's references are in LSN order. The write usually belongs at the end, but a writer that has not detected
+    // its fencing issues lower LSNs than its successor.
     var at = references[page].count
     while at > 0, transactions[references[page][at - 1].transaction].lsn > transactions[number].lsn { at -= 1 }
     references[page].insert(Reference(transaction: number, write: write), at: at)
@@ -103,7 +106,7 @@ package final class Oracle {
 
   /// Records a completed recovery, which voids the mini-transactions of older writers above `vdl`.
   ///
-  /// Returns the newly voided mini-transactions that had been acknowledged.
+  /// Returns the newly voided mini-transactions that had been acknowledged, each of which is a lost commit.
   package func open(epoch: VolumeEpoch, vdl: LSN, acknowledged: (Transaction) -> Bool) -> [Transaction] {
     openings.append((epoch, vdl))
     var lost: [Transaction] = []
@@ -165,7 +168,7 @@ package final class Oracle {
     }
     return matchesHead(index, base: base, epoch: epoch, bytes)
   }
-  /// Whether page `index` held `bytes` at some point of the history in `low...high`.
+  /// Whether page `index` held `bytes` at some LSN in `low...high`.
   func matches(_ index: Int, from low: LSN, through high: LSN, _ bytes: UnsafeRawBufferPointer) -> Bool {
     if matches(index, at: low, bytes) { return true }
     var last = low

@@ -21,6 +21,9 @@ public enum PlantedBugCampaign {
   }
 
   /// The invariants that a bug breaks, the most direct first.
+  ///
+  /// The comments below explain the less obvious entries. `.machine` stands for a state machine's checks of itself, and
+  /// `.liveness` for an operation that never completes.
   package static func expected(_ bug: PlantedBug) -> [Invariant] {
     switch bug {
     case .ackBeforeFlush: [.i2, .i1]
@@ -41,8 +44,8 @@ public enum PlantedBugCampaign {
     case .tornTailAccepted: [.i3, .i2, .i9, .machine, .liveness]
     case .trustUnsyncedOnRestart: [.i1, .i2, .liveness]
     case .keepNoVersionsAhead: [.i19]
-    // Stored pages and records contain their own IDs, so a node never serves bytes from a reused disk location. It
-    // reports damage on a healthy disk instead.
+    // The node uses bytes that it read from a disk location before that location was reused. Those bytes fail
+    // verification, so instead of serving a wrong page, the node reports damage on a healthy disk.
     case .useStaleBytes: [.machine]
     case .freeKeptChunk, .forgetKeptChunks, .installUnsyncedPack, .freeOpenPack: [.machine]
     case .tailDropsUnheldRecords: [.i1]
@@ -60,7 +63,8 @@ public enum PlantedBugCampaign {
     case .readerAppliesAboveVDL: [.i8]
     case .partialMiniTransactionVisible: [.i8]
     case .dropPendingMissRecords: [.i8]
-    // I9: a page that a node returns for an open read point is also compared with the oracle at that LSN.
+    // A reader that attaches again discards the catalog that its open read points still need, so reads at those read
+    // points can differ from the oracle.
     case .forgetFormerCatalog: [.i9, .i8]
     // Liveness: recovery may count records that are lost before it copies them to a write quorum, and then stalls.
     case .sampleBeforeFencing: [.i1, .i6, .liveness]
@@ -78,7 +82,8 @@ public enum PlantedBugCampaign {
     case .commitsWaitForNewMembers: [.liveness]
     case .handOverUncopiedCommits: [.i7, .i1]
     case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit, .archiveVoidRecord: [.i23]
-    // The first operation that reads the wrong pages detects the bug.
+    // A base backup is used for a commit that is older than some of its pages. The invariant depends on whether a
+    // restore, a clone or a backtrack reads those pages first.
     case .baseGoodFromItsBegin: [.i13, .i12, .i14]
     case .timeRoundsUp: [.i13]
     case .collectLogOfBase, .collectWithoutSecondLook, .holdAfterPlan, .collectLogOfSnapshot: [.i20]
@@ -105,7 +110,8 @@ public enum PlantedBugCampaign {
       options.faults = [.nodeCrash, .slowDisk, .partition]
     case .keepNoVersionsAhead: options.hotChanges = 10
     case .skipChangedPage, .dropUnchangedPage:
-      // A node has to miss records that its peers then coalesce, and some of its pages have to stay unchanged.
+      // These bugs are in the page copy, which happens when a node misses records that its peers then coalesce. Some of
+      // the node's pages must also stay unchanged meanwhile.
       (options.policy, options.chunkBytes, options.hotChanges) = (AuroraPolicy(), 8 << 10, 0)
       (options.objects, options.pagesPerObject) = (3, 40)
       options.faults = [.nodeCrash, .zoneOutage, .partition]

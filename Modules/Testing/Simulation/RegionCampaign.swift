@@ -6,7 +6,7 @@ import BorealisLeadership
 package struct RegionCampaign {
   /// Event counters over all runs.
   package struct Counts: Equatable, Sendable {
-    /// Acknowledged commits, and states of Regions that were compared with their primary's.
+    /// Acknowledged commits, and checks in which the simulator compared a Region's state with that of its primary.
     package var (acknowledged, statesCompared) = (0, 0)
     /// Replication sessions that resumed from the log, that compared pages, and that ended because the primary could
     /// not supply the log.
@@ -22,14 +22,16 @@ package struct RegionCampaign {
     package var hostFailovers = 0
     /// Failovers to the most advanced secondary that lost acknowledged commits while an RPO was set.
     package var boundedLosses = 0
-    /// Initial copies to an empty Region and returns of a former primary, each checked to send only differing pages.
+    /// Test scenarios in which an empty Region was filled, and those in which a former primary rejoined as a secondary.
+    ///
+    /// Both scenarios check that the primary sends only the pages that differ.
     package var (copies, rejoins) = (0, 0)
     /// Records of secondaries that were compared with the primary's, and test scenarios in which a restarted secondary
     /// caught up without a page comparison.
     package var (recordsCompared, restarts) = (0, 0)
     /// Mini-transactions that a secondary wrote again after a recovery, and recoveries that ended inside an LSN gap.
     package var (repeats, openingsInGaps) = (0, 0)
-    /// Crashes of the secondary in `MirrorWorld`, and records that its storage nodes received again after a recovery.
+    /// Crashes of the secondary in `runOnNodes`, and records that its storage nodes received again after a recovery.
     package var (crashesOnNodes, repeatsOnNodes) = (0, 0)
 
     mutating func add(_ volume: SimulatedRegionVolume.Counts) {

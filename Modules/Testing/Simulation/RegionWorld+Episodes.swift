@@ -22,7 +22,8 @@ extension RegionWorld {
       case 4, 5: restart(secondary, following: primary)
       case 6: loseHolder(of: secondary)
       case 7:
-        // With the primary partitioned, this tests that the host that takes over still enforces the RPO.
+        // The host that runs the primary Region's writer fails. If the Region is also partitioned from the secondaries,
+        // this tests that the host that takes over still enforces the RPO.
         if chance.chance(1, in: 2) { isolate(primary) }
         pass(milliseconds: chance.below(300))
         loseHolder(of: primary)
@@ -33,7 +34,7 @@ extension RegionWorld {
   }
   private var attached: [SimulatedRegion] { regions.filter { !isDetached($0) } }
   func isDetached(_ region: SimulatedRegion) -> Bool { region.stored.map { $0.record.identity != identity } == true }
-  /// Returns whether another Region has a copy of the database, so that this Region's volume may be lost.
+  /// Returns whether another Region has a copy of the database, so that a fault may destroy the volume of `region`.
   func canSpare(_ region: SimulatedRegion) -> Bool { attached.contains { $0 !== region && $0.stored?.position != nil } }
   private var latestRecord: GlobalRecord? { attached.compactMap(\.stored?.record).max { $1.supersedes($0) } }
   /// The Region that writes in the latest term.
@@ -91,6 +92,8 @@ extension RegionWorld {
     isLoaded = true
   }
   /// Whether no Region writes, and the one that the latest `GlobalRecord` names as primary cannot start by itself.
+  ///
+  /// That Region starts by itself only after a switchover, and only if it still has the old primary's final state.
   private var needsFailover: Bool {
     guard primary == nil, let record = latestRecord else { return false }
     guard let position = attached.first(where: { $0.name == record.primary })?.stored?.position else { return true }
@@ -124,10 +127,11 @@ extension RegionWorld {
     expectOnlyDifferences(for: region, from: primary)
     counts.copies += 1
   }
-  /// Interrupts a secondary twice, and checks that it still has the whole log with the primary's LSNs.
+  /// Makes a secondary's volume fail twice, and checks that it still has the whole log with the primary's LSNs.
   ///
-  /// The check is skipped if this run's limits, or a break in the primary's log such as a backtrack, may have forced a
-  /// page comparison.
+  /// A page comparison transfers no log, so the check is skipped if a comparison may have been unavoidable. That is the
+  /// case if this run has small limits for mini-transactions and LSN gaps, or if the primary has backtracked or has
+  /// discarded log that the secondary needed.
   private func restart(_ region: SimulatedRegion, following primary: SimulatedRegion) {
     let (start, comparisons, breaks) = (primary.volume.vdl, counts.comparisons, primary.volume.counts.breaks)
     for _ in 0..<2 {

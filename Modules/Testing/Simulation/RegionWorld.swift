@@ -21,22 +21,25 @@ final class RegionWorld {
   let hostBug: LeadershipBug?
   let pageSize: Int
   /// Whether mini-transactions have no size limit, and an LSN gap has enough LSNs for a secondary to restart twice.
+  ///
+  /// Only with such limits does the simulation check that a secondary catches up without a page comparison.
   let hasAmpleLimits: Bool
   let recoveryPoint: UInt64?
   /// The number of log records that a volume always retains, and the most that it retains for a lagging secondary.
   let (logKept, logHeld): (Int, Int)
   private(set) var regions: [SimulatedRegion] = []
-  /// The identity of the global database, which a detached Region no longer shares.
+  /// The identity of the global database, which a Region loses when it is detached from that database.
   var identity: UInt64 = 0
   /// What the checkers know of each term that has had a writer.
   var terms: [TermHistory] = []
-  /// Whether the engines commit.
+  /// Whether the simulated engines generate commits.
   var isLoaded = true
   /// Whether to interrupt a Region that applies its replication spool, and to request a role change as it restarts.
   var breaksSpools = false
-  /// Whether a primary reopens its volume right after it has answered a secondary's request to start replication.
+  /// Whether a primary sometimes reopens its volume right after it has answered a secondary's request to start
+  /// replication.
   ///
-  /// That request, a `hello` message, is then delivered a second time.
+  /// Each such request, a `hello` message, is also sent twice, so that the primary may answer it again after reopening.
   var breaksSessions = false
 
   private let latency: UInt64

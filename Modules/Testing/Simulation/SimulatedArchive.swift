@@ -17,8 +17,9 @@ final class SimulatedSink {
   var collectingEpoch = VolumeEpoch.zero
   /// The part list of each base backup, by the name of the base backup.
   var lists: [String: BaseList] = [:]
-  /// The time at which objects were last lost; `changes` counts the losses and the objects that have reappeared.
+  /// The time at which objects were last lost.
   var lostAt: Instant?
+  /// A counter that increases whenever objects are lost or reappear.
   private(set) var changes = 0
   private var returning: [(due: Instant, name: String, size: Int, layer: WholeLayer?)] = []
   private var sizes: [String: Int] = [:] { didSet { maps = nil } }
@@ -112,9 +113,12 @@ final class SimulatedArchiver {
   var base: PendingBase?
   /// One in this many of the writer's batches is not passed to the archiver, which must then pull it from the nodes.
   ///
-  /// A value of 1 forces the archiver to pull its whole first log file from the nodes.
+  /// Some runs start with 1, which withholds every batch. The value returns to 30 once the run's first log file is
+  /// stored.
   var batchesPerLoss: UInt64 = 30
-  /// Whether the run's initial commit has been made, which ensures that the run gets a log file.
+  /// Whether the archiver has made the commit that gives its run a log file even if no client writes.
+  ///
+  /// It is reset when a loss of objects makes the head unrestorable, so that another such commit is made.
   var hasInitialCommit = false
   /// The garbage collection in progress, the start of its retention period, and the objects that it listed.
   var collection: (machine: ArchiveCollection, start: UInt64, listed: ArchiveMap)?
@@ -123,9 +127,9 @@ final class SimulatedArchiver {
   /// The LSN at which the archiver's last base backup began.
   var lastBaseBegin: LSN?
   var verifier = ArchiveVerifier()
-  /// The verifier's unfinished listing of the sink, with the end of the archived log when that listing began.
+  /// The verifier's unfinished listing of the sink, with the head and the time at which that listing began.
   var listing: (head: ArchivePosition?, begin: Instant)?
-  /// The result of the last verification, from which production would report the restorable window.
+  /// The result of the last verification, from which `LogArchiverHost` would report the restorable window.
   var verified: (report: ArchiveVerifier.Report, head: ArchivePosition?, begin: Instant)?
 
   init(peer: PeerID, run: UInt32, machine: LogArchiver, archived: ArchivePosition, isRestorable: Bool) {

@@ -11,7 +11,7 @@ final class SimulatedMachine {
   var nodes: [Int] = []
   /// The promotion tier of its host.
   let tier: Int
-  /// Nil while the process is down.
+  /// The host process, or nil while it is down.
   var host: SimulatedHost?
   var control: SimulatedController?
   /// Whether the machine is without power, so that connections to it time out instead of being refused.
@@ -50,7 +50,7 @@ final class SimulatedHost: SimulatedProcess {
   let speaksFirstVersion: Bool
   /// The time of each storage node's last response.
   var answers: [Instant?]
-  /// The host's writer, from the start of its recovery.
+  /// The host's writer, which is already set while it is still recovering the volume.
   var writer: SimulatedWriter?
   var readers: [SimulatedReader] = []
   /// The start of the last attempt to open the volume.

@@ -65,7 +65,7 @@ struct SimulatedNetwork {
   }
   var quality: NetworkQuality
   private(set) var cuts: [Cut] = []
-  /// The host that runs each instance, whose partitions also apply to the instance.
+  /// The host that runs each instance; a partition that cuts off a host also cuts off its instances.
   var homes: [PeerID: PeerID] = [:]
   private var nextCut = 0
   private(set) var sent: UInt64 = 0

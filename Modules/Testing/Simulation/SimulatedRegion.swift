@@ -32,16 +32,18 @@ final class SimulatedRegion {
   let name: String
   var volume: SimulatedRegionVolume
   let hosts: [SimulatedRegionHost]
-  /// The host that has opened the volume last, until it closes it.
+  /// The host that opened the volume most recently, or nil if that host has given the volume up or has crashed.
   var holder: SimulatedRegionHost?
   /// The writer assignment in the Region's cluster store; `policy` acts as the failover controller that changes it.
   var assignment: WriterAssignment
   var policy = FailoverPolicy(now: .zero)
-  /// Whether the volume has been used since its last recovery.
+  /// Whether the volume has been opened and not yet closed; closing it simulates a recovery.
   var isOpen = false
-  /// A received description of the global database in a later term, which is adopted once the writer has stopped.
+  /// Another Region's description of the global database that has a later term than this primary's.
+  ///
+  /// The Region adopts it once its own writer has stopped.
   var later: GlobalRecord?
-  /// Nil while the volume is not open.
+  /// The Region's replication state machine, or nil while the volume is not open.
   var machine: RegionMachine<SimulatedRegionVolume>?
   var downUntil = Instant.zero
   var inbox: [(from: String, packet: Packet)] = []

@@ -34,7 +34,7 @@ extension SimulatedRegionVolume {
     return previous
   }
   private var allocationBound: LSN { max(vdl, voidThrough).advanced(by: allocationLimit) }
-  /// Makes mini-transactions durable one at a time, so that each is checked.
+  /// Makes up to `count` mini-transactions durable one at a time, so that `onCommit` can check the state after each.
   private func makeDurable(_ count: Int = .max) {
     for _ in 0..<min(count, points.count - 1 - durablePlace) {
       durablePlace += 1
@@ -45,6 +45,10 @@ extension SimulatedRegionVolume {
   // MARK: Opening the volume
 
   /// Closes the volume and reopens it as `Volume.open` does.
+  ///
+  /// The `MirrorMark` is a page that says how many LSNs a recovery must void, but it can be read only after a recovery.
+  /// The first recovery therefore voids nothing, and another follows if the mark requires more. Without a mark, the
+  /// volume is not mirroring, and the last recovery voids the full LAL.
   func recover() {
     callsLeft = nil
     var voided: UInt64? = 0

@@ -21,7 +21,7 @@ final class SimulatedRegionVolume: RegionVolume {
     var isMapped: [Bool]
     /// The pages of the Region's own objects.
     var ownPages: [PageID: [UInt8]] = [:]
-    /// Whether this point was issued while mirroring, even if a later recovery makes it durable.
+    /// Whether the Region was mirroring when it issued this point, regardless of when the point became durable.
     var isMirrored = false
   }
   /// A record before it has an LSN.
@@ -39,7 +39,8 @@ final class SimulatedRegionVolume: RegionVolume {
   }
   /// Event counters.
   struct Counts {
-    /// Extents that the Region's state machine released, and mini-transactions that it issued again.
+    /// Extents that the Region's state machine released, and mini-transactions that it issued again because a recovery
+    /// had left them in `leftovers`.
     var (releases, repeats) = (0, 0)
     /// Recoveries that ended inside an LSN gap.
     var openingsInGaps = 0
@@ -56,7 +57,7 @@ final class SimulatedRegionVolume: RegionVolume {
     PageID(object: .catalog, index: 0), PageID(object: .catalog, index: 1)
   )
 
-  /// The page that a Region's backup writes when it begins.
+  /// The page of the volume that a Region's archiver writes when its backup begins.
   static let lineage = PageID(object: ObjectID(.max), index: 0)
 
   let pageSize: Int
@@ -66,7 +67,7 @@ final class SimulatedRegionVolume: RegionVolume {
   let transactionBytesMax: Int
   /// The timestamp for new commits.
   var now = Instant.zero
-  /// The number of calls that succeed before one fails, or nil if none fails.
+  /// The number of calls of `countCall` that succeed before all later ones fail, or nil to inject no failure.
   var callsLeft: Int?
   /// Called when a mini-transaction of the Region's state machine becomes durable.
   ///
@@ -88,7 +89,7 @@ final class SimulatedRegionVolume: RegionVolume {
   var points: [Point]
   var durablePlace = 0
   var nextLSN = LSN(1)
-  /// The end of the last void range.
+  /// The end of the last truncation range.
   var voidThrough = LSN.zero
   /// Mini-transactions from before a recovery that are neither durable nor void, and remain on some nodes.
   var leftovers: [(point: Point, records: [Record])] = []
@@ -187,7 +188,7 @@ final class SimulatedRegionVolume: RegionVolume {
   }
   /// Makes some more mini-transactions durable, or none.
   func flushSome() { durablePlace += chance.index(points.count - durablePlace) }
-  /// Trims the log to `kept` records, or to at most `held` records if `holdLog` requires more.
+  /// Trims the log to its last `kept` durable records; `holdLog` can raise that number up to `held`.
   func trimLog(kept: Int, held: Int) {
     let end = durable.records
     if let hold, hold < end - held { counts.breaks += 1 }

@@ -56,7 +56,9 @@ final class SimulatedWriter {
   var recoveryStart = (time: Instant.zero, nodeCount: 0)
   var writer: WriterProcess?
   var archiver: SimulatedArchiver?
-  /// The address reserved for this writer's first archiver, if a network partition was set up for it in advance.
+  /// The address reserved for this writer's first archiver, or nil if none is reserved.
+  ///
+  /// The simulator reserves one in order to put the archiver into a network partition before the archiver exists.
   var archiverPeer: PeerID?
   /// The state of the volume's inherited pages, or nil if this writer has never had any.
   var inheritedState: InheritedState?
@@ -72,14 +74,17 @@ final class SimulatedWriter {
   var firstLSN = LSN.zero
   var waiters: [Waiter] = []
   var reads: [PendingRead] = []
-  /// The discards whose records may not all have been sent; the oracle learns the discarded pages from those records.
+  /// The discards whose records may not all have been sent yet.
+  ///
+  /// They are tracked because the oracle learns which pages a discard covers only when its records are sent.
   var discards: [Discard] = []
   /// The read points that clients hold, oldest first.
   var points: [LSN] = []
   /// The number of mini-transactions that the writer has accepted.
   var taken = 0
-  /// The number of this writer's last `DatabaseModel` transaction; `floor` is the last one known to be durable.
+  /// The number of this writer's last transaction in `DatabaseModel`, the simulator's model of a database.
   var head = 0
+  /// The number of the last transaction in `DatabaseModel` that is known to be durable.
   var floor = 0
   var nextLSN = LSN.zero
   var vdl = LSN.zero
@@ -89,7 +94,7 @@ final class SimulatedWriter {
   var speaksFirstVersion = false
   /// Whether the writer rejects new clients because of a planned failover.
   var isDraining = false
-  /// The end of the current pause, until which the process handles no timers, messages or new clients.
+  /// The time until which the process is suspended, and handles no timers, messages or new clients.
   var stoppedUntil = Instant.zero
 
   init(peer: PeerID, zone: ZoneID) {

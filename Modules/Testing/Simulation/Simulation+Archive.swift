@@ -38,6 +38,9 @@ extension Simulation {
   }
 
   /// Occasionally makes a node miss a writer's recovery and be the only node that the writer's archiver can reach.
+  ///
+  /// Such a node does not know which of its records are void. This tests that the archiver never archives those
+  /// records.
   func isolateArchiver(of writer: SimulatedWriter) {
     let groups = latestConfigurations
     guard phase == .safety, options.faults.contains(.partition), !groups.isEmpty, archiveChance.chance(1, in: 4) else {
@@ -46,7 +49,7 @@ extension Simulation {
     let (node, peer) = (groups[archiveChance.index(groups.count)].members[0].node, PeerID.instance(nextInstance))
     nextInstance += 1
     writer.archiverPeer = peer
-    // Older writers stay connected to the node, so that it receives records that the recovery voids.
+    // Older writers stay connected to the node, so that the node receives records that the recovery voids.
     let side = [.node(node), peer] + writers.filter { $0 !== writer }.map(\.peer)
     let cut = network.cut(side, oneWay: false)
     queue.push(.heal(.endPartition(cut: cut)), at: now.advanced(byMilliseconds: archiveChance.within(100...300)))
@@ -97,7 +100,8 @@ extension Simulation {
   }
   /// Returns whether `time` is within the retention period by a margin of five ticks.
   ///
-  /// The margin is needed because each clone is a separate simulation, whose clock can differ slightly from this one's.
+  /// The margin is needed because each clone, which reads this volume's backup, runs as a separate simulation whose
+  /// clock can differ slightly from this simulation's clock.
   func isInWindow(_ time: UInt64) -> Bool { time >= wallClock - Self.window + 5 * Self.archiveTickInterval }
 
   /// Makes the first commit of an archiver run, which records the run's number in the volume.
@@ -142,7 +146,8 @@ extension Simulation {
 
   /// Copies a few current pages into a base backup.
   ///
-  /// The pages come from the oracle, because other checkers verify page reads.
+  /// The pages come from the oracle instead of the storage nodes. That suffices, because the simulator checks page
+  /// reads separately.
   private func continueBase(_ archiver: SimulatedArchiver, of writer: SimulatedWriter) {
     // A base backup is usable only if its run has a log file.
     guard archiver.archived.run == archiver.run else { return }
@@ -185,13 +190,15 @@ extension Simulation {
     }
     var machine = begun
     // An earlier archiver may have finished a base backup after the collection listed the sink. The collection need not
-    // keep commits that only this base backup makes restorable, unless they have holds, so they are not checked.
+    // keep a commit without a hold that only this base backup makes restorable. The check below, that commits stay
+    // restorable, therefore omits the commits of earlier runs that could not be restored from the listed objects.
     let before = archives.offers(in: sink, sink.map, upTo: archiver.archived).filter {
       $0.position.run == archiver.run || listed.plan(to: $0.position) != nil
     }
     let continues = step(&machine, of: archiver)
     let after = archives.offers(in: sink, sink.map, upTo: archiver.archived)
-    // A collection cannot know of objects that have vanished or returned since its listing.
+    // The check is skipped if injected faults have made objects vanish or reappear since the collection listed the
+    // sink, because the collection cannot know of those changes.
     if archiver.changesAtCollection == sink.changes {
       archives.collected(before: before, after: after, since: start, &verdicts)
     }

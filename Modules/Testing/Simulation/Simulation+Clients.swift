@@ -61,7 +61,8 @@ extension Simulation {
     while contents.count < bytes { contents.appendInteger(clientChance.next()) }
     contents.removeLast(contents.count - bytes)
     if options.compressesImages, bytes == options.pageSize {
-      // Make the page compressible: its first byte sets the period of a repeating pattern, and its second the start.
+      // Make the page compressible by repeating a pattern. The random first and second bytes of the page determine the
+      // pattern's length and the offset from which it repeats.
       let period = Int(contents[0] % 64) + 1
       for i in max(period, bytes * Int(contents[1]) / 256)..<bytes { contents[i] = contents[i - period] }
     }
@@ -135,7 +136,7 @@ extension Simulation {
     return oracle.commit(first: first, lsn: last, epoch: writer.epoch, writes: writes)
   }
 
-  /// Checks that a commit was rejected only for a transient reason or because the writer is stopping.
+  /// Reports a violation unless the commit was rejected for a transient reason, or by a fenced or closed writer.
   func noteRefusal(_ error: VolumeError, by writer: SimulatedWriter) {
     switch error.code {
     case .wouldBlock, .fenced, .closed, .unavailable, .conflict: break
@@ -164,7 +165,7 @@ extension Simulation {
 
   // MARK: reads on writers
 
-  /// Reads pages out of the writer's cache.
+  /// Reads three random pages from the writer's cache, and checks those that are cached against the oracle.
   func checkCachedPages(_ writer: SimulatedWriter) {
     guard let process = writer.writer else { return }
     for _ in 0..<3 {
@@ -258,7 +259,7 @@ extension Simulation {
     }
   }
 
-  /// Counts a failed read, which is a violation during the final reads, when no fault is active.
+  /// Counts a failed read, and reports a violation if it is one of the final reads of the liveness phase.
   func noteFailure(of read: ReadID, _ page: PageID, by peer: PeerID, _ error: VolumeError) {
     counts.readsFailed += 1
     guard let first = liveness.firstRead, read >= first else { return }

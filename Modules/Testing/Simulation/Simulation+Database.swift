@@ -4,9 +4,10 @@ import BorealisVolume
 // Clients that use the volume as SQLite does (see Plugins/ComputeEngine/SQLite.md).
 //
 // A transaction takes its instance's write lock, reads the latest version of some pages, and submits its changes to
-// them and to page 0 as one mini-transaction. The next transaction may begin before that one is durable. A snapshot
-// opens a read point, reads every page, and closes the read point. It may try a page's latest version first, which is
-// usable if the page has not changed since the read point.
+// them and to page 0 as one mini-transaction. The next transaction may begin before that mini-transaction is durable. A
+// *snapshot* here is a read-only transaction, not a snapshot of the backup. It opens a read point, reads every page,
+// and closes the read point. It may try a page's latest version first, which is usable if the page has not changed
+// since the read point. A *task* is a transaction or snapshot that is in progress.
 extension Simulation {
   /// One step of a client.
   func databaseStep(_ open: [SimulatedWriter]) {
@@ -179,6 +180,8 @@ extension Simulation {
   /// `lsn` is the page's LSN if the latest version was read, and nil otherwise.
   private func take(_ page: Int, _ bytes: [UInt8], lsn: LSN?, for id: Int) {
     guard let i = database?.index(of: id), let task = database?.tasks[i] else { return }
+    // A snapshot cannot use a version that is newer than its read point. Nor can it use LSN 0, which means that the
+    // page is absent now, because the page may have existed at the read point.
     if let point = task.point, let lsn, lsn > point || lsn == .zero {
       return queue.push(.databaseRead(task: id, page: page), at: now)
     }
@@ -197,7 +200,8 @@ extension Simulation {
   private func arrived(_ i: Int) {
     database?.tasks[i].left -= 1
     guard let task = database?.tasks[i], task.left == 0 else { return }
-    // Completion is deferred, because the instance may be in the middle of a step.
+    // The task finishes in a later event, because finishing calls the instance's state machine, which may be in the
+    // middle of a step now.
     queue.push(.databaseTask(task.id), at: now.advanced(byNanoseconds: clientChance.within(1000...200_000)))
   }
 

@@ -127,7 +127,8 @@ extension Simulation {
 
   /// Flips bits on a disk.
   ///
-  /// At most one node per run is affected, and only while the other members of its groups hold all of its records.
+  /// Flipped bits can make a node silently lose records that it has acknowledged. Therefore, at most one node per run
+  /// is affected, and only while the other members of its groups hold all of its records.
   private func rot() -> Bool {
     let candidates = nodes.indices.filter { fleet[nodes[$0].id].hasRot }
     let i = candidates.first ?? faultChance.index(nodes.count)
@@ -171,7 +172,8 @@ extension Simulation {
       guard group.rule.isWriteQuorum(left) else { return false }
     }
     if options.disksVanish, node.isUp {
-      // The node keeps using its deleted files, which disappear when its process ends for any reason.
+      // This simulates files that are deleted while they are open. The node keeps using them, and their contents
+      // disappear when its process ends for any reason.
       queue.push(.heal(.vanished(i)), at: now.advanced(byNanoseconds: duration()))
     } else {
       crashNode(i, powerLoss: true, restartAfter: nil)
@@ -214,8 +216,8 @@ extension Simulation {
 
   private func startSecondWriter() -> Bool {
     guard metadata.isCreated, writers.count < 3 else { return false }
-    // In some runs, which the cache size selects arbitrarily, the current writer is paused while the new one starts.
-    // The pause is often longer than the paused writer's timeouts.
+    // In some runs, the current writer is suspended while the new one starts, often for longer than its own timeouts.
+    // The cache size is unrelated to this fault, and serves only as an arbitrary way to select those runs.
     if options.cachePages.isMultiple(of: 4), let writer = newestWriter {
       writer.stoppedUntil = now.advanced(byNanoseconds: 2 * duration())
       story.note(now, "\(writer.peer) is stopped until \(writer.stoppedUntil)")

@@ -5,6 +5,8 @@ import BorealisVolume
 // Simulates the writer of a clone or a backtracked volume. `Inheritance` builds the mini-transactions, which the real
 // writer commits and the real archiver archives. Pages that are not inherited are read from the oracle instead of the
 // storage nodes, because other checkers already verify reads from the nodes.
+//
+// `oracle` has the pages that the nodes store, and `shown` has those that clients must see, including inherited ones.
 extension Simulation {
   /// Loads the volume's origin after a recovery, and tells the writer to carry out any pending clone or backtrack.
   func beginBackupAndInheritance(on writer: SimulatedWriter) {
@@ -78,9 +80,10 @@ extension Simulation {
   private func inherit(_ destination: Destination, on writer: SimulatedWriter) {
     var origin = destination.origin
     if destination.isBacktrack {
-      // The liveness phase may stop the nodes from which the archiver needs the log, so the backtrack is abandoned.
+      // A backtrack must wait until the current state is archived. The liveness phase may stop the nodes from which the
+      // archiver reads the log, so a backtrack that is still waiting in that phase is abandoned.
       guard phase == .safety else { return writer.destination = nil }
-      // The current state must be archived before the backtrack.
+      // If the archiver has not caught up yet, a later tick tries again.
       guard let archiver = writer.archiver, archiver.isRestorable, archiver.archived.run == archiver.run,
         archiver.archived.lsn >= writer.vdl
       else { return }
@@ -99,7 +102,9 @@ extension Simulation {
 
   // MARK: Changing
 
-  /// Translates a client's writes into those that the nodes store, or returns nil if clients are not served yet.
+  /// Translates a client's writes into those that the nodes store, or returns nil if that is not possible.
+  ///
+  /// It is not possible while a clone or backtrack is pending, or if a page cannot be read.
   func owning(_ client: [Oracle.Write], on writer: SimulatedWriter) -> [Oracle.Write]? {
     guard writer.destination == nil else { return nil }
     guard let inheritedState = writer.activeInheritedState else { return client }
@@ -111,7 +116,7 @@ extension Simulation {
         ?? client
     }
   }
-  /// Hides all inherited pages of an object, and returns whether the writer accepted the commit.
+  /// Marks an object as inheriting no pages, and returns whether the writer accepted the commit.
   func ownAll(
     of object: ObjectID, showing: [Oracle.Write], as inheritedState: InheritedState, on writer: SimulatedWriter
   ) -> Bool {

@@ -81,7 +81,9 @@ extension Simulation {
       maintenance.ended(nodes[i].id)
       if !nodes[i].isUp { queue.push(.nodeStart(i), at: now.advanced(byMilliseconds: 1)) }
     }
-    // Nodes are stopped only if the volume has been created, because an interrupted creation would start over.
+    // `keepOnlySurvivors` stops all but a minimal set of nodes, to test recovery and commits on that set. The volume
+    // must already exist, because an interrupted creation would start over instead of being recovered. Multi-host runs,
+    // in which `machines` is set, skip this test.
     if metadata.isCreated, machines == nil, faultChance.chance(1, in: 2), canCommitUnrepaired { keepOnlySurvivors() }
     superviseSoon()
   }
@@ -197,7 +199,8 @@ extension Simulation {
 
   /// Commits the next few pages of `pagesLeft`, and returns whether none is left.
   ///
-  /// The `committing` stage writes every page in use once more, so that every group has a new tail.
+  /// The `committing` stage writes every page in use once more, so that every group with such a page must make new
+  /// records durable.
   private func commitLast() -> Bool {
     guard let writer = newestWriter else { return false }
     var budget = 4
@@ -237,9 +240,9 @@ extension Simulation {
 
   /// Whether the nodes have had time to store page versions in the background since all copies agreed.
   ///
-  /// The bound on the records that one read applies (I19) holds only after that. A node that has fetched a long log or
-  /// has restarted needs time in proportion to its log. The wait is limited, so that a node that never finishes fails
-  /// the check.
+  /// The bound on the records that one read applies (I19) holds only once those versions exist. A node that has fetched
+  /// a long log or has restarted needs time in proportion to its log. The wait is limited, so that a node that never
+  /// finishes is reported as violating I19. Only runs with a frequently changed page (`hotChanges`) wait.
   private func nodesHaveStoredVersions() -> Bool {
     guard options.hotChanges > 0 else { return true }
     guard let since = liveness.agreedSince else {

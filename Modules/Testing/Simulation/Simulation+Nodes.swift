@@ -32,10 +32,12 @@ extension Simulation {
     var configuration = StorageNodeConfiguration()
     configuration.pageSize = options.pageSize
     configuration.chunkSize = options.chunkBytes
-    // A node reserves an eighth of its log for repair, and that part must hold all of a writer's records in flight.
+    // A node reserves an eighth of its log for repair. The limit is chosen so that this eighth can hold all records
+    // that a writer has in flight, which a recovery may have to copy to the node.
     configuration.logLimit = max(UInt64(options.chunkBytes) * 24, 512 << 10)
     if options.hotChanges > 0 {
-      // Runs with `hotChanges` keep a read point open throughout, so nodes cannot discard any of their log.
+      // These runs change one page many times while a read point stays open, to test versions ahead of read points. The
+      // open read point keeps nodes from discarding records, so they need a larger log.
       configuration.logLimit *= 8
       configuration.changesPerVersion = 16
     }
@@ -50,7 +52,7 @@ extension Simulation {
     configuration.baselineHold = 500_000_000
     configuration.lostZoneRetention = 300_000_000
     configuration.scrubInterval = 50_000_000 * pace
-    // With this period and a `pace` of 1, the scrubber saves its progress after 60 ms and then every 600 ms.
+    // The scrubber saves its progress every thousandth of this period, which is often enough to occur in a short run.
     configuration.scrubPeriod = 600_000_000_000 * pace
     configuration.diskRetryInterval = 40_000_000
     configuration.plantedBug = options.plantedBug
@@ -69,8 +71,9 @@ extension Simulation {
       var machine = try StorageNode(
         id: node.id, volume: volume, backend: node.disk.backend, configuration: nodeConfiguration(), now: now)
       machine.handOutReads()
-      // A node can report acknowledged commits that a recovery has voided. That report is disabled for most planted
-      // bugs, so that it does not fail the run before the intended checker has detected the bug.
+      // With `keepsLostCommits`, a node reports acknowledged commits that a recovery has voided, which fails the run. A
+      // planted bug must be detected by its intended checker instead, so the report is disabled unless the bug is in
+      // the report itself.
       machine.keepsLostCommits = options.plantedBug == nil || options.plantedBug == .reportUnacknowledgedTail
       // In a quarter of the runs, half of the node processes behave as if they ran at an older format level, at which a
       // page copy transfers all pages instead of only those that differ.
@@ -213,7 +216,8 @@ extension Simulation {
     verdicts.require(
       process.machine.damageCounts.found == 0 || fleet[node.id].hasRot, .machine,
       "\(node.id) finds damage on a disk that has none")
-    // The job may have loaded a chunk's index that received records were waiting for, so SCL may have advanced.
+    // The job may have loaded a chunk's index that the node needed to process received records, so an SCL may have
+    // advanced.
     checkSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)
@@ -263,7 +267,7 @@ extension Simulation {
     pump(i)
   }
 
-  /// Checks the status of the node's segments against their history.
+  /// Checks the status of the node's segments against the status that they had earlier in the run.
   private func checkSegments(_ node: SimulatedNode) {
     guard let process = node.process else { return }
     for group in 0..<UInt32(max(1, quorums.groups)) {

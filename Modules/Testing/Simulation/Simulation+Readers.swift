@@ -109,7 +109,8 @@ extension Simulation {
 
   /// Opens a read point on a reader, and records whether the writer protects it.
   ///
-  /// The writer keeps a registration with each reader's lowest read point, and includes those in PGMRPL.
+  /// For each reader, the writer keeps a *registration* that records the reader's lowest read point. PGMRPL does not
+  /// pass that LSN, so the reader's read points at or above it are *protected* from garbage collection.
   func openReadPoint(on reader: SimulatedReader) -> LSN {
     let point = reader.process.machine.openReadPoint()
     let positions = writers.first { $0.peer == reader.writer }?.writer?.machine.readerPositions ?? []

@@ -13,10 +13,11 @@ extension Simulation {
   /// Returns the indexes of a random minimal set of nodes on which the volume must be available.
   ///
   /// For every group, and for the next two that growth would add, the set contains a write quorum of each configuration
-  /// that a recovery could find in force. A tail segment discards records once two full segments have coalesced them.
-  /// One of those two must remain available, because they may be the only members that have those changes. In a group
-  /// with tail segments, the set therefore omits at most one full member, or only the lost full members if there are
-  /// any.
+  /// that a recovery could find in force.
+  ///
+  /// A tail segment discards records once two full segments have coalesced them. One of those two must remain
+  /// available, because they may be the only members that have those changes. In a group with tail segments, the set
+  /// therefore omits at most one full member, or only the lost full members if there are any.
   func drawSurvivors() -> [Int] {
     var kept = nodes.indices.filter { !nodes[$0].isLost }
     var needed = recentConfigurations
@@ -93,7 +94,9 @@ extension Simulation {
     }
   }
 
-  /// Whether the writer has placed a new group on nodes of which too many are lost, which only a failover corrects.
+  /// Whether the writer has proposed a new group that has lost too many of its members to form a write quorum.
+  ///
+  /// Only the next writer can choose other members, so the volume cannot grow until a failover.
   var isGrowthImpossible: Bool {
     guard let writer = newestWriter, let next = writer.writer?.machine.configurations.count,
       let proposal = quorums.configurations.last(where: { Int($0.group.value) == next })

@@ -206,7 +206,9 @@ extension Simulation {
     if options.isBackedUp { beginBackupAndInheritance(on: writer) }
   }
 
-  /// Sometimes returns the cache of an earlier writer, which need not be the last one and may still be running.
+  /// Sometimes takes the page cache of an earlier writer, so that the new writer at `epoch` starts with it.
+  ///
+  /// The earlier writer need not be the immediate predecessor, and may still be running.
   private func survivingCache(at epoch: VolumeEpoch) -> SurvivingCache? {
     guard clientChance.chance(1, in: 2) else { return nil }
     var cache: SurvivingCache?

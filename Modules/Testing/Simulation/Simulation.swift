@@ -28,7 +28,9 @@ public final class Simulation {
   var diskChance: DeterministicGenerator
   var clientChance: DeterministicGenerator
   var faultChance: DeterministicGenerator
-  /// Generates the metadata store's rollbacks, and the random IDs that distinguish writers with the same epoch.
+  /// Generates the faults in which the metadata store forgets its latest epochs, and each writer's random ID.
+  ///
+  /// After such a fault, two writers can get the same epoch, and the IDs distinguish them.
   var metadataChance: DeterministicGenerator
   var archiveChance: DeterministicGenerator
 
@@ -88,7 +90,7 @@ public final class Simulation {
   var outgoing: [Outgoing] = []
   var isSupervising = false
   var isSupervisingReaders = false
-  /// The indexes of the entries of `liveness.probes` that were answered out of order.
+  /// The indexes of the entries of `liveness.probes` that were answered while an earlier entry is still unanswered.
   ///
   /// A probe is a page read that the simulator itself sends to a storage node in the liveness phase.
   var answered: Set<Int> = []

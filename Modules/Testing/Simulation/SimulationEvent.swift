@@ -6,9 +6,9 @@ import BorealisStorageNode
 enum SimulationEvent {
   /// A message arrives.
   case deliver(from: PeerID, to: PeerID, bytes: [UInt8])
-  /// A node's periodic work, which is ignored if the node has restarted since.
+  /// A node's periodic work, which is ignored if the node has restarted since the event was queued.
   case nodeTick(Int, incarnation: UInt32)
-  /// A node's disk has finished what it was doing in a lane.
+  /// A node's disk has finished the current work of one lane.
   case storage(Int, incarnation: UInt32, StorageLane)
   /// The latency of a node's read job has elapsed; the disk is read now, unless it was read when the job began.
   case read(Int, incarnation: UInt32, ReadJob)
@@ -16,9 +16,9 @@ enum SimulationEvent {
   case nodeStart(Int)
   /// An instance's periodic work.
   case instanceTick(PeerID)
-  /// The metadata store handles a writer's compare-and-swap.
+  /// The metadata store handles the compare-and-swap with which a starting writer claims a new volume epoch.
   ///
-  /// `read` is the epoch that the writer read before.
+  /// `read` is the epoch that the writer has read from the store, and expects to be still stored.
   case metadata(PeerID, read: VolumeEpoch)
   /// A writer is started if none is running.
   case supervise
@@ -30,11 +30,12 @@ enum SimulationEvent {
   case closePoint(PeerID, LSN)
   /// All page reads of a `DatabaseTask`, which is a transaction or a read of the whole database, have completed.
   case databaseTask(Int)
-  /// A `DatabaseTask` reads a page again at its read point, because the version that it first got may be too new.
+  /// A `DatabaseTask` reads a page again at its read point, because the version that it first got may be newer than
+  /// that read point.
   case databaseRead(task: Int, page: Int)
   /// A `DatabaseTask` reads the whole database again, at a read point that it has kept open.
   case databaseSnapshot(Int)
-  /// The sink and the archivers do their periodic work.
+  /// The backup sink and the archivers do their periodic work.
   case archive
   /// Another fault begins.
   case fault

@@ -26,7 +26,7 @@ public struct SimulationOptions: Sendable {
   public var pageSize: Int
   /// The extent size, in pages.
   public var extentPages: UInt64
-  /// The size of an object's smaller first extent in pages, or 0 if all extents are equal.
+  /// The number of pages in each object's first extent if that is smaller than `extentPages`, and otherwise 0.
   public var firstExtentPages: UInt64
   /// The size of a protection group in pages, which is small so that the volume grows during the run.
   public var groupPages: UInt64
@@ -50,7 +50,7 @@ public struct SimulationOptions: Sendable {
   public var safetyTime: UInt64
   /// Mean pause of a client between operations.
   public var thinkTime: UInt64
-  /// Whether group commit briefly delays a batch, so that clients whose commits were just acknowledged can join it.
+  /// Whether group commit briefly delays a batch, to include the next commits of clients that were just acknowledged.
   public var holdsForWoken: Bool
   /// Whether writers compress page images, and clients write pages that compress.
   package var compressesImages: Bool
@@ -80,7 +80,8 @@ public struct SimulationOptions: Sendable {
   public var baselinePages: Int
   /// The number of additional changes that each mini-transaction makes to one hot page.
   ///
-  /// If it is not 0, every writer also holds a read point from its first commit onward.
+  /// If it is not 0, every writer also holds a read point from its first commit onward. That delays coalescing, so that
+  /// the page's records accumulate and the nodes have to store versions ahead of read points.
   public var hotChanges: Int
   /// Invariants that are not checked.
   public var ignoredInvariants: Set<Invariant>
@@ -99,16 +100,19 @@ public struct SimulationOptions: Sendable {
   }
   /// A deliberate bug to enable in a state machine.
   package var plantedBug: PlantedBug?
-  /// A fault planted in the verifier of the backup.
+  /// A deliberate bug to enable in the code that verifies the backup.
   package var verifierBug: VerifierBug?
-  /// Whether the backup's sink loses objects, as in a quarter of the runs with a backup, faults and no planted bug.
+  /// Whether the backup's sink loses objects.
+  ///
+  /// This is true for a quarter of the seeds, provided that the run has a backup and faults, and `plantedBug` is nil.
   package var losesBackupObjects: Bool { isBackedUp && plantedBug == nil && !faults.isEmpty && seed % 4 == 2 }
 
   /// Derives all options from `seed`.
   public init(seed: UInt64) {
     self.seed = seed
     var g = DeterministicGenerator(seed: seed ^ 0x5EED_0F0D_DEED_5EED)
-    // Drawing from a separate generator leaves the seed's other options unchanged.
+    // Some options use this second generator, because an additional draw from `g` would change the values that an
+    // existing seed gives to all following options.
     var apart = DeterministicGenerator(seed: seed ^ 0x0DD5_EED5_0F0D_5EED)
     func pick<T>(_ choices: [T]) -> T { choices[g.index(choices.count)] }
     policy = pick([
@@ -145,7 +149,7 @@ public struct SimulationOptions: Sendable {
     if g.chance(1, in: 20) { faults = [] }
     self.faults = faults
     faultInterval = pick([60_000_000, 120_000_000, 250_000_000])
-    // Every kind of fault gets a rate, because the caller may enable kinds that the seed did not select.
+    // Every kind of network fault gets a rate, because the caller may enable kinds that the seed did not select.
     func rate(_ kind: FaultClass, _ range: ClosedRange<UInt64>) -> UInt64 {
       faults.contains(kind) ? g.within(range) : apart.within(range)
     }

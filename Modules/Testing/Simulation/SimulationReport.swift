@@ -51,7 +51,7 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     /// Protection groups at the end.
     public var groups = 0
 
-    /// Adds the counters for the backup, clones and backtracks of another run.
+    /// Adds another run's counters for the backup, clones and backtracks to these.
     mutating func addBackupCounts(of other: Counts) {
       restores += other.restores
       holds += other.holds

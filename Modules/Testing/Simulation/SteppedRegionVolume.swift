@@ -15,7 +15,7 @@ final class SteppedRegionVolume: RegionVolume {
   /// The simulated milliseconds that blocking calls may still take before the process crashes, or nil if it never
   /// crashes.
   var lifetime: UInt64?
-  /// A bit mask of the nodes that miss the last messages before the crash, so that the nodes' logs differ.
+  /// A bit mask of the nodes that miss the messages of the last 12 ms before the crash, so that the nodes' logs differ.
   var unreached: UInt64 = 0
   var waitingWrite: PageWrite?
   /// Called with the header and payload of each record that is sent to the first node.
@@ -80,6 +80,10 @@ final class SteppedRegionVolume: RegionVolume {
   // MARK: Opening the volume
 
   /// Opens the volume as `Volume.open` does.
+  ///
+  /// A volume that mirrors must void as few LSNs as possible, because the primary's next records need those LSNs. The
+  /// volume's `MirrorMark` tells how many must be voided, but can be read only after a recovery. The first recovery
+  /// therefore voids none, and is repeated if more must be voided.
   func open() throws(VolumeError) {
     var voided: UInt64? = isCreated ? 0 : nil
     while let count = voided {
@@ -90,6 +94,7 @@ final class SteppedRegionVolume: RegionVolume {
     }
     try reopenVolume()
   }
+  /// Creates the volume, or opens it with a recovery that voids the full LAL and ends any mirroring.
   func reopenVolume() throws(VolumeError) {
     try open(voiding: nil)
     if let ending = try MirrorMark.ending(at: vdl, pageSize: pageSize, page) {

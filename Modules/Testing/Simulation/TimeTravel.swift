@@ -46,7 +46,7 @@ struct Destination {
 struct PendingHold {
   enum Purpose {
     case snapshot, clone, backtrack
-    /// Replaces the named hold, and expires after the retention period.
+    /// The new hold replaces the named hold, and expires after the retention period.
     case succeeding(String)
   }
   enum Step {
@@ -62,7 +62,7 @@ struct PendingHold {
   /// The commit currently being held, which is `origin` or a commit that it inherits from.
   var current: VolumeOrigin
   var steps: ArraySlice<Step> = []
-  /// When it takes its next step.
+  /// The time at which the first of `steps` is performed.
   var due = Instant.zero
   var announced: Set<String> = []
   var hasWaited = false
@@ -84,6 +84,8 @@ final class InheritedState {
   /// The pages that are still to be copied; nil before that has begun.
   var toCopy: [PageID]?
   /// The wall-clock time at which the writer began to replace its permanent hold on `origin` with one that expires.
+  ///
+  /// The writer does that after it has copied all inherited pages.
   var retiredAt: UInt64?
 
   init(_ inheritance: Inheritance, origin: VolumeOrigin, pages: SimulatedPast, since: LSN) {

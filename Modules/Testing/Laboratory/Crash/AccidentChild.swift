@@ -24,6 +24,7 @@ struct AccidentChild: ParsableCommand, Sendable {
   @Argument var accident: Accident
   @Argument var life: Phase
   @Option var changes: Int
+  /// The name of a planted bug to enable.
   @Option var lie: String?
 
   /// The number of changes to a page after which a storage node stores another version of it.
@@ -90,7 +91,10 @@ struct AccidentChild: ParsableCommand, Sendable {
 
   // MARK: Faults
 
-  /// Checks that the records retained for an open transaction slow down neither a new reader nor a failover.
+  /// Updates one row many times while a transaction is open, and then adds a reader and fails over to it.
+  ///
+  /// The transaction's read point makes the nodes retain the records of all these updates. The check fails if a node
+  /// has to apply that many records to serve the new reader.
   private func heatPage(_ cluster: Cluster, _ load: AccidentLoad) async throws {
     let report = try await cluster.reader.with(consistency: .eventual).connect()
     try await report.execute("BEGIN")

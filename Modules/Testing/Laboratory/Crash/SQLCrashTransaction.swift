@@ -4,19 +4,19 @@ import BorealisSQLite
 /// One numbered transaction of the SQL crash harness, which the client prints as one line before running it.
 ///
 /// The transaction inserts the values of that line into the table `ledger`. All other contents of the database can be
-/// computed from the ledger, which makes a partial transaction detectable.
+/// computed from the ledger and from the totals that `compact` keeps, which makes a partial transaction detectable.
 struct SQLCrashTransaction: Equatable {
   /// The operation of a transaction, whose raw value is stored in the ledger.
   enum Kind: Int64, CaseIterable {
     /// `amount` goes from account `a` to account `b`.
     case transfer = 0
-    /// Adds a batch of `a` items whose bodies have about `b` x 16 bytes.
+    /// Adds a batch of `a` items, each with `b` x 16 bytes of padding; the batch gets this transaction's number.
     case addBatch = 1
     /// Deletes batch `a`, and by a foreign key its items.
     case dropBatch = 2
     /// Adds a batch with more bytes than the connection's cache holds.
     case addLargeBatch = 3
-    /// `amount` goes from account `a` of one database to account `b` of the other.
+    /// `amount` goes from account `a` of the main database to account `b` of the attached database `other`.
     case transferAcross = 4
     /// Creates a table with an index and `a` rows.
     case createTable = 5

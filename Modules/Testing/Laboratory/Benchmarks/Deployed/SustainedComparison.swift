@@ -2,7 +2,7 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// Compares a cluster with a replicated peer over minutes, on data that exceeds their buffers.
+/// Compares a cluster with a replicated database server (the peer) in long runs, on data that exceeds their buffers.
 ///
 /// The deployments run one after the other, because each needs the machine's page cache. CPU time and disk writes are
 /// measured until the machine is idle again (`settle`), so that they include the work that a deployment defers.
@@ -27,7 +27,9 @@ struct SustainedComparison: Sendable {
     var directory: String { get }
     func fill() async throws
     func write(seconds: Int, interval: Int) async throws -> Run
-    /// Returns the rate of random point reads on the writer, or on a reader, which a cluster adds first.
+    /// Returns the rate of random point reads on the writer, or on a reader if `onReader` is set.
+    ///
+    /// A Borealis cluster adds its reader only when this measurement needs one.
     func read(onReader: Bool, seconds: Int) async throws -> Double
     /// Has all servers apply the log and write their changed pages.
     func checkpoint() async throws

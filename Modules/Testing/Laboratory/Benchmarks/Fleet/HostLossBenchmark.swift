@@ -34,7 +34,8 @@ struct HostLossBenchmark {
       writer = try machines.waitUntilHealthy()
       let lostAt = SystemClock.now
       machines.freeze(writer)
-      // A reply that was already in flight does not count as recovery.
+      // Only statements that begin after the freeze count, because the reply to an earlier one may already be in
+      // flight.
       let recovery = try machines.wait(for: "the clients of the other hosts commit") { [now = ledger.mark()] in
         ledger.recovery(since: now, without: writer)
       }
@@ -70,7 +71,8 @@ private final class ThreeMachines {
     (self.engine, self.directory, self.interruption) = (engine, directory, interruption)
     // Database servers that run as another user must be able to traverse the directory.
     try Files.makeDirectory(directory, mode: 0o711)
-    // Higher ports are ephemeral, so an outgoing connection could take one while its emulated machine is down.
+    // The ports are below the kernel's ephemeral range, so that no outgoing connection takes one while its emulated
+    // machine is down.
     let free = (20_000..<UInt16(30_000)).shuffled().lazy.filter { ListeningAddress.isFree("127.0.0.1", $0) }
     for port in free {
       ports.append(port)
@@ -159,7 +161,7 @@ private final class ThreeMachines {
 /// Clients that insert single rows through each host's writer endpoint, and record the outcomes.
 private final class Ledger: Sendable {
   private struct ClientHistory: Sendable {
-    /// The latest result of `mark()` when the last acknowledged statement began.
+    /// The mark (see `mark()`) that was current when the client's last acknowledged statement began.
     ///
     /// `at` is the time at which the client's first statement under that mark was acknowledged.
     var recovery: (mark: Int, at: Instant)?

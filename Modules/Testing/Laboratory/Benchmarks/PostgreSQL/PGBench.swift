@@ -124,7 +124,8 @@ struct PGBench: Sendable {
   static func settle(_ nodes: StorageFleet?, _ interruption: Interruption) async throws {
     await onThread { sync() }
     guard let nodes else { return }
-    // Nodes coalesce as soon as commits stop, except right after a recovery. Ten minutes suffice for a full log.
+    // Nodes coalesce as soon as commits stop, except right after a recovery, so they are considered finished after two
+    // seconds without progress. The loop gives up after ten minutes, which suffice to coalesce a full log.
     var before = await onThread { Self.coalescedCount(by: nodes) }
     for _ in 0..<300 {
       try interruption.check()

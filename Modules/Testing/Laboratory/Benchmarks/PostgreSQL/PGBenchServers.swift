@@ -178,7 +178,7 @@ final class LocalServers: Sendable {
       installation: server.installation, address: address, password: Self.password,
       interruption: options.interruption)
   }
-  /// Stops the primary first, so that the standbys can still receive its remaining WAL.
+  /// Stops all servers, the primary first so that the standbys can still receive its remaining WAL.
   private func stopAll(gracefully: Bool) async {
     let servers = running.withLock { servers in
       defer { servers = [] }
@@ -199,7 +199,7 @@ final class LocalServers: Sendable {
   /// The PostgreSQL 15 defaults of the parameters that a cluster changes, except for memory and connections.
   ///
   /// Only `max_wal_senders` differs from its default: it is 16 instead of 10 because `PostgreSQLServer` accepts no
-  /// less. The additional senders are unused.
+  /// less. The additional WAL senders are never started, so they do not affect the results.
   private static let defaults = [
     "full_page_writes": "on", "wal_init_zero": "on", "wal_recycle": "on",
     "checkpoint_timeout": "5min", "max_wal_size": "1GB", "min_wal_size": "80MB", "checkpoint_flush_after": "256kB",

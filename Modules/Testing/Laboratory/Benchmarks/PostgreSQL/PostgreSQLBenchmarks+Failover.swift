@@ -118,7 +118,7 @@ extension PostgreSQLBenchmarks {
   ) async throws -> ([Double], transfers: Int) {
     let cluster = bench.cluster
     try await load.prepare()
-    // The checkpoint keeps the WAL of the initial load out of the first failover.
+    // The checkpoint keeps the first failover from replaying the WAL that filling the tables has produced.
     try await cluster.writer.execute("CHECKPOINT")
     let running = Task { await load.run(readers: 0) }
     var outages: [Double] = []

@@ -115,10 +115,11 @@ enum PostgreSQLBenchmarks {
   /// The duration of a read-only run, which is short so that changes in machine speed affect all servers equally.
   private static let readingSeconds = 3
 
-  /// Returns the number of rounds and the duration of a run; a round runs all servers in both orders.
+  /// Returns the number of rounds and the duration of a run; a round runs the servers in order and then in reverse.
   ///
-  /// A write workload runs twice for the full duration, to include the checkpoint that a cluster starts every 30 s. A
-  /// run of 30 s includes only the start of one, whereas 120 s or more include nearly the full cost.
+  /// A write workload has one round, whose runs last the full `seconds` in order to include the checkpoints that a
+  /// cluster starts every 30 s. A run of 30 s includes only the start of a checkpoint, whereas a run of 120 s or more
+  /// includes nearly the full cost of checkpoints.
   static func turns(of workload: PGBench.Workload, seconds: Int) -> (rounds: Int, seconds: Int) {
     switch workload {
     case .tpcb: (1, seconds)
@@ -127,11 +128,11 @@ enum PostgreSQLBenchmarks {
   }
   /// Runs a workload on each server in turn, after a checkpoint on each.
   ///
-  /// The cluster finishes its checkpoint and coalescing before the next run, so that they take no CPU time from a
-  /// baseline. That work between runs counts in no result, so short runs favor the cluster, and long runs should be
-  /// measured too. A baseline server is not asked for another checkpoint until after its last run, because each
-  /// checkpoint causes more full-page writes. It still starts a checkpoint by itself after 5 minutes or 530 MB of WAL,
-  /// possibly during another server's run.
+  /// After each of its write runs, the cluster completes another checkpoint and its coalescing, so that this work takes
+  /// no CPU time from the next run of a baseline. That work between runs counts in no result, so short runs favor the
+  /// cluster, and long runs should be measured too. A baseline server is not asked for another checkpoint until after
+  /// its last run, because each checkpoint causes more full-page writes. It still starts a checkpoint by itself after 5
+  /// minutes or 530 MB of WAL, possibly during another server's run.
   private static func inTurn(
     _ options: PGBenchOptions, _ workload: PGBench.Workload, clients: Int, _ sides: [PGBench?]
   ) async throws -> [PGBench.Result?] {
@@ -180,7 +181,8 @@ enum PostgreSQLBenchmarks {
   private static func sent(
     _ options: PGBenchOptions, _ replication: any ReplicationPolicy, in directory: String
   ) async throws -> (bytes: Double, messages: Double) {
-    // Automatic checkpoints are suppressed, so that both volumes run the same number regardless of their speed.
+    // Automatic checkpoints are suppressed, so that both volumes run the same number of checkpoints regardless of their
+    // speed.
     let once = ["checkpoint_timeout": "1d", "max_wal_size": "64GB"]
     return try await BenchCluster.with(
       options.interruption, in: directory, replication: replication, parameters: once, effort: options.effort
