@@ -57,7 +57,8 @@ public final class DirectoryBackupSink: BackupSink {
   /// Returns the size in bytes of the file system that holds `path` or its nearest existing parent, or nil if unknown.
   public static func bytesOfDisk(at path: String) -> UInt64? { ObjectTree(root: path).disk()?.total }
 
-  /// Writes an object atomically and durably, by flushing a temporary file, naming it and flushing the directories.
+  /// Writes an object atomically and durably, by flushing a temporary file, giving it the object's name and flushing
+  /// the directories.
   public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
     try BackupObject.check(name, size: bytes.count)
     try await blocking(name) { () throws(BackupSinkError) in try self.store(name, bytes) }
@@ -99,8 +100,8 @@ public final class DirectoryBackupSink: BackupSink {
   }
 
   private func store(_ name: String, _ bytes: [UInt8]) throws(BackupSinkError) {
-    // A repeated write needs no space. Its directories are still flushed, because the first attempt may have been
-    // interrupted before it flushed them.
+    // If the object already exists with these contents, the write is a repetition and needs no space. The directories
+    // are still flushed, because the first attempt may have been interrupted before it flushed them.
     if try !tree.holds(name, bytes) {
       let size = UInt64(bytes.count)
       try reserve(size, for: name)
@@ -116,8 +117,8 @@ public final class DirectoryBackupSink: BackupSink {
           usage.reserved -= size
           (reserved, isStored) = (0, true)
         }
-        // If the object was not stored, a concurrent write has created it first. If the object has since been deleted,
-        // this write is retried.
+        // If `publish` returned false, a concurrent write has created the object first. `holds` throws if the contents
+        // differ. It returns false if the object has since been deleted, and the loop then writes it again.
         if !isStored { isStored = try tree.holds(name, bytes) }
       }
     }

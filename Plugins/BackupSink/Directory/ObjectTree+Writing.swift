@@ -7,7 +7,8 @@ import BorealisSystem
 struct TemporaryFile {
   /// The name prefix of temporary files.
   ///
-  /// They are all in the root, so that cleanup does not have to traverse the tree.
+  /// They are all in the root, which is the top directory of the backup destination, so that cleanup does not have to
+  /// traverse the tree.
   static let prefix = ".borealis-new-"
   let path: String
   let descriptor: Int32
@@ -54,7 +55,8 @@ extension ObjectTree {
   private func make(directory: String, for name: String) throws(BackupSinkError) {
     let parent = Files.parent(of: directory)
     if parent != directory, !Files.exists(parent) { try make(directory: parent, for: name) }
-    // Ancestors of the root may later hold a server's files, so other users may traverse them but not list them.
+    // An ancestor of the root may later also hold the files of a database server that runs under another account. Other
+    // accounts are therefore allowed to traverse the ancestors, but not to list them.
     guard mkdir(directory, directory == root ? 0o700 : 0o711) == 0 else {
       // A concurrent write has created the directory, but may not have flushed its entry yet, so it is flushed here
       // too. A failure of this flush is ignored, because the other write makes the same flush and reports its failure.
@@ -78,7 +80,8 @@ extension ObjectTree {
       switch number {
       case 0: return true
       case ENOENT:
-        // A concurrent cleanup may have removed the file before it was locked.
+        // A concurrent `removeAbandonedFiles` may have removed the temporary file before it was locked. If that file
+        // still exists, a directory of the final name is missing.
         guard Files.exists(file.path) else { return false }
         for folder in folders(above: name).dropLast().reversed() {
           if mkdir(path(folder), 0o700) != 0, errno != EEXIST, errno != ENOENT {
@@ -104,8 +107,9 @@ extension ObjectTree {
     if linkat(AT_FDCWD, file.path, AT_FDCWD, target, 0) == 0 { return 0 }
     let number = errno
     guard [EPERM, EOPNOTSUPP, ENOSYS].contains(number) else { return number }
-    // USB drives and many network file systems have no hard links. If the rename replaces a concurrently written file,
-    // that is harmless, because all writes of one object name have the same contents.
+    // USB drives and many network file systems have no hard links, so the file is renamed instead. If the rename
+    // replaces a concurrently written file, that is harmless, because all writes of one object name have the same
+    // contents.
     if Files.exists(target) { return EEXIST }
     return rename(file.path, target) == 0 ? 0 : errno
   }

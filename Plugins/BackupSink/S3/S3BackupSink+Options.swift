@@ -66,7 +66,9 @@
       public var renewCredentials: (@Sendable () -> Credentials?)? { didSet { renewal = nil } }
       /// The credentials that were found in the environment, with their expiry, and the function that renews them.
       var renewal: (lease: AWSLease, source: AWSCredentialCache.Source)?
-      /// Whether the AWS Region is part of the address (`?region=`), which takes precedence over `AWS_REGION`.
+      /// Whether the AWS Region is part of the destination's address (`?region=`).
+      ///
+      /// Setting `AWS_REGION` then has no effect, so the error about a wrong Region also asks for a new address.
       var isRegionSaved = false
       /// The number of times that a request is sent before its error is thrown.
       public var attempts = 5
@@ -153,7 +155,8 @@
         throw invalid(
           "invalid endpoint; use https://HOST[:PORT][/PATH] or http://HOST[:PORT][/PATH], without credentials")
       }
-      // The certificates of AWS do not cover the host name of a bucket whose name contains dots.
+      // To become part of the host name, the bucket's name must be a lowercase DNS label. Dots are excluded because the
+      // wildcard certificates of AWS cover only one label.
       let fitsHost = isWord(options.bucket, "-") && options.bucket == options.bucket.lowercased()
       let isVirtual =
         options.addressing == .virtualHost || options.addressing == .automatic && options.endpoint == nil && fitsHost

@@ -28,7 +28,9 @@
       try self.init(Options(address: address, environment: environment))
     }
 
-    /// Warnings about a versioned bucket, archived objects and a wrong clock, once a request has revealed them.
+    /// Warnings about problems that requests have revealed.
+    ///
+    /// These are a versioned bucket, objects in an archive storage class such as Glacier, and a wrong clock.
     public var warnings: [String] {
       let versioned = """
         the bucket \(client.address.url) is versioned, so deleted backup objects still take up space and outlive the \
@@ -49,7 +51,7 @@
       return conditions.filter { $0.0 }.map { $0.1 }
     }
 
-    /// Uploads an object in one request, with two checksums for the store to verify.
+    /// Uploads an object in one request, with its MD5 and SHA-256 checksums for the store to verify.
     public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
       try BackupObject.check(name, size: bytes.count)
       defer { archive.forget(name) }
@@ -117,14 +119,16 @@
       }
       var found: [BackupObject] = []
       while found.count < limit {
-        // MinIO omits names near the end of a small page that starts in a folder "b/" with neighbors such as "b.c". The
-        // request therefore asks for extra names, and the end of the page is discarded.
+        // MinIO can omit names near the end of a short page of a listing, if the page starts in a folder such as "b/"
+        // and a similar name such as "b.c" exists beside that folder. The first request therefore asks for 64 extra
+        // names, and the names beyond `limit` are discarded.
         let count = request.query["continuation-token"] == nil ? min(limit, 1000 - 64) + 64 : 1000
         request.query["max-keys"] = String(count)
         request.headers = archive.listingHeaders
         let page = try await client.send(request, for: prefix) { response throws(BackupSinkError) in
           try self.page(in: response, prefix, after: found.last?.name ?? after ?? "")
         }
+        // A page with Glacier objects is requested again, with a header that asks whether they have been restored.
         if request.headers.isEmpty, archive.needsRestoreStatus(page.entries.map { $0.xml }) { continue }
         for entry in page.entries.prefix(limit - found.count) {
           var object = entry.object

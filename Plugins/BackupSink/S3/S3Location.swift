@@ -10,8 +10,9 @@
   /// - `s3+https://HOST[:PORT]/BUCKET/PREFIX`, or the same with `http`, is on another store.
   ///
   /// The last two forms are percent-encoded, and take the query parameters `region`, `addressing` (the S3 addressing
-  /// style) and `path` (the path in the endpoint's URL). These forms have schemes of their own because release 0.2.0
-  /// would take parameters after `s3://` for a part of the prefix, and would silently start another backup there.
+  /// style) and `path` (the path in the endpoint's URL). These forms have schemes of their own for the sake of Borealis
+  /// 0.2.0. That release would read the query of an `s3://` location as part of the prefix, and would silently start
+  /// another backup under that prefix.
   package struct S3Location: Equatable, Sendable {
     /// The bucket and the prefix, as they were written.
     private var path: String
@@ -86,7 +87,8 @@
 
     /// Fills in what the location leaves open, from the settings and then from the location that was saved before.
     ///
-    /// Settings without an endpoint never move a saved location from another store to AWS.
+    /// `saved` is used only if it names a store and has the same bucket and prefix. If neither this location nor the
+    /// settings name a store, the saved store is kept, so that a missing setting does not move the backup to AWS.
     package func completed(by settings: AWSSettings, saved: S3Location? = nil) -> S3Location {
       var result = self
       let saved = saved.flatMap { $0.namesStore && hasAddress(of: $0) ? $0 : nil }

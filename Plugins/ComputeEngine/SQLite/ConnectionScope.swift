@@ -9,8 +9,8 @@ public enum SQLiteIntent: Int32, Sendable {
   case read = 1
   /// The connection reads the latest version under the file's write lock, and COMMIT does not wait for durability.
   ///
-  /// The caller must not acknowledge the commit or expose any result until `SQLiteVFS.waitUntilDurable` has returned
-  /// for the LSN that the file control `owed` reports, which is the LSN that those results depend on.
+  /// The file control `SQLiteFileControl.owed` reports the LSN on which the connection's results depend. The caller
+  /// must not acknowledge the commit or expose any result until `SQLiteVFS.waitUntilDurable` has returned for that LSN.
   case write = 2
 }
 
@@ -24,7 +24,9 @@ final class ConnectionScope: @unchecked Sendable {
   var intent = SQLiteIntent.undeclared
   /// Whether the caller waits for `owed` itself, so that COMMIT can return before the transaction is durable.
   ///
-  /// `SQLiteSession` sets this for one SQLite call only, because code that uses its raw `handle` does not wait.
+  /// `SQLiteSession` sets this only for the duration of its own calls to SQLite. Other code can call SQLite directly
+  /// through `SQLiteSession.handle`, and such code does not wait for `owed`. Declaring the intent `.write` with a file
+  /// control also sets this property.
   var isOwedWaitedFor = false
   /// How long a connection with the intent `.write` waits for the write lock.
   var lockTimeoutMilliseconds: UInt64 = 5000
@@ -32,7 +34,7 @@ final class ConnectionScope: @unchecked Sendable {
   var owed = LSN.zero
   /// Whether the current statement has submitted a transaction.
   ///
-  /// The statement may still fail (`INSERT OR FAIL`).
+  /// The statement may still report an error, as `INSERT OR FAIL` does after it has committed the preceding rows.
   var hasSubmitted = false
   /// Why the last call failed.
   var lastError: (any Error)?
@@ -58,9 +60,9 @@ final class ConnectionScope: @unchecked Sendable {
 
   /// Returns the snapshot that all files of the connection share, from the first lock to the last unlock.
   ///
-  /// If the connection holds the write lock of every file that it has locked, no other connection can change those
-  /// files, so the snapshot can safely advance. If it never advanced, a connection that waits for another file's writer
-  /// would never see that writer's commit.
+  /// If the connection holds the write lock of every file that it has locked so far, no other connection can change
+  /// those files, so this call can safely advance the snapshot. Without that, a connection that has waited for the
+  /// write lock of a further file would not see the commit of the lock's previous holder.
   func enter() -> Snapshot {
     sharers += 1
     let old = snapshot

@@ -42,7 +42,7 @@ final class DatabaseFile: Sendable {
     var deadline: Instant
   }
   private struct State: Sendable {
-    /// The handle that holds the write lock, or 0.
+    /// The holder of the write lock: the ID of a handle, `FileMaintenance.owner`, or 0 if the lock is free.
     var owner: UInt64 = 0
     var queue: [Waiter] = []
     /// Oldest first; never empty.
@@ -54,7 +54,9 @@ final class DatabaseFile: Sendable {
     /// Pages on the freelist, as far as that is known.
     var freePages: UInt32 = 0
   }
-  /// The time that reading connections wait for a submission, which takes microseconds without backpressure.
+  /// The longest time that reading connections wait for a submission.
+  ///
+  /// Without backpressure, a submission takes only microseconds.
   private static let submissionMilliseconds: UInt64 = 1
   /// The minimum lock timeout of the first connection that waits while `FileMaintenance` holds the write lock.
   ///

@@ -17,6 +17,7 @@ extension DatabaseHandle {
   /// reach the second phase submits for all. Until then, the commits of the other files are postponed, and those files
   /// keep their locks.
   func commitPhaseTwo() -> Int32 {
+    // The private run of a tentative transaction holds no write lock, so its changes must never be committed.
     if isTentative, !staging.isEmpty {
       isBroken = true
       return SQLITE_READONLY
@@ -38,12 +39,14 @@ extension DatabaseHandle {
       for part in parts where part !== self { part.isBroken = true }
       return code
     }
+    // `scope` is the state that the connection's handles share. Its `owed` is the LSN that must be durable before the
+    // connection returns results. With `isOwedWaitedFor`, the caller of SQLite waits for that LSN itself.
     scope.owed = max(scope.owed, lsn)
     scope.hasSubmitted = true
     guard !scope.isOwedWaitedFor else { return SQLITE_OK }
     do { try vfs.waitUntilDurable(lsn) } catch { return fail(error, .durability) }
     // Everything that the connection has read or written is at or below `lsn`, and is now durable. The connection
-    // therefore has no LSN left to wait for (`owed`) before it returns results.
+    // therefore has no LSN left to wait for.
     scope.owed = .zero
     return SQLITE_OK
   }
@@ -110,6 +113,8 @@ extension DatabaseHandle {
     let isSweepDue = stamp.map {
       file.maintenance.isSweepDue(free: $0.freePages, pageSize: databasePageSize, keeping: vfs.options.freeBytesKept)
     }
+    // Maintenance merges the shadow pages and frees the stale pages of large commits (`isUnsettled`). It also discards
+    // SQLite's free pages once there are enough of them (`isSweepDue`).
     if isLarge || isSweepDue == true || attributes.isUnsettled && isShorter {
       file.maintenance.request(for: file, after: lsn, vfs)
     }

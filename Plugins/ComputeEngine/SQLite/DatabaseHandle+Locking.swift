@@ -5,7 +5,8 @@ import BorealisVolumeHost
 import CBorealisSQLite
 
 // Implements SQLite's five lock levels. SHARED takes a `Snapshot`, which is an open read point of the volume. RESERVED
-// and the higher levels take the file's one write lock, under which writes are staged privately until the commit.
+// and the higher levels take the file's one write lock, under which writes are staged privately until the commit. A
+// tentative transaction takes no write lock. `scope` is the state that all database files of one connection share.
 extension DatabaseHandle {
   /// Raises the lock level, and returns a SQLite result code.
   func lock(to wanted: Int32) -> Int32 {
@@ -31,9 +32,10 @@ extension DatabaseHandle {
     return SQLITE_OK
   }
 
-  /// Takes a snapshot.
+  /// Takes a snapshot for the SHARED lock, and returns a SQLite result code.
   ///
-  /// A connection that has declared `SQLiteIntent.write` first acquires the write lock, and sees the latest version.
+  /// A connection that has declared `SQLiteIntent.write` is about to write. Unless its transaction is tentative, it
+  /// first acquires the write lock, and sees the file's latest version even if that is not durable yet.
   private func share() throws -> Int32 {
     // A fenced or closed volume must be detected here, because SQLite may serve the whole transaction from its cache.
     if case .writer(let volume) = vfs.origin, volume.isFenced { throw VolumeError(.fenced, operation: "lock") }
@@ -109,8 +111,9 @@ extension DatabaseHandle {
 
   /// Lowers the lock level.
   ///
-  /// SHARED ends the write transaction, and NONE also releases the snapshot.
+  /// Lowering it to SHARED ends the write transaction, and lowering it to NONE also releases the snapshot.
   func unlock(to wanted: Int32) -> Int32 {
+    // This file's commit is waiting for the transaction's other files, so the unlock is deferred until that wait ends.
     if case .postponed = writing {
       writing = .postponed(level: wanted)
       return SQLITE_OK

@@ -71,16 +71,16 @@ final class DatabaseHandle: @unchecked Sendable {
   enum Journal {
     /// In SQLite's own memory, without a size limit.
     case inMemory
-    /// The `journal_mode` pragma of `ConnectionSetup` is running, and must not be intercepted.
+    /// `ConnectionSetup` is switching to `bounded` with `PRAGMA journal_mode`, which the VFS ignores at other times.
     case changing
-    /// In a `JournalFile`.
+    /// In a `JournalFile`, which the VFS provides.
     case bounded
   }
   /// The unique number that identifies this handle as the holder of a write lock.
   let number = DatabaseHandle.numbers.wrappingAdd(1, ordering: .relaxed).newValue
   let vfs: SQLiteVFS
   let path: String
-  /// The shared file state, or nil on a read-only instance.
+  /// The state that all connections to this file share, or nil on a read-only instance.
   let file: DatabaseFile?
   /// The state that the connection's files share.
   ///
@@ -95,6 +95,7 @@ final class DatabaseHandle: @unchecked Sendable {
   /// The LSN at which the file is read, or nil to read the head under the write lock.
   var readLSN: LSN?
   var layout = FileLayout.empty
+  /// Bytes 24...39 of the database header, which SQLite reads to detect changes by other connections.
   var stamp: DatabaseFile.Stamp?
   let staging: Staging
   private var locator: PageLocator
@@ -107,7 +108,9 @@ final class DatabaseHandle: @unchecked Sendable {
   var writing = Writing.no
   /// Whether the first phase of a commit has found something staged, so that the other files wait for this one.
   var isPrepared = false
-  /// Whether SQLite's page cache is invalid after a failed commit or scan, so that all locks must be refused.
+  /// Whether SQLite's page cache may differ from the database, so that all locks must be refused.
+  ///
+  /// The cache may hold pages of a failed commit, or pages from which Parallel Query has removed rows or columns.
   var isBroken = false
 
   var needsBoundedJournal: Bool { journal == .inMemory && (file != nil || isTentative) }
@@ -287,8 +290,9 @@ final class DatabaseHandle: @unchecked Sendable {
           + "transaction")
     }
     if staging.isAtEndOfSlab {
-      // The block of staging memory is full. A transaction that has already spilled to disk reuses that one block,
-      // because repeatedly allocating and freeing many would fragment the heap.
+      // `staging` allocates memory in slabs, and the last slab is full. A transaction that has already spilled pages to
+      // a temporary file spills again and reuses one slab, because repeatedly allocating and freeing many slabs would
+      // fragment the heap.
       if staging.isLarge { try staging.spill() } else { try scope.spillToFit(within: vfs.options.memoryBytesMax) }
     }
     return try staging.add(page) { target throws(VolumeError) in

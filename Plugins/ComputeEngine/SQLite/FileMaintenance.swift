@@ -15,10 +15,14 @@ final class FileMaintenance: Sendable {
     var isRunning = false
     /// Whether work was requested since the thread last checked.
     var isWanted = false
-    /// The grace period for which maintenance waits, because transactions at earlier read points may still need the
-    /// pages that a commit has replaced.
+    /// The grace period for which maintenance waits, or nil if there is none.
+    ///
+    /// Transactions at earlier read points may still need the pages that a commit has replaced. The period ends when
+    /// those transactions have finished, or after a timeout.
     var grace: ReaderGrace?
     /// The fewest free pages that the database has had since its free pages were last discarded.
+    ///
+    /// This estimates how many of the current free pages are already discarded.
     var leastFree: UInt32 = 0
     /// The database's page size in bytes, or 0 until its header was read.
     var pageSize = 0
@@ -45,7 +49,7 @@ final class FileMaintenance: Sendable {
       return free > state.leastFree && Int(free - state.leastFree) * state.pageSize >= bytes
     }
   }
-  /// Schedules maintenance for when the transactions with read points before `lsn` have finished.
+  /// Schedules maintenance, after a grace period for the transactions with read points before `lsn`.
   func request(for file: DatabaseFile, after lsn: LSN, _ vfs: SQLiteVFS) {
     guard let files = vfs.fileSystem, case .writer(let volume) = vfs.origin else { return }
     let isRunning = state.withLock { state in

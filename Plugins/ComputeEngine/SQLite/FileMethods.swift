@@ -7,6 +7,9 @@ public enum SQLiteFileControl {
   /// Sets the kind of access that the connection declares for its statements (`SQLiteIntent`) from an `Int32`.
   public static let intent: Int32 = 0x0B0A_0001
   /// Returns and resets the LSN that must be durable before results are exposed, as a `UInt64`.
+  ///
+  /// A connection with `SQLiteIntent.write` reads and commits changes without waiting until they are durable. Its
+  /// caller must wait for this LSN before it passes on any result.
   public static let owed: Int32 = 0x0B0A_0002
   /// Sets the write lock timeout of a connection with `SQLiteIntent.write` from a `UInt64`, in milliseconds.
   public static let lockTimeout: Int32 = 0x0B0A_0003
@@ -152,9 +155,10 @@ enum FileMethods {
   }
   /// Handles the pragmas that this VFS adds or overrides.
   ///
-  /// - `journal_mode` is fixed, because the journal is private and temporary, and WAL mode is unsupported.
-  /// - `locking_mode` is fixed. In exclusive mode SQLite increments the change counter only once, so concurrent readers
-  ///   would use stale caches.
+  /// - `journal_mode` cannot be changed by users. The volume makes commits atomic, so the journal serves only for
+  ///   rollbacks and need not survive a crash. WAL mode is unsupported.
+  /// - `locking_mode` is fixed. In exclusive mode SQLite increments the file's change counter only for the first
+  ///   commit, so other connections would not notice later commits and would use stale caches.
   /// - `busy_timeout` sets how long this VFS waits for the write lock, if the connection has declared an intent. The
   ///   pragma is then hidden from SQLite, whose busy handler would repeat that whole wait on each retry.
   private static func pragma(
@@ -181,8 +185,9 @@ enum FileMethods {
       arguments[0] = borealis_sqlite_text("\(handle.scope.lockTimeoutMilliseconds)")
       return SQLITE_OK
     }
+    // With `.changing`, Borealis itself is setting the mode in `ConnectionSetup`, so the pragma is left to SQLite.
     guard strcasecmp(name, "journal_mode") == 0, handle.journal != .changing else { return SQLITE_NOTFOUND }
-    // Return the unchanged mode, as SQLite does for an unsupported one.
+    // Always report `memory` instead of failing. SQLite also responds to an unsupported mode without an error.
     arguments[0] = borealis_sqlite_text("memory")
     return SQLITE_OK
   }

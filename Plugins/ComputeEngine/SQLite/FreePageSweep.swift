@@ -6,10 +6,11 @@ import BorealisVolumeHost
 /// Discards the free pages of a SQLite database from the volume, so that they take no space on the storage nodes.
 ///
 /// SQLite's freelist is a chain of *trunk* pages, each of which lists free *leaf* pages. Each step of a sweep discards
-/// the leaves of one or more trunks. The file must have no shadow pages.
+/// the leaves of one or more trunks. The file must have no shadow pages or stale pages, because
+/// `VolumeFileSystem.discard` does nothing while it has any.
 ///
-/// A page is discarded only under the write lock, and only if its trunk is reachable from the header in the version of
-/// the file that the lock protects. A former trunk may still look valid, but list pages that are in use.
+/// A page is discarded only under the database's write lock, and only if its trunk is in the freelist of the latest
+/// commit. A trunk that has left the freelist may still look valid, but list pages that are in use again.
 struct FreePageSweep {
   enum Outcome {
     /// More steps remain.
@@ -28,7 +29,7 @@ struct FreePageSweep {
   private var plannedAt: LSN?
   /// The number of trunks in the freelist.
   private var trunks = 0
-  /// Whether an earlier writer may already have discarded some pages.
+  /// Whether this is the writer's first sweep, whose free pages an earlier writer may already have discarded.
   private var isResuming = true
 
   init(_ volume: Volume, _ files: VolumeFileSystem) { (self.volume, self.files) = (volume, files) }
@@ -52,8 +53,8 @@ struct FreePageSweep {
     var budget = 1
     if plannedAt != head.changed {
       guard let found = try walk(list, read) else { return end() }
-      // Each concurrent commit forces another walk of the chain. The number of trunks per step then grows with the
-      // chain's length, so that the total cost of these walks stays linear in that length.
+      // A commit between two steps forces another walk of the chain. A step then handles 1/512 of the trunks, so that a
+      // sweep needs at most about 512 walks, however long the chain is.
       if plannedAt != nil { budget += trunks / 512 }
       (plan, plannedAt) = (found, head.changed)
     }
@@ -79,7 +80,7 @@ struct FreePageSweep {
     return .ended
   }
 
-  /// Returns the trunks that have changed since they were swept, in chain order, or nil if the list is inconsistent.
+  /// Returns the trunks whose current version has not been swept, in chain order, or nil if the list is inconsistent.
   private mutating func walk(_ list: Freelist, _ read: Freelist.Read) throws(VolumeError) -> [UInt32]? {
     var (found, kept): ([UInt32], [UInt32: LSN]) = ([], [:])
     var (next, pages, count) = (list.first, 0, 0)

@@ -26,9 +26,10 @@ public final class SQLiteConnection: Sendable {
     try await self.init(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds, account: nil)
   }
   typealias InterruptFlag = Guarded<Bool>
-  /// Opens a database with CPU time accounting.
+  /// Opens a database, and counts the CPU time of the connection's thread in `account`, if one is given.
   ///
-  /// `setUp` receives the session and the flag that `interrupt` sets.
+  /// With `isTentative`, the connection runs tentative transactions. `setUp` is called once on the connection's thread,
+  /// with the new session and the flag that `interrupt` sets.
   init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64, account: ThreadAccount?,
     isTentative: Bool = false, setUp: @escaping @Sendable (SQLiteSession, InterruptFlag) -> Void = { _, _ in }
@@ -61,8 +62,8 @@ public final class SQLiteConnection: Sendable {
 
   /// Runs `body` with the connection's session, on the connection's thread.
   ///
-  /// If the task is cancelled, the running statement fails with `SQLITE_INTERRUPT`, and uncommitted changes are rolled
-  /// back.
+  /// If the task is cancelled, the running statement fails with `SQLITE_INTERRUPT`. If that statement writes, its
+  /// transaction is rolled back.
   public func perform<T: Sendable>(_ body: @escaping @Sendable (SQLiteSession) throws -> T) async throws -> T {
     try await queue.perform(
       closed: SQLiteConnection.closed, cancelled: SQLiteConnection.cancelled, interruption(), body)

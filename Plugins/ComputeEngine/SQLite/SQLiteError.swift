@@ -51,7 +51,9 @@ public struct SQLiteError: Error, Sendable, CustomStringConvertible {
     volumeError.map { $0.code == .tooLarge && !$0.detail.isEmpty ? $0.detail : "\($0)" }
   }
 
-  /// Marks the outcome as unknown if earlier statements of the same text were committed, which a retry would repeat.
+  /// Returns this error with its outcome marked as unknown if earlier statements of the same SQL text were committed.
+  ///
+  /// That makes `isRetryable` false, which is necessary because a retry would repeat those statements.
   func after(_ hasCommitted: Bool) -> SQLiteError {
     guard hasCommitted, !isOutcomeUnknown else { return self }
     return SQLiteError(

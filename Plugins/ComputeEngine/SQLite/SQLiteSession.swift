@@ -38,7 +38,9 @@ public final class SQLiteSession {
   private var isBegun = false
   /// Whether SQLite has rolled that transaction back after an error, so that further statements would autocommit.
   private var isRolledBack: Bool { isBegun && isAutocommit }
-  /// Whether the current transaction has a writing statement, and so reads the latest version of each database.
+  /// Whether the current transaction has a writing statement.
+  ///
+  /// Such a transaction reads the latest version of each database, even if that version is not durable yet.
   private var isWriting = false
   /// Receives the slow and the failed statements; only a session that has a log is visible to Performance Insights.
   var log: StatementLog? { didSet { log?.trace(handle) } }
@@ -262,8 +264,8 @@ public final class SQLiteSession {
         sql: statement.sql)
     }
     declare(statement)
-    // The declaration can tell the VFS that this session waits for durability, in `settle`. It is reset afterward,
-    // because code that uses the raw `handle` never calls `settle`, so the VFS must wait for that code's commits.
+    // If the statement may commit, `declare` has told the VFS not to wait for durability, because `settle` waits
+    // instead. That is undone afterward, because code that uses the raw `handle` never calls `settle`.
     defer {
       scope?.intent = .undeclared
       scope?.isOwedWaitedFor = false
@@ -271,7 +273,8 @@ public final class SQLiteSession {
     let bound = statement.bind(parameters)
     guard bound == SQLITE_OK else { throw error(bound, statement.sql) }
     var code = statement.step()
-    // One wait for durability covers all rows, because the first step has fixed the version of every file.
+    // One wait for durability covers all rows, because the first `step` has determined which version of each database
+    // file the statement reads.
     if code == SQLITE_ROW, statement.isReadOnly, !isInBody {
       do throws(SQLiteError) { try settle(statement.sql) } catch {
         statement.reset()
@@ -283,7 +286,7 @@ public final class SQLiteSession {
     let failure = code == SQLITE_DONE ? nil : error(code, statement.sql)
     let ended = statement.reset()
     let refusal = failure ?? (ended == SQLITE_OK ? nil : error(ended, statement.sql))
-    // The body has ended the transaction with an explicit COMMIT or ROLLBACK.
+    // If the transaction has ended without an error, this statement was an explicit COMMIT or ROLLBACK.
     if isRolledBack, refusal == nil { isBegun = false }
     // Wait even after a failure, because an error can reveal data that is not durable yet.
     if isAutocommit || !isInBody { try settle(statement.sql) }
@@ -291,7 +294,7 @@ public final class SQLiteSession {
     if let refusal { throw refusal }
   }
   /// Limits the memory of the rollback journals of newly attached databases, as `ConnectionSetup` does for the main
-  /// one.
+  /// database.
   private func boundNewJournals() {
     guard let scope, scope.handles.contains(where: \.needsBoundedJournal), isAutocommit else { return }
     scope.intent = .read

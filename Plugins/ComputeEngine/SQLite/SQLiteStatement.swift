@@ -7,7 +7,8 @@ final class SQLiteStatement {
   let isReadOnly: Bool
   /// Whether the statement may commit.
   ///
-  /// SQLite classifies COMMIT and RELEASE as read-only, so every statement without result columns counts too.
+  /// It is true for statements that write. SQLite classifies COMMIT and RELEASE as read-only, so to include those two,
+  /// it is also true for every statement without result columns.
   let mayCommit: Bool
   private let handle: OpaquePointer
   private let connection: OpaquePointer
@@ -91,8 +92,8 @@ final class SQLiteStatement {
   }
   /// Whether this is a PRAGMA.
   ///
-  /// Parallel Query and model calls may run a statement more than once, so they skip a PRAGMA, which can have side
-  /// effects.
+  /// Parallel Query and model calls may run a statement more than once, so neither feature is applied to a PRAGMA,
+  /// which can have side effects.
   private(set) lazy var isPragma = StatementKind.firstWord(of: sql) == "pragma"
   /// Whether the text names a SQL function that calls a machine learning model.
   private(set) lazy var callsModels = sql.withCString { text in

@@ -57,6 +57,8 @@ public final class SQLiteVFS: Sendable {
   let fileSystem: VolumeFileSystem?
   private let files = Mutex<[InodeNumber: DatabaseFile]>([:])
   /// The maintenance state of large databases, retained so that their freelists are not scanned on every open.
+  ///
+  /// *Maintenance* merges a file's shadow pages and releases its free pages in the background.
   private let maintenanceByFile = Mutex<[InodeNumber: FileMaintenance]>([:])
   private let scopes = Mutex<[UInt: ScopeEntry]>([:])
   private let registry = SnapshotRegistry()
@@ -201,8 +203,9 @@ public final class SQLiteVFS: Sendable {
   }
   /// Ends one use of a file.
   func release(_ file: DatabaseFile, by user: DatabaseFile.User) {
-    // Do not wait for durability, because this may run on Swift's cooperative pool. The next open waits instead. `last`
-    // keeps the file alive until the lock is released, because closing the file may write its timestamps.
+    // Do not wait for durability, because this may run on Swift's cooperative pool. The next `open` waits until the
+    // file's changes are durable. `last` keeps the file alive until the lock is released, because closing the file may
+    // write its timestamps.
     let last = files.withLock { files in
       file.closed(by: user) && files[file.file.inode] === file ? files.removeValue(forKey: file.file.inode) : nil
     }
@@ -282,7 +285,7 @@ public final class SQLiteVFS: Sendable {
     }
     return lsn
   }
-  /// Merges some of a file's shadow pages, or returns nil if no work remains.
+  /// Merges some of a file's shadow pages, and returns the LSN of that step, or nil if no work remains.
   ///
   /// The caller must hold the write lock.
   func settleStep(_ file: DatabaseFile) throws(FileSystemError) -> LSN? {
@@ -292,8 +295,9 @@ public final class SQLiteVFS: Sendable {
   }
   /// Makes a file's layout, which locates its pages on the volume, known to the connections after a merge step.
   ///
-  /// Unlike after a commit, a snapshot need not wait for the new layout. A merge step only copies pages, so the
-  /// previous layout yields the same contents until the next commit.
+  /// `commit` calls `beginCommit`, so that a snapshot that may include the commit waits for the new layout. A merge
+  /// step needs no such wait: it only copies pages, so the previous layout yields the same contents until the next
+  /// commit.
   func publishLayout(of file: DatabaseFile, at lsn: LSN) throws(FileSystemError) {
     guard let fileSystem else { return }
     var version = file.head

@@ -69,7 +69,8 @@ final class Snapshot: Sendable {
 
   /// Reads a page at `readLSN`, which must be at least `lsn`.
   ///
-  /// With nil it reads the latest version, which requires the write lock.
+  /// With nil it reads the latest version, which requires the database's write lock, so that no other connection
+  /// commits between two reads.
   func read(_ page: PageID, at readLSN: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     let last =
       if let readLSN, case .writer(let volume) = origin, readLSN == lsn {
@@ -79,6 +80,8 @@ final class Snapshot: Sendable {
       } else {
         try origin.space.read(page, into: buffer)
       }
+    // `last` is the LSN of the version that was read. It is zero for an absent page, which may have been discarded
+    // after `readLSN`.
     guard let readLSN, last > readLSN || last == .zero else { return }
     switch origin {
     case .writer(let volume):
@@ -99,7 +102,8 @@ final class Snapshot: Sendable {
         _ = try reader.read(page, at: lsn, into: buffer)
         return
       } catch {
-        // The reader is reattaching, and still holds its read point.
+        // `.unavailable` occurs while the reader reattaches to the writer. The read point stays open meanwhile, so the
+        // read is retried after a short wait.
         guard error.code == .unavailable, SystemClock.now < deadline else { throw error }
         _ = reader.waitUntilApplied(.max, timeoutMilliseconds: 5)
       }

@@ -24,9 +24,9 @@ final class Staging {
   private var spilled = PageSet()
   /// The number of staged pages, in memory and in the temporary file.
   private(set) var count = 0
-  /// The file size that the transaction sees, or nil if it is unchanged.
+  /// The size of the database file in bytes as the transaction sees it, or nil if it is unchanged.
   var size: UInt64?
-  /// The smallest size to which the transaction has truncated the file.
+  /// The smallest size to which the transaction has truncated the database file, or `UInt64.max` if there is none.
   ///
   /// Unstaged bytes beyond it read as zeros.
   private(set) var kept = UInt64.max
@@ -49,7 +49,7 @@ final class Staging {
   }
   /// Whether the transaction has changed nothing.
   var isEmpty: Bool { count == 0 && size == nil }
-  /// Whether the transaction has spilled, and so needs more than one mini-transaction.
+  /// Whether the transaction has spilled, in which case it is committed as a large commit.
   var isLarge: Bool { file != nil }
   /// Whether the next page would be the first of a slab.
   var isAtEndOfSlab: Bool { pages.count % pagesPerSlab == 0 }
@@ -67,7 +67,7 @@ final class Staging {
     try file.read(at: page * UInt64(pageSize), into: buffer)
     return true
   }
-  /// Moves all pages to the temporary file, and keeps one slab.
+  /// Moves all pages to the temporary file, and frees all slabs except one, which is reused for further pages.
   ///
   /// On failure, the pages stay in memory.
   func spill() throws(VolumeError) {

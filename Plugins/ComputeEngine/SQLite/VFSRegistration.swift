@@ -4,7 +4,7 @@ import BorealisSystem
 
 /// Registers a `SQLiteVFS` with the SQLite library, and implements its `sqlite3_vfs` callbacks.
 final class VFSRegistration: @unchecked Sendable {
-  // @unchecked: the structure is written here once, before SQLite knows it, and then belongs to SQLite.
+  // @unchecked: `init` fills in `vfs` before it registers that structure, and only SQLite changes it afterward.
 
   private let vfs: UnsafeMutablePointer<sqlite3_vfs>
   /// The maximum length of a database path in bytes, which matches the file system's limit.
@@ -71,8 +71,8 @@ final class VFSRegistration: @unchecked Sendable {
     // store it only on the volume or in a temporary file, where the crash recovery of those databases would not find
     // it.
     if flags & SQLITE_OPEN_SUPER_JOURNAL != 0 { return SQLITE_CANTOPEN }
-    // SQLite's own temporary files cannot be encrypted, so with encryption, sorts and temporary tables use
-    // `JournalFile`, which encrypts what it writes to disk.
+    // SQLite's own temporary files cannot be encrypted, so a process that must encrypt temporary data stores sorts and
+    // temporary tables in a `JournalFile`, which encrypts what it writes to disk.
     let isProtected = (flags & SQLITE_OPEN_MAIN_DB == 0 || name == nil) && ProcessKeys.protectsTemporaryFiles
     if flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_SUBJOURNAL) != 0 || isProtected {
       let database = flags & SQLITE_OPEN_MAIN_JOURNAL != 0 ? name.flatMap { sqlite3_database_file_object($0) } : nil
@@ -81,7 +81,7 @@ final class VFSRegistration: @unchecked Sendable {
       return SQLITE_OK
     }
     guard flags & SQLITE_OPEN_MAIN_DB != 0, let name else {
-      // Temporary data is private, so it goes to an unnamed local file.
+      // Only this connection uses its temporary data, so that data goes to an unnamed local file instead of the volume.
       guard let base = sqlite3_vfs_find(nil) else { return SQLITE_ERROR }
       let kinds = SQLITE_OPEN_TEMP_DB | SQLITE_OPEN_TRANSIENT_DB | SQLITE_OPEN_TEMP_JOURNAL
       let kind = flags & kinds != 0 ? flags & kinds : SQLITE_OPEN_TEMP_JOURNAL

@@ -12,7 +12,9 @@ import BorealisSystem
 public final class EncryptedBackupSink: KeyedBackupSink {
   private static let segmentSize = 16 << 10
   private static let sealedSize = segmentSize + SIVCipher.overhead
-  /// The maximum size of a stored object in bytes; further segments are stored in an overflow object.
+  /// The maximum size in bytes of an object in the wrapped sink, rounded down to whole encrypted segments.
+  ///
+  /// Encryption enlarges an object. The segments that no longer fit are stored in a second, *overflow* object.
   private static let storedMax = BackupObject.sizeMax / sealedSize * sealedSize
 
   private let base: any BackupSink
@@ -61,6 +63,8 @@ public final class EncryptedBackupSink: KeyedBackupSink {
       sealed.reserveCapacity((bytes.count / Self.segmentSize + 1) * SIVCipher.overhead + bytes.count)
       for start in stride(from: 0, to: max(bytes.count, 1), by: Self.segmentSize) {
         let end = min(start + Self.segmentSize, bytes.count)
+        // Decryption verifies `context`, and so detects a moved segment or a renamed object. The flag marks the last
+        // segment, so that a truncated object is detected too.
         let context = "\(start / Self.segmentSize) \(name)"
         sealed += cipher.seal(bytes[start..<end], flag: end == bytes.count ? 1 : 0, context: context)
       }
@@ -83,7 +87,8 @@ public final class EncryptedBackupSink: KeyedBackupSink {
       return try await open(sealed, of: name, from: 0, isAtEnd: true)
     }
     if !range.isEmpty, let size = sizes.withLock({ $0[name] }) {
-      // The cached size is stale if the object was deleted and written again, so a failure is retried with a new size.
+      // The cached size is stale if the object was deleted and written again. After a failure that a wrong size can
+      // cause, the read is therefore repeated below with the size from a new listing.
       do throws(BackupSinkError) { return try await read(name, range, storedSize: size) } catch {
         guard error.code == .invalid || error.code == .damaged else { throw error }
       }

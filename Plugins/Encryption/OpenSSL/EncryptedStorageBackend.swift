@@ -5,17 +5,19 @@ import BorealisSystem
 
 /// A storage backend that encrypts the files of any other backend with AES-256-XTS.
 ///
-/// `Encryption(key:)` wraps the backends of a cluster automatically. Encryption adds no bytes to a write, so a commit
-/// is still one write and one sync. Sizes are rounded up to whole cipher blocks of 16 bytes; a storage node writes only
-/// whole blocks. The cipher does not authenticate: an altered block fails the node's checksums, and is repaired from
-/// another copy.
+/// A cluster whose configuration has `Encryption(key:)` wraps its backends in this type automatically. Encryption adds
+/// no bytes to a write, so a commit is still one write and one sync. Sizes are rounded up to whole cipher blocks of 16
+/// bytes; a storage node writes only whole blocks. The cipher does not authenticate: an altered block fails the node's
+/// checksums, and is repaired from another copy.
 public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
   private let base: any StorageBackend
   private let keyring: Keyring
   private let cipher: XTSCipher
-  /// The stored envelope, or nil after `close`.
+  /// The stored key envelope, or nil after `close`.
   private let envelope: Guarded<KeyEnvelope?>
-  /// Held while part of a block is read or changed, because two ranges that do not overlap can share a block.
+  /// The lock that `read` and `write` hold for a range that begins or ends inside a cipher block.
+  ///
+  /// Such a write rewrites the whole block, and two ranges that do not overlap can share a block.
   private let partialBlocks = Guarded(())
 
   /// Opens encrypted storage, or initializes empty storage; blocks.
@@ -84,7 +86,7 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
   }
   /// Forwards to the wrapped backend.
   public func sync(_ file: StorageFile) throws(StorageBackendError) { try base.sync(file) }
-  /// Reserves whole blocks.
+  /// Reserves disk space, rounded up to whole cipher blocks.
   public func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError) {
     try base.reserve(file, upTo: storedSize(size, of: file))
   }
@@ -128,7 +130,9 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
   public var queuesLogJobs: Bool { base.queuesLogJobs }
   /// Forwards to the wrapped backend.
   public var leadership: (any FlushLeadership)? { base.leadership }
-  /// Queues an encrypted copy of a job that only writes whole blocks and syncs.
+  /// Passes an encrypted copy of a job to the wrapped backend, and returns whether it was queued.
+  ///
+  /// A job is not queued if it has any operation other than syncs and writes of whole cipher blocks.
   public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
     var encrypted = job
     for (index, operation) in job.operations.enumerated() {

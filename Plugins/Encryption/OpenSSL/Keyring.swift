@@ -9,14 +9,17 @@ protocol EnvelopeHolder: AnyObject, Sendable {
   /// The envelope that the next start needs, or nil if the holder is closed or has stored none.
   var storedEnvelope: KeyEnvelope? { get }
   /// Stores the envelope again, wrapped by the newest version of the current key; blocks.
+  ///
+  /// A backup sink does nothing here, because it can only be written asynchronously.
   func rewrapEnvelope() throws
 }
 
 /// The key providers of a cluster, and the data keys that they have unwrapped for this process.
 ///
 /// A keyring creates one data key at the start and one at each rotation. Each new storage node, backup and folder of
-/// secrets derives a key of its own from the newest data key. A start therefore needs few calls of the provider, and
-/// reads and writes need none. All calls may block.
+/// secrets derives a key of its own from the newest data key. They thus share few data keys, each of which is unwrapped
+/// once and then cached, so a start needs few calls of the provider, and reads and writes need none. All calls may
+/// block.
 package final class Keyring: DataEncryption {
   private struct Holder: Sendable { weak var value: (any EnvelopeHolder)? }
   private struct State: Sendable {
@@ -35,7 +38,7 @@ package final class Keyring: DataEncryption {
   }
   private let state: Guarded<State>
 
-  /// Creates a keyring that writes with `key`, or only reads if that is nil.
+  /// Creates a keyring that wraps new data keys with `key`; if `key` is nil, it can only unwrap existing ones.
   package init(key: (any KeyProvider)?, otherKeys: [any KeyProvider] = []) {
     state = Guarded(State(key: key, otherKeys: otherKeys))
     ProcessKeys.register(self)

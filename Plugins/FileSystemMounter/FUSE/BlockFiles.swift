@@ -19,7 +19,7 @@ final class BlockFiles: Sendable {
     state = Mutex(State(places: DirectoryMatcher(rule.directories)))
   }
 
-  /// Records a name after a lookup, creation or rename.
+  /// Classifies a file or directory by its name, after a lookup, creation or rename.
   func found(_ name: FileName, in directory: InodeNumber, _ inode: InodeNumber, _ type: FileType) {
     state.withLock { state in
       if type == .directory {
@@ -50,6 +50,9 @@ final class BlockFiles: Sendable {
 }
 
 /// Reassembles block writes that the kernel has split into several requests.
+///
+/// The beginning of a block is buffered until the rest arrives, so that a crash cannot leave only a part of the block
+/// on the volume.
 ///
 /// The kernel sends the parts serially under the inode lock, so no other write, truncation or sync comes between them.
 /// A read can come between them, because it takes only page locks, which the kernel releases after each part. Reads

@@ -72,7 +72,8 @@ extension FUSEMount {
       return
     }
     guard let file = handles.withLock({ $0.remove(number) })?.file else { return }
-    // This close may delete the inode while an O_PATH descriptor still refers to it, so save its attributes.
+    // This close may delete the inode while an O_PATH descriptor still refers to it, so save its attributes for later
+    // `fstat` calls on that descriptor.
     if removed.attributes(file.inode) != nil, let last = try? files.attributes(of: file) {
       _ = removed.change(file.inode) { $0 = last }
     }
@@ -100,7 +101,7 @@ extension FUSEMount {
   }
   /// Starts a sync, and replies from the thread that completes it.
   ///
-  /// This saves a thread wake-up and its scheduling delay.
+  /// Waking a waiting thread to send the reply would add a scheduling delay.
   ///
   /// - Parameter written: For a synchronous write, the byte count with which to reply.
   func sync(_ request: FUSERequest, _ number: UInt64, _ kind: VolumeFileSystem.SyncKind, written: Int? = nil) {
@@ -153,9 +154,12 @@ extension FUSEMount {
 
   /// Rejects the growth of a large file when free space is low.
   ///
-  /// Accepted growth is reported to `options.promised`, which tracks the disk space that files will consume later.
-  /// Growth that starts beyond the end of the file is not reported, because WAL segments get their size in that way,
-  /// and space for the WAL is reserved separately.
+  /// Files smaller than `options.growingFreely`, and those that `options.alwaysGrows` selects, can always grow.
+  ///
+  /// A server extends a table with zeros, which take no disk space until rows replace them. Accepted growth is
+  /// therefore reported to `options.promised`, which tracks the space that will be needed. Growth that leaves a hole is
+  /// not reported, because PostgreSQL sizes a new WAL segment by writing its last byte, and space for the WAL is
+  /// reserved separately.
   func checkGrowth(
     of file: OpenFile, from offset: UInt64, to end: UInt64, _ operation: StaticString
   ) throws(FileSystemError) {

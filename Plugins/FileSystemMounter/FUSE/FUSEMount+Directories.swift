@@ -36,8 +36,9 @@ extension FUSEMount {
         let limit = page.entriesLikely
         var entries = try files.list(directory, after: cookie, limit: limit)
         if let localFiles { entries = localFiles.merge(entries, of: directory, after: cookie, limit: limit) }
-        // The kernel sends no lookup for an entry that comes with attributes, so record its name as `lookup` would. The
-        // mount options that select files by path need these names.
+        // The kernel sends no lookup for an entry that comes with attributes, so record its name as `lookup` would.
+        // Some mount options select files by path, and need these names because later requests identify a file only by
+        // its inode.
         if withAttributes {
           for entry in entries { found(entry.name, in: directory, entry.inode, entry.type) }
         }
@@ -59,7 +60,8 @@ extension FUSEMount {
   /// Adds as many entries as fit, and returns whether all did.
   private func add(_ entries: [DirectoryEntry], to page: inout DirectoryPage) throws(FileSystemError) -> Bool {
     for (index, entry) in entries.enumerated() {
-      // A listing that stops between names with the same cookie resumes at the first of them, so that none is skipped.
+      // A listing that stops between names with the same cookie resumes at the first of them, so that none is skipped,
+      // although some are then listed twice.
       let isShared = index + 1 < entries.count && entries[index + 1].cookie == entry.cookie
       let attributes = page.withAttributes ? listed(entry.inode) : nil
       guard page.add(entry.name, entry.inode, entry.type, attributes, next: entry.cookie - (isShared ? 1 : 0)) else {

@@ -16,8 +16,8 @@ extension FUSEMount {
       found(name, in: directory, attributes.inode, attributes.type)
       return .entry(attributes)
     } catch {
-      // An entry without attributes lets the kernel cache that the name is absent, which is safe if only this mount can
-      // create the name.
+      // An entry without attributes lets the kernel cache that the name is absent. That is safe only if nothing but
+      // this mount can create the name; `caching.seconds` is 0 otherwise.
       guard error.code == .notFound, caching.seconds > 0, removed.attributes(directory) == nil else { throw error }
       return .entry(nil)
     }
@@ -136,8 +136,8 @@ extension FUSEMount {
   /// Runs `body`, which unlinks the file with the attributes `before`, and if that was its last link, keeps the file
   /// open until the kernel sends FORGET.
   ///
-  /// Otherwise a process that has already looked it up would get `ESTALE`. The kernel hides that error by repeating the
-  /// lookup, but only once, which is not enough for a name that is replaced frequently.
+  /// Otherwise a process that has looked the file up but not yet opened it would get `ESTALE`. The kernel hides that
+  /// error by repeating the lookup, but only once, which is not enough for a name that is replaced frequently.
   func removing(
     _ before: FileAttributes?, _ body: () throws(FileSystemError) -> Void
   ) throws(FileSystemError) {

@@ -41,7 +41,9 @@ final class FUSEMount: MountedFileSystem {
   let handles = Mutex(HandleTable())
   let removed = RemovedInodes()
   let pending = PendingRequests()
-  /// The files whose block writes must be reassembled if the kernel splits them, or nil if none are configured.
+  /// The files whose blocks must never be torn, such as PostgreSQL's relation files, or nil if none are configured.
+  ///
+  /// If the kernel splits the write of a block into several requests, the mount reassembles them.
   let blockFiles: BlockFiles?
   /// Prefetches parts of `blockFiles` into the kernel's cache, or is nil if prefetching is disabled.
   let prefetcher: RegionPrefetcher?
@@ -110,8 +112,8 @@ final class FUSEMount: MountedFileSystem {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     prefetcher?.stop()
     while isMounted {
-      // After an external lazy unmount, the path no longer refers to this mount. Wait for it to end with its last open
-      // file.
+      // After an external lazy unmount, the path no longer refers to this mount. The mount then ends when its last open
+      // file is closed, so treat it as busy until then.
       let code = isAtItsPath ? point.unmount() : EBUSY
       if code == 0 { break }
       guard code == EBUSY || code == EAGAIN || code == EINVAL else {
@@ -154,8 +156,9 @@ final class FUSEMount: MountedFileSystem {
     guard let found else { return }
     let isAtItsPath = isAtItsPath
     if point.abort(minor: found.minor, isThere: isAtItsPath) { return }
-    // This user is unable to abort the connection, so close /dev/fuse instead. The connection ends only when no thread
-    // is blocked in a read of that device, so `wake` sends a request to each serving thread.
+    // Aborting the kernel's FUSE connection needs root or a file in /sys that some containers lack. The attempt has
+    // failed, so close /dev/fuse instead. The connection ends only when no thread is blocked in a read of that device,
+    // so `wake` sends a request to each serving thread.
     session.closeDevice()
     guard isAtItsPath else { return }
     point.wake(found.running + 1)
@@ -186,7 +189,8 @@ final class FUSEMount: MountedFileSystem {
       return state.isEnded
     }
     guard isLast else { return }
-    // Replying to pending requests requires the session.
+    // `pending` holds requests that wait for durability without a thread. Their replies need the FUSE session, so it
+    // must not end before they are sent.
     pending.waitUntilEmpty()
     end()
   }
@@ -241,6 +245,7 @@ final class FUSEMount: MountedFileSystem {
       // last check, every thread is still in its request, and is assumed to be waiting for the volume.
       let now = serving.map { $0.progress.load(ordering: .relaxed) }
       if now == before, now.allSatisfy({ $0 % 2 == 1 }) { addThreads(options.threads) }
+      // If the mount is idle, sleep until the next request, but for five seconds at most.
       if now == before, now.allSatisfy({ $0 % 2 == 0 }), !pending.hasEntries {
         watch.sleep { serving.map { $0.progress.load(ordering: .sequentiallyConsistent) } == now }
         if state.withLock({ $0.isEnded }) { return }

@@ -17,7 +17,8 @@ public struct FUSEMounter: FileSystemMounter {
 
   /// Removes the *stale* mounts at or below a directory, which are those whose serving process has ended.
   ///
-  /// - Returns: The paths that were unmounted, and an error for each mount that could not be removed.
+  /// - Returns: The paths that were unmounted, and an error for each Borealis mount that remains, including those whose
+  ///   serving process still runs.
   public static func removeDeadMounts(below directory: String) -> (removed: [String], failures: [MountError]) {
     var (removed, failures): ([String], [MountError]) = ([], [])
     for point in MountPoint.all(below: directory) {

@@ -101,7 +101,8 @@ extension FUSEMount {
       if isWanted { connection.want |= connection.capable & bit } else { connection.want &= ~bit }
     }
     let isAlone = caching.keepsData
-    // If only this mount changes the data, the kernel need not invalidate its cache when a size or timestamp changes.
+    // If only this mount changes the data (`isAlone`), the kernel need not invalidate its cache when a size or
+    // timestamp changes.
     want(FUSE_CAP_AUTO_INVAL_DATA, !isAlone)
     want(FUSE_CAP_EXPLICIT_INVAL_DATA, isAlone)
     want(FUSE_CAP_CACHE_SYMLINKS, isAlone)

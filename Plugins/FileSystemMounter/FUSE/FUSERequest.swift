@@ -117,9 +117,9 @@ struct KernelCaching: Sendable {
   let seconds: Double
   /// Whether the kernel keeps a file's cached data when the file is opened again.
   let keepsData: Bool
-  /// Whether I/O bypasses the page cache, which permits only private memory mappings.
+  /// Whether I/O bypasses the kernel's page cache; if so, files can be mapped into memory only with `MAP_PRIVATE`.
   let isDirect: Bool
-  /// The translation of the owners in all attributes that the kernel receives.
+  /// The translation between the user and group IDs that the volume stores and those that the kernel sees.
   let ownerMapping: OwnerMapping?
 
   /// The cache timeout if only this mount changes the files; it can be long, because the kernel sees every change.

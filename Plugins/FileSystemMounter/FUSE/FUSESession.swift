@@ -52,7 +52,8 @@ final class FUSESession: Sendable {
   }
   /// The options for `-o`.
   static func words(_ options: MountOptions, isReadOnly: Bool) -> String {
-    // A comma would end the option.
+    // Special characters in the name are replaced, because libfuse treats a comma as the end of an option and a
+    // backslash as an escape.
     let source = options.source.map { $0 == "," || $0 == "\\" || $0.isNewline ? "_" : $0 }
     var words = ["fsname=\(String(source))", "subtype=borealis", "default_permissions", "noatime"]
     if options.allowsOtherUsers { words.append("allow_other") }

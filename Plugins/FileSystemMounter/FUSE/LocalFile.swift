@@ -197,7 +197,8 @@ final class LocalFile: Sendable {
     let size = state.attributes.size
     guard begin < min(end, size) else { return }
     let numbers = Extent(at: begin).number...Extent(at: min(end, size) - 1).number
-    // Iterate over the smaller set, because a long range may be sparse.
+    // Iterate over the range's extent numbers or over the allocated extents, whichever are fewer, because a long range
+    // may have few allocated extents.
     let known =
       numbers.count > state.extents.count
       ? state.extents.keys.filter(numbers.contains) : numbers.filter { state.extents[$0] != nil }
@@ -205,7 +206,7 @@ final class LocalFile: Sendable {
       guard let there = state.extents[number] else { continue }
       let extent = Extent(number)
       let (first, last) = (max(begin, extent.begin), min(end, extent.end))
-      // Bytes beyond the end of the file need not be preserved.
+      // An extent is freed if the range covers all of it, or all of it that lies before the end of the file.
       if first == extent.begin, last == extent.end || last >= size {
         state.extents[number] = nil
         space.free(there, extent.size)

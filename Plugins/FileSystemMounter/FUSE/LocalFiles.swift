@@ -76,7 +76,9 @@ final class LocalFiles: Sendable {
 
   // MARK: Directories
 
-  /// Records a directory after a lookup, creation or rename.
+  /// Records the name and parent of the directory `inode` after a lookup, creation or rename.
+  ///
+  /// FUSE requests contain no paths, so these names are needed to match directories against `ScratchFiles`.
   func found(_ name: FileName, in directory: InodeNumber, _ inode: InodeNumber) {
     state.withLock { $0.places.found(name, in: directory, inode) }
   }
@@ -88,7 +90,8 @@ final class LocalFiles: Sendable {
   func isEmpty(_ directory: InodeNumber) -> Bool { state.withLock { $0.directories[directory] == nil } }
   /// Returns whether all local files would still be in directories that `ScratchFiles` selects after these renames.
   ///
-  /// Programs expect the files in all other directories to survive a restart, which local files do not.
+  /// The caller refuses the renames otherwise, because programs expect the files in all other directories to survive a
+  /// restart, which local files do not.
   func stay(after moves: [(name: FileName, directory: InodeNumber, inode: InodeNumber)]) -> Bool {
     state.withLock { state in
       guard !moves.isEmpty, !state.directories.isEmpty else { return true }
@@ -99,6 +102,9 @@ final class LocalFiles: Sendable {
   }
 
   /// Merges up to `limit` local entries after `cookie` into the volume's entries, in cookie order.
+  ///
+  /// `stored` has the volume's next entries after `cookie`. Unless it is empty, local entries beyond its last entry are
+  /// left for a later call, because the volume may have further entries that precede them.
   func merge(
     _ stored: [DirectoryEntry], of directory: InodeNumber, after cookie: UInt64, limit: Int
   ) -> [DirectoryEntry] {
@@ -147,7 +153,7 @@ final class LocalFiles: Sendable {
   func unlink(_ name: FileName, in directory: InodeNumber) -> Bool {
     let file = state.withLock { $0.remove(name, from: directory) }
     guard let file else { return false }
-    // The file can still be opened until the kernel forgets its inode.
+    // The file stays in `files`, because it can still be opened until the kernel forgets its inode.
     file.change { $0.links -= 1 }
     return true
   }
@@ -161,6 +167,7 @@ final class LocalFiles: Sendable {
       if exchanges, let replaced { state.add(name, replaced, to: directory) }
       return (moved, replaced)
     }
+    // The empty change updates the file's ctime.
     moved?.change { _ in }
     replaced?.change { if !exchanges { $0.links -= 1 } }
   }

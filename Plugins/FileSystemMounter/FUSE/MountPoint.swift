@@ -9,7 +9,7 @@ import Synchronization
 struct MountPoint: Sendable {
   /// The file system type of Borealis mounts in /proc/self/mountinfo.
   static let type = "fuse.borealis"
-  /// The probe timeout, after which an unresponsive mount is assumed to be in use.
+  /// The time that `answer` waits for a mount to respond, after which the mount is assumed to be in use.
   private static let answerMilliseconds: UInt64 = 2000
 
   /// The path, absolute, without symbolic links.
@@ -105,7 +105,7 @@ struct MountPoint: Sendable {
   ///
   /// - Throws: An error if a mount is of another type, is still served, or cannot be removed.
   func removeDead() throws(MountError) {
-    // Mounts can be stacked.
+    // Several mounts can be stacked at one path, and removing one uncovers the next.
     while let entry {
       guard entry.type == MountPoint.type else {
         throw MountError(.unusableDirectory, path, "a file system is already mounted there (\(entry.type))")
@@ -160,7 +160,8 @@ struct MountPoint: Sendable {
     if umount2(path, Int32(UMOUNT_NOFOLLOW)) == 0 { return 0 }
     let code = errno
     guard code == EPERM else { return code }
-    // fusermount3 reports no error code. Assume open files, which are the only transient cause.
+    // An unprivileged user must unmount through fusermount3, which reports no error code. Its failure is attributed to
+    // open files, which are the only transient cause.
     return runHelper(["-u", "-q", "--", path]) ? 0 : EBUSY
   }
   /// Detaches the mount even if files are open, and returns 0 or an errno.
@@ -177,8 +178,8 @@ struct MountPoint: Sendable {
   ///   - isThere: Whether the mount is still at this path.
   /// - Returns: False if this user cannot abort the connection, in which case nothing has changed.
   func abort(minor: Int, isThere: Bool) -> Bool {
-    // Root can do both in one call. Other users need the connection's `abort` file in /sys, which belongs to the user
-    // who mounted and is missing in some containers.
+    // Root can abort and detach in one call. Other users need the connection's `abort` file in /sys, which belongs to
+    // the user who mounted and is missing in some containers.
     if isThere, umount2(path, Int32(MNT_FORCE | MNT_DETACH | UMOUNT_NOFOLLOW)) == 0 { return true }
     let descriptor = open("/sys/fs/fuse/connections/\(minor)/abort", O_WRONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return false }

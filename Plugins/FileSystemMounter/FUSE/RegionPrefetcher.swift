@@ -67,15 +67,18 @@ final class RegionPrefetcher: Sendable {
     }
   }
 
-  /// Reads a region into the volume's cache first, so that `readThroughMount` blocks no serving thread on storage.
+  /// Reads a region into the volume's cache first, so that `readThroughMount` does not make FUSE threads wait for
+  /// storage.
   private func load(_ region: RegionMisses.Region) -> Bool {
-    // Prefetching is optional. An error skips the region, and is reported if a process reads the page itself.
+    // Prefetching is optional. An error only skips the region, because a process that needs the data gets the error
+    // from its own read.
     guard let file = try? files.open(region.inode) else { return false }
     defer { try? files.close(file) }
     return forEachPiece(of: region) { offset, buffer in (try? files.read(file, at: offset, into: buffer)) ?? -1 }
   }
-  /// Reads a region through the kernel; it needs a thread of its own, because it gives up the thread's file
-  /// descriptors.
+  /// Reads a region through the mount, which puts it into the kernel's page cache.
+  ///
+  /// Call it on a thread of its own, because the thread permanently loses access to the process's file descriptors.
   private func readThroughMount(_ region: RegionMisses.Region, at path: [CChar]) {
     // Give this thread a private descriptor table without /dev/fuse. A thread that waits for a FUSE reply cannot be
     // killed until the FUSE connection ends, which happens when the last descriptor of /dev/fuse for it is closed. If

@@ -4,10 +4,10 @@ import BorealisSystem
 import CBorealisFUSE
 import Synchronization
 
-/// Stores the contents of a mount's local files in ranges of one unlinked file, which are called extents here.
+/// Stores the contents of a mount's local files in one unlinked file, which is divided into ranges (*extents*).
 ///
-/// Nothing remains after the process ends or crashes, and all local files share one descriptor. Freed extents become
-/// holes, which read as zeros and use no disk space.
+/// These extents are unrelated to those of a volume. Nothing remains on the disk after the process ends or crashes, and
+/// all local files share one descriptor. Freed extents become holes, which read as zeros and use no disk space.
 final class ScratchSpace: Sendable {
   /// Bytes of the smallest extent.
   static let extentMin: UInt64 = 4096

@@ -15,7 +15,7 @@ final class ServingThread: Sendable {
     /// The number of watcher checks for which the request has been blocked.
     var checks = 0
   }
-  /// The current read-only request.
+  /// The request being served if it is read-only, and otherwise nil.
   ///
   /// The serving thread and the watcher may both try to set it to nil, and the one that succeeds must send the reply.
   let waiting = Mutex<Waiting?>(nil)
@@ -36,7 +36,7 @@ final class ServingContext {
   init(_ thread: ServingThread) { self.thread = thread }
   deinit { buffer.deallocate() }
 
-  /// Returns a buffer that is reused for the next request.
+  /// Returns a buffer of `count` bytes, which is valid until the next call.
   func buffer(_ count: Int) -> UnsafeMutableRawBufferPointer {
     if buffer.count < count {
       buffer.deallocate()
@@ -74,7 +74,8 @@ enum CallerState {
 
   /// Returns whether a thread has a pending SIGKILL.
   ///
-  /// The kernel converts other fatal signals to SIGKILL when they are sent.
+  /// This also covers other signals that kill the process, because the kernel then marks SIGKILL as pending in each of
+  /// its threads.
   static func isBeingKilled(_ thread: Int32) -> Bool {
     guard thread > 0 else { return false }
     for line in TextFile.lines(of: "/proc/\(thread)/status") ?? [] {

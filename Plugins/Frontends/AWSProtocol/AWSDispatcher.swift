@@ -205,7 +205,7 @@
   }
 
   extension HTTPRequest {
-    /// Whether the SDK's list of features in `User-Agent` says that a waiter has sent the request.
+    /// Whether a waiter has sent the request, which AWS SDKs mark with `B` in the feature list `m/…` of `User-Agent`.
     fileprivate var isFromWaiter: Bool {
       (head.headers.first(name: "user-agent") ?? "").split(separator: " ").contains { word in
         word.hasPrefix("m/") && word.dropFirst(2).split(separator: ",").contains("B")

@@ -14,7 +14,7 @@
     /// The code on the wire, such as `DBInstanceNotFound`.
     package let code: String
     package let message: String
-    /// The HTTP status, or nil for the one that the service's model gives the code, which is 400 by default.
+    /// The HTTP status, or nil to use the status that the service model defines for `code`, or 400 if it defines none.
     package let status: Int?
 
     package init(_ code: String, _ message: String, status: Int? = nil) {
@@ -22,7 +22,7 @@
     }
   }
 
-  /// A request whose signature is valid and whose input has the types and the required members of the model.
+  /// A request whose signature is valid and whose input has the types and the required members of the service model.
   package struct AWSRequest: Sendable {
     /// The Region in the signature's scope.
     package let region: String
@@ -43,10 +43,11 @@
     ///
     /// A request with any other member is refused, unless its value is false, zero or empty.
     package let members: Set<String>
-    /// Returns whether an output shows a change in progress.
+    /// Returns whether the handler's output shows a change in progress, such as a cluster that is being created.
     ///
-    /// If so, and the request comes from an AWS SDK's polling loop (a *waiter*), the response is delayed. The waiter
-    /// can then learn of the end of the change from this response, instead of sleeping until its next request.
+    /// If so, and the request comes from an AWS SDK's polling loop (a *waiter*), the handler is called again until the
+    /// change has ended or a timeout has passed. The waiter can then learn of the end of the change from this response,
+    /// instead of sleeping until its next request.
     package let isPending: (@Sendable (AWSValue) -> Bool)?
     package let handler: Handler
 

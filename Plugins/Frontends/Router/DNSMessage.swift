@@ -34,7 +34,8 @@
       guard let question = question(in: query), let version = extensionVersion(in: query, after: question.end) else {
         return answer
       }
-      // Only version 0 is supported. Others receive BADVERS (16), whose upper bits are stored in the OPT record.
+      // Only EDNS version 0 is supported. Other versions receive the response code BADVERS (16), whose low four bits
+      // (0) are stored in the header, and whose upper bits (1) are stored in the OPT record.
       let isKnown = version == 0
       if !isKnown { answer = header(query, .noError, question: query[headerBytes..<question.end], answers: 0) }
       answer[11] = 1

@@ -77,9 +77,9 @@
     deinit { watch.cancel() }
     /// Retries failed terminations of kernel-forwarded connections whose instance has failed or changed its role.
     ///
-    /// It runs every second, because the next cluster event may be hours away. It also reports new kernel-forwarded
-    /// clients to the cluster. Otherwise, a serverless cluster would miss clients that connect and disconnect between
-    /// two health checks, and would pause although it is in use.
+    /// Cluster events also cause a retry, but the next event may be hours away, so this task checks every second. It
+    /// also reports new kernel-forwarded clients to the cluster. Otherwise, a serverless cluster would miss clients
+    /// that connect and disconnect between two health checks, and would pause although it is in use.
     private static func monitorKernel(
       _ kernel: KernelForwarding?, _ table: RouteTable, _ cluster: Cluster, _ onError: @Sendable (RouterError) -> Void
     ) async {
@@ -213,8 +213,9 @@
     }
     /// Closes the ports of endpoints that refuse clients, and reopens the other ports.
     ///
-    /// A closed port makes client libraries and load balancers try their next host. Accepting a connection and then
-    /// closing it would not have that effect on libpq. The result is false if a port could not be reopened.
+    /// An endpoint refuses clients while its host is cut off and has no instance for it. A closed port makes client
+    /// libraries and load balancers try their next host. Accepting a connection and then closing it would not have that
+    /// effect on libpq. The result is false if a port could not be reopened.
     private static func updateListeners(
       _ table: RouteTable, on group: MultiThreadedEventLoopGroup, _ limits: RouterLimits,
       _ onError: @Sendable (RouterError) -> Void
@@ -236,7 +237,7 @@
       }
       return isComplete
     }
-    /// Updates the route that has the name of `endpoint` to its new definition.
+    /// Replaces the endpoint of every open route whose endpoint has the same name as `endpoint`.
     ///
     /// Open connections are not affected.
     public func change(_ endpoint: ClusterEndpoint) async {
@@ -247,7 +248,9 @@
     }
     /// Sets the number of open connections per route at which new clients must wait.
     func limit(connections: Int) { for relay in table.relays { relay.limit(connections: connections) } }
-    /// Chooses an instance of the first route, to which a pooler then connects directly instead of through the relay.
+    /// Chooses an instance to which a pooler then connects directly instead of through the relay.
+    ///
+    /// Only the first route is considered, because a pooler has a router of its own with just one route.
     func lease(revoke: @escaping @Sendable () -> Void) -> ServerLease? { table.relays.first?.lease(revoke: revoke) }
     /// Closes the route of the named endpoint.
     ///

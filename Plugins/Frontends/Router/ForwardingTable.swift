@@ -16,9 +16,9 @@
     static let marks = UInt32(0x80)...0xff
     /// The counter from which new marks are derived.
     ///
-    /// A socket keeps the first mark that it is given, so one router may have to use a mark that another has chosen.
-    /// All routers of the process therefore share the counter, so that they do not choose the same mark for different
-    /// servers.
+    /// Several routers can forward to the same server, and all of them use the mark that the first one gave to its
+    /// socket. All routers of the process therefore share the counter, so that they do not choose the same mark for
+    /// different servers.
     private static let nextMark = Atomic<UInt32>(0)
 
     /// A server's listening socket.
@@ -29,6 +29,7 @@
     }
     private struct Entry {
       let address: IPv4Address
+      /// The index of the BPF program's counter of the connections that were forwarded from this address.
       let counter: UInt32
       var endpoint: ClusterEndpoint
       /// The instances to which this address has been forwarded, and which may still have connections.
@@ -87,8 +88,9 @@
         open.insert(address)
         do throws(RouterError) { try forward(address, to: route.endpoint, listening) } catch {
           lastError = error
-          // The previous entry must be deleted, because it may point to a former writer. Deleting from a BPF hash map
-          // allocates nothing, and a missing entry counts as success, so no error is expected here.
+          // The address's previous entry in the kernel must be deleted, because it may point to a former writer.
+          // Deleting from a BPF hash map allocates nothing, and a missing entry counts as success, so no error is
+          // expected here.
           try? lookup.forward(address, counter: 0, to: [])
         }
       }
@@ -115,6 +117,7 @@
         else { break }
         chosen.append(server)
       }
+      // The kernel can choose among several servers only in turn, so any other balancing also needs the relay.
       if chosen.count != targets.count || chosen.count > SocketLookup.serversMax || chosen.count > 1 && !usesRoundRobin
       {
         chosen = []

@@ -13,8 +13,8 @@
   ///
   /// The router's user-space relay keeps listening, and receives the clients that the kernel does not forward. The
   /// kernel does not forward a client if the endpoint has no instance, if the endpoint's instance has just exited, or
-  /// if the endpoint has several instances and does not use round robin. A connection is *stale*, and is terminated,
-  /// once its instance has failed or changed its role.
+  /// if the endpoint has several instances and selects among them by a method other than round robin. A connection is
+  /// *stale*, and is terminated, once its instance has failed or changed its role.
   final class KernelForwarding: Sendable {
     /// The forwarding table, or nil after `end()`.
     ///
@@ -95,7 +95,8 @@
     }
     /// Verifies with a test connection that the kernel can terminate connections.
     ///
-    /// A kernel without that support reports no error, and clients would stay connected to a replaced writer.
+    /// A kernel without that support ignores the request without an error, so clients would stay connected to a
+    /// replaced writer.
     private func checkTermination() throws(RouterError) {
       var ends: [Int32] = [-1, -1]
       var place = IPv4Address(host: 0, port: 0)

@@ -15,9 +15,10 @@
   ///
   /// Responses may be cached for `ttlSeconds`, which bounds how long a new lookup can return a former writer. The
   /// exception is an endpoint that has no instance, as during a failover. The server then repeats the last address that
-  /// it returned, because some clients, including Java, would cache a negative response for ten seconds. A response
-  /// contains no port, so the instances should listen on separate addresses (127.0.0.0/8) and the same port. A query
-  /// resumes a paused cluster and is answered when the writer is available.
+  /// it returned, because some clients, including Java, would cache a negative response for ten seconds.
+  ///
+  /// A response contains no port, so the instances should listen on separate addresses (127.0.0.0/8) and the same port.
+  /// A query resumes a paused cluster and is answered when the writer is available.
   public final class NameServer: Sendable {
     /// The listening address, for both UDP and TCP.
     public let address: EngineAddress
@@ -35,8 +36,8 @@
     /// - Parameters:
     ///   - cluster: The cluster whose names are served.
     ///   - domain: The DNS domain of the names.
-    ///   - host: A specific local address. With `0.0.0.0`, a response could come from a different address and be
-    ///     dropped.
+    ///   - host: A specific local address. With `0.0.0.0`, a UDP response could come from an address other than the one
+    ///     that the client has queried, and the client would drop it.
     ///   - port: The port, or 0 for any port that is free for both protocols.
     ///   - ttlSeconds: The time in seconds for which clients may cache a response.
     /// - Throws: `.cannotListen` if the address is unavailable.

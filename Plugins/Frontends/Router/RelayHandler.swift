@@ -49,6 +49,8 @@
     /// Called once, when the channel has become active.
     var onActive: ((RelayHandler) -> Void)?
     /// Whether incoming bytes must wait in `buffered`, because the server may no longer be the writer.
+    ///
+    /// This is the case on a connection to the writer while the host's writer lease has expired.
     var isHeld: () -> Bool = { false }
 
     init(_ side: Side, _ counter: ByteCounter, linger: TimeAmount) {
@@ -170,8 +172,8 @@
     private func endOutput() {
       guard !isOutputEnding, !isClosed, let context else { return }
       isOutputEnding = true
-      // An empty write completes after all earlier writes. The close waits for that, because closing the output would
-      // drop pending data if the input is already closed.
+      // An empty write completes after all earlier writes. The close waits for that: if the input is already closed,
+      // closing the output closes the whole channel, which drops pending data.
       let flushed = context.eventLoop.makePromise(of: Void.self)
       flushed.futureResult.assumeIsolated().whenSuccess { [self] in
         hasOutputEnded = true

@@ -59,7 +59,7 @@
     public var open = 0
     /// The number of clients that are currently waiting for an instance.
     public var waiting = 0
-    /// The number of clients that timed out waiting for an instance.
+    /// The number of clients that were refused, because no instance was available or their address is not allowed.
     public var refused: UInt64 = 0
     /// The number of connections closed because their instance failed or changed its role.
     public var cut: UInt64 = 0

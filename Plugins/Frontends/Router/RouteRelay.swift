@@ -39,7 +39,9 @@
       var links: [ObjectIdentifier: Link] = [:]
       /// The promises that wake waiting clients, keyed by client channel.
       var waiting: [ObjectIdentifier: EventLoopPromise<Void>] = [:]
-      /// Since when the endpoint has had no instance; nil while it has one, or is resuming.
+      /// Since when the endpoint has had no instance; nil while it has one, or while the cluster resumes from a pause.
+      ///
+      /// It is tracked only if clients can try other hosts.
       var emptySince: NIODeadline?
       var nextReport = NIODeadline.uptimeNanoseconds(0)
       /// The number of open connections at which new clients must wait.
@@ -103,7 +105,7 @@
       }
     }
 
-    /// Chooses an instance to which a pooler connects directly, and counts that connection toward the limit.
+    /// Chooses an instance to which a pooler connects directly, and counts that connection toward `linksMax`.
     ///
     /// The last free connection is never leased. It is left for the pooler's own queries, for which the pooler connects
     /// to the route's address like any client.
@@ -201,6 +203,9 @@
       if isStopped { ready.succeed(()) }
     }
     /// Returns whether a client should be refused before its deadline, so that it can try another host.
+    ///
+    /// That is the case once the endpoint has had no instance for longer than `route.waitMilliseconds`, and this client
+    /// has waited for a second.
     private func shouldRefuseEarly(_ pending: PendingClient) -> Bool {
       let (route, now) = (route, NIODeadline.now())
       guard let since = noteEmptiness() else { return false }
@@ -265,7 +270,8 @@
       wake()
     }
     private func cut(_ condition: (EndpointTarget) -> Bool) {
-      // The condition takes the endpoint's lock, so it is evaluated outside the lock of `state`.
+      // The condition takes the endpoint's lock. It is evaluated outside the lock of `state`, so that this thread does
+      // not hold both locks at once.
       let links = state.withLock { $0.links }
       for (id, link) in links where condition(link.target) {
         let isFound = state.withLock { state in

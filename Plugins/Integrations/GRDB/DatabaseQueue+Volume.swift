@@ -22,7 +22,7 @@
       try SQLiteVFS.requireURIs()
       var configuration = configuration.onVolume()
       if vfs.isReadOnly { configuration.readonly = true }
-      // The queue needs no reference to `vfs`, because SQLite retains it while one of its files is open.
+      // The queue needs no reference to `vfs`, because SQLite retains the VFS while any file is open through it.
       try self.init(path: vfs.uri(path), configuration: configuration)
     }
   }
@@ -37,8 +37,8 @@
     ///   and programs may write to the same database. To fail immediately, use a callback that returns false.
     /// - `journalMode`: The default mode is always used. On a volume, reads do not wait for writes even without WAL.
     ///
-    /// GRDB begins write transactions with `BEGIN IMMEDIATE`. They wait for the write lock, and never fail because
-    /// another connection has written since their first read.
+    /// GRDB begins write transactions with `BEGIN IMMEDIATE`. Such a transaction waits for the write lock before its
+    /// first read, so another connection cannot make it fail by writing after that read.
     public func onVolume() -> Configuration {
       var result = self
       result.journalMode = .default

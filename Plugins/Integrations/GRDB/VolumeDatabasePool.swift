@@ -52,8 +52,8 @@
         own.label = (configuration.label ?? "Borealis") + "." + name
         return try DatabaseQueue(path: uri, configuration: own)
       }
-      // GRDB does not observe a `readonly` connection. The pool therefore does not set that flag on the writing
-      // connection, even on a reader instance, where the VFS rejects writes anyway.
+      // A `ValueObservation` on a `readonly` connection reports no changes. The pool therefore does not set that flag
+      // on the writing connection, even on a reader instance, where the VFS rejects writes anyway.
       writer = try queue(configuration, "writer", .writer)
       var reading = configuration
       reading.readonly = true
@@ -248,8 +248,8 @@
       }
       let isolated = DispatchSemaphore(value: 0)
       readers.take { [readers] reader in
-        // There is no need to check that the pool is still open, because the caller is running on its writing
-        // connection.
+        // There is no need to check that the pool is still open, because `close` must first close the writing
+        // connection, which the caller is occupying.
         reader.queue.asyncRead { result in
           // `refreshed` reads the schema version, which starts the snapshot before the writing connection continues.
           let result = result.refreshed(reader)

@@ -43,6 +43,7 @@
       var series = MetricSeries(cluster: cluster.identifier, factory: factory)
       while !Task.isCancelled {
         let status = await cluster.status()
+        // A stopped cluster reports no instances.
         if status.instances.isEmpty { break }
         series.update(status)
         do { try await Task.sleep(for: interval) } catch { break }

@@ -17,8 +17,9 @@
     var usesFullTimeout = false
     /// Whether libcurl was initialized.
     ///
-    /// This must be evaluated early, because only the call that first initializes OpenSSL can disable OpenSSL's cleanup
-    /// at process exit. That cleanup would free state that other threads still use.
+    /// Initializing libcurl also initializes OpenSSL. This property is evaluated early, in `EtcdStore.init`, because
+    /// only the call that first initializes OpenSSL can disable OpenSSL's cleanup at process exit. That cleanup would
+    /// free state that other threads still use.
     static let isReady = borealis_etcd_begin() == CURLE_OK
 
     init?(_ access: EtcdAccess) {

@@ -6,11 +6,11 @@
 
   /// A store for the state that a cluster's hosts share, which uses the JSON gateway of etcd version 3.
   ///
-  /// A call first goes to the member that responded last, with timeouts of 0.3 s to connect and 0.7 s to respond. If
-  /// that fails, the store probes all members concurrently with a read, and repeats the call on the first that
-  /// responds. If that is the member that just failed, the short timeouts no longer apply. After 4 s the call fails
-  /// with `.unavailable`; the next call then begins by probing all members, and does not use the short timeouts. Calls
-  /// block and are thread-safe.
+  /// A call first goes to the member that responded last, with *short timeouts* of 0.3 s to connect and 0.7 s to
+  /// respond. If that fails, the store probes all members concurrently with a read, and repeats the call on the first
+  /// that responds. If that is the member that just failed, the short timeouts no longer apply. After 4 s the call
+  /// fails with `.unavailable`; the next call then begins by probing all members, and does not use the short timeouts.
+  /// Calls block and are thread-safe.
   public final class EtcdStore: ClusterStore {
     private static let callLimit = Duration.seconds(4)
     /// The delay before a failed member is retried, so that a member that fails immediately is not flooded.
@@ -56,7 +56,7 @@
         return loaded.access
       }
     }
-    /// Sends later calls to other members; a list with an invalid endpoint is ignored.
+    /// Replaces the list of members for later calls; a list with an invalid endpoint is ignored.
     package func use(endpoints: [String]) {
       loaded.withLock { _ = try? $0.access.use(endpoints: endpoints) }
     }
@@ -76,9 +76,9 @@
 
     /// Atomically sets a key to `new` if its value is `old`, and returns whether it did.
     ///
-    /// If a response is lost, the store repeats the request, and returns false if the first attempt had succeeded. The
-    /// store does not infer success from the key already having the value `new`, because another caller may have
-    /// written the same value.
+    /// If a response is lost, the store repeats the request, and the comparison then fails if the first attempt had
+    /// succeeded. The result can therefore be false although this call has set the key. The store does not infer
+    /// success from the key already having the value `new`, because another caller may have written the same value.
     public func replace(_ key: String, expecting old: String?, with new: String) throws(MetadataStoreError) -> Bool {
       try call(.swap(key, from: old, to: new), about: key).succeeded ?? false
     }

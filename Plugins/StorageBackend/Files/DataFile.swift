@@ -15,7 +15,7 @@ final class DataFile: Sendable {
 
   let file: StorageFile
   let descriptor: Descriptor
-  /// The descriptor for reserving space.
+  /// A separately opened descriptor through which `reserve` writes and flushes zeros, or else `descriptor`.
   ///
   /// Linux reports a writeback error once per open file, so a flush that `reserve` made through `descriptor` could
   /// receive an error that the flush of a concurrent commit would then miss.
@@ -41,14 +41,14 @@ final class DataFile: Sendable {
   /// Relaxed ordering is sufficient, because the value guards no other memory.
   private let wasTruncated = Atomic(false)
 
-  /// A subset of the blocks that were written before, and can be overwritten without a metadata change.
+  /// The ranges that are known to have been written, so that overwriting them changes no file system metadata.
   ///
   /// The file system's metadata for these blocks is durable once `flushed` has reached `changes`.
   private let written: Mutex<ByteRanges>
 
   /// The direct I/O path of the log, or nil if all writes use the page cache.
   private let direct: DirectWrites?
-  /// The number of changes that need a flush; a call that changes the file increments it before returning.
+  /// A counter that each call increments before it returns, if the call has made a change that needs a flush.
   ///
   /// It starts above `flushed`, because an earlier process may have left dirty pages in the page cache.
   private let changes: Atomic<UInt64> = Atomic(1)
@@ -190,9 +190,10 @@ final class DataFile: Sendable {
       let old = try descriptor.size()
       if end <= old { return }
       let isAllocated = try descriptor.preallocate(from: old, to: end)
-      // The log is also zero-filled. Otherwise the first write to an allocated extent would make the file system mark
-      // it as written, which adds a metadata change to the flush of each commit. The zeros are flushed in steps, so
-      // that a concurrent commit has few of them to flush.
+      // The log is zero-filled even if it was preallocated. Otherwise the first write to an allocated extent would make
+      // the file system mark it as written, which adds a metadata change to the flush of each commit. Zeros that go
+      // through the page cache are flushed in steps, so that a concurrent commit has few of them to flush. Other files
+      // are zero-filled only if the file system cannot preallocate.
       if file == .log || !isAllocated {
         if try !writeZerosDirectly(from: old, to: end) {
           try reserving.writeZeros(from: old, to: end, step: DataFile.zeroStep) { () throws(SystemFailure) in

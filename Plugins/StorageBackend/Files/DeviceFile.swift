@@ -24,17 +24,17 @@ struct DeviceFileRenewal {
 }
 
 extension Descriptor {
-  /// Opens a file whose flush also flushes this log's device, or returns nil if none is known.
+  /// Opens a device file for the disk that holds `self`, a storage node's log, or returns nil if none is suitable.
   ///
   /// On ext4, `fdatasync` ends with a device flush (fs/ext4/fsync.c), which makes the completed writes of all files
   /// durable.
   ///
-  /// - If ext4 has a journal, the result is `lock`, because it must be a regular file. For a directory, ext4 only
-  ///   commits the journal, and skips the device flush if there is nothing to commit.
+  /// - If ext4 has a journal, the result is the file `lock`, because a regular file is needed. For a directory, ext4
+  ///   only commits the journal, and skips the device flush if there is nothing to commit.
   /// - Without a journal, the result is the file system's top directory. The file `lock` would be slower, because ext4
   ///   first writes a file's inode block if that is dirty. `lock` shares that block with logs, whose timestamps change
-  ///   every few milliseconds. Before Linux 6.5 no file is suitable, because ext4 flushes the device only for a file
-  ///   that has changed.
+  ///   every few milliseconds. Before Linux 6.5 the result is nil, because ext4 without a journal then flushes the
+  ///   device only for a file that has changed.
   ///
   /// - Parameter directory: The backend's directory, which contains the lock file, `lock`.
   func deviceFile(in directory: Descriptor) -> Descriptor? {
@@ -68,7 +68,7 @@ extension Descriptor {
     }
     return top
   }
-  /// Opens an entry of a directory for reading.
+  /// Opens an entry of this directory, by default for reading.
   private func entry(_ name: String, flags: Int32 = O_RDONLY) throws(SystemFailure) -> Descriptor {
     Descriptor(number: try retrying { openat(number, name, flags | O_CLOEXEC) })
   }
@@ -78,7 +78,7 @@ extension Descriptor {
   /// For each file, ext4 records the commit in which it was last changed or opened, and a sync of the file issues its
   /// own device flush if that commit has finished. Commit numbers have 32 bits and wrap around. After 2^31 commits (50
   /// days at 500 per second), the recorded commit appears to be in the future, so ext4 skips the flush
-  /// (jbd2_trans_will_send_data_barrier). Changing the file's length records the current commit. A directory needs no
-  /// renewal and is not changed.
+  /// (jbd2_trans_will_send_data_barrier). Changing the file's length records the current commit. For a directory, the
+  /// call throws, which is harmless: a directory is the device file only if ext4 has no journal.
   func renewAsDeviceFile() throws(SystemFailure) { try truncate(to: try size() == 0 ? 1 : 0) }
 }

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-/// Performs writes that bypass the kernel's page cache (O_DIRECT) and are durable on return (O_DSYNC).
+/// Performs a storage node's log writes, which bypass the page cache (O_DIRECT) and are durable on return (O_DSYNC).
 ///
 /// O_DSYNC gives one write the guarantee of fdatasync: the data and the metadata needed to find it are on the device,
 /// whose cache is flushed. O_DIRECT saves copying the data and tracking dirty pages. In a measurement with six logs, a
@@ -154,9 +154,10 @@ final class DirectWrites: @unchecked Sendable {
     isRefused.store(true, ordering: .relaxed)
     return true
   }
-  /// Evicts the range that is overwritten next, whose cached pages hold only zeros or obsolete log records.
+  /// Evicts the aligned `evictionLength` bytes around `offset` from the page cache, unless that was just done.
   ///
-  /// Cached pages would make the kernel defer the write to a worker thread.
+  /// The log is about to overwrite that range. The kernel would defer a direct write to a worker thread if the write
+  /// overlapped cached pages.
   func evictCache(_ offset: UInt64) {
     let start = offset - offset % DirectWrites.evictionLength
     guard evictedStart.exchange(start, ordering: .relaxed) != start else { return }

@@ -23,9 +23,10 @@ public final class FileStorageBackend: StorageBackend {
   private let queue: FlushQueue?
   private let logWrite: QueuedLogWrite?
 
-  /// Opens `directory` exclusively, and creates the directory and its files if they are missing.
+  /// Opens `directory` exclusively, and creates it and its files if they are missing and `options.creation` allows it.
   ///
-  /// - Throws: `.locked` if another object or process has it open, or `.cannotOpen` for any other failure.
+  /// - Throws: `.locked` if another object or process has it open, `.noSpace` if the disk is full, or otherwise
+  ///   `.cannotOpen`.
   public init(
     directory: String, options: FileStorageOptions = FileStorageOptions()
   ) throws(StorageBackendError) {
@@ -114,7 +115,9 @@ public final class FileStorageBackend: StorageBackend {
     defer { use.leave() }
     try files[Int(file.rawValue)].read(at: offset, into: buffer)
   }
-  /// Reads only from the page cache, on systems with non-blocking reads (`RWF_NOWAIT` on Linux).
+  /// Reads only from the page cache, and returns whether that succeeded.
+  ///
+  /// It needs a system with non-blocking reads (`RWF_NOWAIT` on Linux).
   public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
     guard use.enter() else { return false }
     defer { use.leave() }
@@ -160,7 +163,9 @@ public final class FileStorageBackend: StorageBackend {
   public var queuesLogJobs: Bool { queue != nil }
   /// The object through which a committing thread can perform the queued writes itself, or nil without a queue.
   public var leadership: (any FlushLeadership)? { queue }
-  /// Queues a small sector-aligned write to the log's reserved space, followed by its flush.
+  /// Queues a job that makes one small sector-aligned write to the log's reserved space and then flushes the log.
+  ///
+  /// It returns false if the job was not queued, in which case the caller must perform the job itself.
   public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
     guard let queue, let logWrite, job.operations.count == 2, case .sync(.log) = job.operations[1],
       case .write(.log, let offset, let bytes) = job.operations[0], use.enter()
@@ -175,7 +180,7 @@ public final class FileStorageBackend: StorageBackend {
     queue.put(logWrite)
     return true
   }
-  /// The free space of the disk, or the minimum if the files are on several disks.
+  /// The free space of the disk, or the smaller value if `log` and `pages` are on different disks.
   public var freeBytes: ByteCount? {
     guard use.enter() else { return nil }
     defer { use.leave() }
@@ -185,9 +190,9 @@ public final class FileStorageBackend: StorageBackend {
   }
   /// Checks whether any file was deleted, moved, replaced or truncated.
   ///
-  /// The call also recreates a deleted `lock` file, and periodically changes that file's length. On ext4 with a
-  /// journal, the backend syncs `lock` in order to flush the disk's write cache, and ext4 eventually skips that flush
-  /// for a file that never changes.
+  /// The call also recreates a deleted `lock` file, and changes that file's length about once an hour. The change is
+  /// needed on ext4 with a journal, where the backend syncs `lock` in order to flush the disk's write cache. ext4
+  /// eventually skips that flush for a file that never changes.
   public func findLoss() -> StorageBackendError? {
     guard use.enter() else { return nil }
     defer { use.leave() }

@@ -10,9 +10,9 @@ import Synchronization
 /// all writes together, and needs no wake-up under load. If io_uring is unavailable, as in many containers, there is no
 /// queue and each node writes on its own thread.
 ///
-/// If the whole device can be flushed (`Descriptor.deviceFile`), one flush covers all nodes. Six logs then take 205 us,
-/// compared with 480 us if each is flushed separately. Each device has its own thread, so a stalled device does not
-/// delay others.
+/// If the whole device can be flushed (`Descriptor.deviceFile`), one flush covers all nodes. In a measurement, making
+/// six logs durable then took 205 us, compared with 480 us for a separate flush of each. Each device has its own
+/// thread, so a stalled device does not delay others.
 ///
 /// When the queue is idle, a committing client flushes on its own thread, and is then called the leader
 /// (`FlushLeadership`). Each write has a lane (`LogLane`), which is the object that receives the write's outcome on
@@ -31,15 +31,15 @@ final class FlushQueue: FlushLeadership {
   }
 
   private let inbox = Guarded<[QueuedLogWrite]>([])
-  /// Whether the thread is sleeping or about to sleep, so that `put` must wake it.
+  /// Whether the queue's thread is sleeping or about to sleep, so that `put` must wake it.
   private let isAsleep = Atomic(false)
-  /// Whether the thread has no requests in progress.
+  /// Whether the queue's thread has no requests in progress.
   private let isIdle = Atomic(false)
   private let wakeup: Int32
 
   /// The ID of the thread that is performing its own flush, or 0.
   private let leader = Atomic<UInt>(0)
-  /// The ring that only the leader uses.
+  /// The io_uring instance (*ring*) that the current leader uses; the queue's thread has a separate ring.
   private let leaderRing: FlushRing
   private let leaderWrites = Guarded<[QueuedLogWrite]>([])
 
@@ -53,7 +53,8 @@ final class FlushQueue: FlushLeadership {
     leaderRing = shared
     let isAllowed = Guarded(false)
     let isMade = ThreadSignal()
-    // The ring belongs to the thread that makes it, and lives as long as the process.
+    // A ring that is not shared can be used only by the thread that creates it, so the queue's thread creates its own.
+    // That thread runs as long as the process.
     _ = WorkerThread("log flush") { [self] in
       let ring = FlushRing(isShared: false)
       isAllowed.withLock { $0 = ring != nil }
@@ -70,7 +71,8 @@ final class FlushQueue: FlushLeadership {
   func put(_ logWrite: QueuedLogWrite) {
     if leader.load(ordering: .relaxed) == currentThreadID { return leaderWrites.withLock { $0.append(logWrite) } }
     inbox.withLock { $0.append(logWrite) }
-    // Sequential consistency ensures that either this call sees the flag or the thread sees the write.
+    // Sequential consistency ensures that either this call sees `isAsleep` or the queue's thread finds the write in
+    // `inbox` before it sleeps.
     if isAsleep.load(ordering: .sequentiallyConsistent),
       isAsleep.exchange(false, ordering: .sequentiallyConsistent)
     {
@@ -102,11 +104,13 @@ final class FlushQueue: FlushLeadership {
 
   // MARK: Leading
 
+  /// Tries to make the calling thread the leader, whose writes `put` then collects until that thread calls `lead`.
   func take() -> Bool {
-    // If the queue is busy, its thread serves all clients with one flush.
+    // A busy queue allows no leader, because its thread can serve all waiting clients with one flush.
     guard isIdle.load(ordering: .relaxed) else { return false }
     return leader.compareExchange(expected: 0, desired: currentThreadID, ordering: .acquiring).exchanged
   }
+  /// Performs the leader's writes on the calling thread, waits for them, and ends the leadership.
   func lead() {
     var isLeading = true
     func takeLeaderWrites() -> [QueuedLogWrite] {
@@ -122,8 +126,8 @@ final class FlushQueue: FlushLeadership {
       for logWrite in rest { put(logWrite) }
     }
     leaderRing.begin(takeLeaderWrites())
-    // The ring must be left empty. That can take several rounds, because a completed write may submit a flush of its
-    // file.
+    // The ring must be left empty for the next leader. That can take several rounds, because a completed write may
+    // submit a flush of its file.
     while leaderRing.count > 0 { leaderRing.take(least: leaderRing.count) }
     // Release leadership before the lanes are notified, so that their next writes go to the queue's thread.
     leaderRing.flush(then: releaseLeadership)

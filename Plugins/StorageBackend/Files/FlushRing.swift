@@ -11,7 +11,7 @@ final class FlushRing: @unchecked Sendable {
   ///
   /// Additional requests are submitted in further batches.
   private static let entries: UInt32 = 128
-  /// The tag of the wake-up request.
+  /// The tag (io_uring's `user_data`) of the read that `arm` queues.
   ///
   /// A log write is tagged with the memory address of its `QueuedLogWrite`, which is never 0.
   private static let wakeupTag: UInt64 = 0
@@ -39,16 +39,16 @@ final class FlushRing: @unchecked Sendable {
     wakeupCount.deallocate()
   }
 
-  /// Submits the writes to the kernel.
+  /// Queues the writes, and submits them to the kernel in pairs; an unpaired last write is submitted by `take`.
   func begin(_ logWrites: [QueuedLogWrite]) {
     for (i, logWrite) in logWrites.enumerated() {
       if logWrite.wantsFlush { writing += 1 }
       submit(logWrite)
-      // Submit in pairs, because the kernel holds back a larger batch until it has prepared all of it.
+      // Pairs reach the disk sooner, because the kernel holds back a larger batch until it has prepared all of it.
       if i % 2 == 1 { enter(least: 0) }
     }
   }
-  /// Queues a read of the wake-up descriptor, so that another thread can end a wait.
+  /// Queues a read of the descriptor `wakeup`, so that another thread can end a wait in `take` by writing to it.
   func arm(_ wakeup: Int32) {
     if isWakeupArmed { return }
     queue { borealis_flush_ring_read(ring, wakeup, wakeupCount, 8, FlushRing.wakeupTag) }

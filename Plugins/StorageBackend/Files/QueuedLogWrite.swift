@@ -9,7 +9,7 @@ import Synchronization
 /// `LogLane` object through which the node is notified of the outcome.
 final class QueuedLogWrite: @unchecked Sendable {
   // @unchecked: the mutable state belongs to the thread that sets `isTaken`. From `FlushQueue.put` on, it belongs to
-  // the flushing thread, until that clears `isTaken`.
+  // the flushing thread, until that thread clears `isTaken`.
 
   /// What the kernel is to do next.
   enum Request {
@@ -25,7 +25,7 @@ final class QueuedLogWrite: @unchecked Sendable {
     let length: Int
     /// Whether the write is durable only with the next flush of its device.
     var wantsFlush: Bool
-    /// The value of the file's change counter up to which the pending flush makes changes durable.
+    /// For a `.flush` request, the sequence number of the file's latest change, which that flush makes durable.
     var change: UInt64 = 0
   }
 
@@ -42,10 +42,10 @@ final class QueuedLogWrite: @unchecked Sendable {
   }
   deinit { buffer.deallocate() }
 
-  /// Prepares a job's write, or returns false if another is in progress.
+  /// Prepares a job's write, or returns false if another write is in progress.
   ///
-  /// The caller must have entered the `UseLock` that keeps the file open. This object leaves that lock when the write
-  /// completes.
+  /// The caller must have entered the `UseLock` that keeps the file open. If the result is true, this object leaves
+  /// that lock when the write completes.
   func take(
     _ bytes: [UInt8], at offset: UInt64, of job: StorageJob, in file: DataFile, _ direct: DirectWrites,
     for lane: any LogLane
@@ -53,6 +53,8 @@ final class QueuedLogWrite: @unchecked Sendable {
     if isTaken.exchange(true, ordering: .acquiring) { return false }
     bytes.withUnsafeBytes { buffer.copyMemory(from: $0) }
     direct.evictCache(offset)
+    // `direct.unflushed` is a descriptor without O_DSYNC, whose writes rely on the device flush. It is used only if the
+    // range can be overwritten without changing the file's metadata, which a device flush would not make durable.
     let unflushed = file.isWritten(offset..<(offset + UInt64(bytes.count))) ? direct.unflushed : nil
     pending = PendingWrite(
       file: file, direct: direct, job: job, lane: lane, offset: offset, length: bytes.count,

@@ -107,7 +107,8 @@ struct Descriptor: Sendable {
   var isInMemory: Bool { borealis_is_in_memory(number) == 1 }
   /// Fills `buffer` from the page cache, or returns false if some of the data is not cached.
   ///
-  /// A short read is not treated as the end of the file, because Linux 5.9 and 5.10 also return 0 for uncached data.
+  /// Unlike `read`, it does not supply zeros beyond the end of the file, but returns false. On Linux 5.9 and 5.10, a
+  /// read of 0 bytes can mean either the end of the file or uncached data.
   func readCached(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
     borealis_read_cached(number, buffer.baseAddress, buffer.count, offset) == Int64(buffer.count)
   }
@@ -201,7 +202,8 @@ struct Descriptor: Sendable {
   }
   /// Releases the lock if this open file holds it.
   ///
-  /// Closing is not sufficient, because a child process has a copy of the descriptor between fork and exec.
+  /// Closing is not sufficient, because the lock lasts until every copy of the descriptor is closed, and a child
+  /// process has a copy between fork and exec.
   func unlock() { _ = flock(number, LOCK_UN) }
 }
 

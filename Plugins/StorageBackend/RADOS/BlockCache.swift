@@ -65,7 +65,7 @@
       var unsent: [StorageFile: [Block]] = [:]
     }
     private let state = Guarded(State())
-    /// The maximum number of blocks, which unsent blocks may exceed.
+    /// The maximum number of blocks, which is exceeded if all blocks have unsent writes and so cannot be evicted.
     private let capacity: Int
 
     init(capacity: ByteCount) { self.capacity = max(1, Int(clamping: capacity.value / Self.blockBytes)) }

@@ -6,7 +6,7 @@
   import Foundation
   import Synchronization
 
-  /// One client of a Ceph cluster, which is the unit that Ceph blocklists.
+  /// One client of a Ceph cluster, which Ceph can *blocklist* in order to reject its further requests.
   ///
   /// A process uses one connection per volume, so that one blocklist entry fences all of its writes. A blocklisted
   /// connection is never reestablished.
@@ -117,12 +117,13 @@
 
     /// Blocklists the client at `address`.
     ///
-    /// After this call returns, every object that this connection accesses rejects all further writes of that client.
-    /// The blocklist is part of Ceph's OSD map. Each request carries the version of its sender's map, and an OSD (a
-    /// Ceph storage daemon) catches up to that version before it responds. This call therefore ends by fetching the map
-    /// that has the new entry.
+    /// After this call returns, that client can no longer write to an object once this connection has accessed the
+    /// object. The reason is that the blocklist is part of Ceph's OSD map, and this call ends by fetching the map that
+    /// has the new entry. Each request carries the version of its sender's map, and an OSD (a Ceph storage daemon)
+    /// catches up to that version before it responds.
     func addToBlocklist(_ address: String) throws(RADOSFailure) {
-      // The monitors ignore an expiry without a decimal point, so the JSON is built by hand.
+      // The monitors ignore an expiry without a decimal point, which `JSONSerialization` omits for a whole number. The
+      // JSON is therefore built by hand.
       let order = #"{"prefix": "osd blocklist", "blocklistop": "add", "addr": "\#(address)", "#
       do {
         _ = try ask("osd blocklist add \(address)", json: order + #""expire": \#(Self.blocklistSeconds).0}"#)

@@ -7,6 +7,9 @@
   /// `exit` destroys the static objects of librados, and any librados thread that runs afterward crashes the process.
   /// The crash is nearly certain if a connection is being shut down during `exit`. An idle connection causes the crash
   /// only if one of its timers fires at that moment.
+  ///
+  /// An exit handler therefore waits for the shutdowns in progress and prevents new ones. To be safe from idle
+  /// connections too, a program must call `skipDestructors`.
   package enum RADOSExit {
     private struct State: Sendable {
       var isWatched = false
@@ -15,13 +18,13 @@
       var shutdowns = 0
     }
     private static let state = Guarded(State())
-    /// How long `exit` waits for connections that are being shut down, which takes milliseconds.
+    /// The longest time for which `exit` waits for connections to shut down; a shutdown normally takes milliseconds.
     private static let timeoutMilliseconds = 5000
 
     /// Makes `exit` flush output and skip the exit handlers that were registered before the first connection.
     ///
-    /// This prevents the crash even while connections are open. Use it only in a program that needs none of those
-    /// handlers.
+    /// Those handlers include the destructors of librados, so this prevents the crash even while connections are open.
+    /// Use it only in a program that needs none of those handlers.
     package static func skipDestructors() { state.withLock { $0.skipsDestructors = true } }
 
     /// Registers this type's exit handler.

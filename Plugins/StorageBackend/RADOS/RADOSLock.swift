@@ -7,10 +7,11 @@
 
   /// Gives a connection exclusive use of a volume or node until it releases the lock or becomes unresponsive.
   ///
-  /// Ceph's object lock is only advisory. The holder also watches the object and acknowledges notifications. A process
-  /// that wants the lock sends such notifications as *probes*. If the holder does not respond for
-  /// `RADOSOptions.patience`, that process blocklists it, which makes Ceph refuse its requests, and only then breaks
-  /// the lock. A takeover is therefore safe whether the holder is dead, suspended or partitioned.
+  /// The lock is a Ceph object lock, which is only advisory and does not stop a former holder from writing. The holder
+  /// also registers a *watch* on the object, through which it receives and acknowledges notifications. A process that
+  /// wants the lock sends such notifications as *probes*. If the holder does not respond for `RADOSOptions.patience`,
+  /// that process blocklists the holder, which makes Ceph refuse the holder's requests, and only then breaks the lock.
+  /// A takeover is therefore safe whether the holder is dead, suspended or partitioned.
   final class RADOSLock: Sendable {
     private let objects: RADOSObjects
     private let object: String
@@ -125,7 +126,8 @@
           return String(text(of: response).filter { $0.isASCII && $0 >= " " })
         }
         guard try findHolder() == holder else { return nil }
-        // Without a watcher the call returns immediately, but the holder may be about to register its watch.
+        // A probe returns immediately if the object has no watch. The rest of the second is waited out, because the
+        // holder may be about to register its watch.
         ThreadSignal().wait(until: end)
       }
       return nil
@@ -164,7 +166,7 @@
           continue
         }
         endWatch()
-        // A failure is retried in the next round. Another process may take over meanwhile, but fences this one first.
+        // A failure is retried in a second. A takeover in the meantime is safe, because it blocklists this process.
         try? beginWatch()
       }
     }

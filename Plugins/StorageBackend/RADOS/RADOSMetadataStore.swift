@@ -30,7 +30,7 @@
     /// - Throws: `.corrupt` if the checksum does not match, or `.unavailable` if Ceph does not respond.
     public func load() throws(MetadataStoreError) -> VolumeMetadata? { try read().metadata }
 
-    /// Records a new volume, or one whose creation was interrupted.
+    /// Stores the metadata of a new volume, or of a volume whose earlier creation was interrupted.
     public func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(metadata)) }
 
     /// Marks the creation of the volume as complete.

@@ -14,7 +14,9 @@
     enum WhenFull {
       /// The change fails if it makes an object longer.
       case fail
-      /// The change is forced, because it frees space, uses reserved space, or is a small write needed for opening.
+      /// The change is made although the pool is full.
+      ///
+      /// This is meant for changes that free space or use reserved space, and for the small writes that open a volume.
       case force
 
       fileprivate var flags: Int32 {
@@ -42,7 +44,7 @@
           "enable them with `ceph osd pool set \(pool) allow_ec_overwrites true`")
       }
       rados_ioctx_set_namespace(made, connection.options.name)
-      // Otherwise calls would block until a full pool has free space.
+      // Without this setting, a write to a full pool would block until the pool has free space.
       rados_set_pool_full_try(made)
       (context, self.connection, self.pool) = (made, connection, pool)
     }
@@ -59,7 +61,7 @@
     /// Returns an object's name for use in messages.
     func place(of object: String) -> String { "rados:\(pool)/\(connection.options.name)/\(object)" }
 
-    /// Runs `body`, and throws ETIMEDOUT without cancelling it if it exceeds `RADOSOptions.answerLimit`.
+    /// Runs `body`, and throws ETIMEDOUT after `RADOSOptions.answerLimit`, in which case `body` keeps running.
     func withTimeout<T: Sendable>(_ body: @escaping @Sendable () throws(RADOSFailure) -> T) throws(RADOSFailure) -> T {
       let timeoutError = RADOSFailure(number: ETIMEDOUT, subject: "the pool '\(pool)'")
       return try within(connection.options.answerLimit, or: timeoutError, body)

@@ -12,9 +12,10 @@
     public var pool: String
     /// The volume's name, which is its namespace in the pools: 1 to 63 letters, digits, `.`, `-` and `_`.
     public var name: String
-    /// For a policy with several copies, one unreplicated pool (size 1) for each zone, each on separate disks.
+    /// One pool for each zone, for a replication policy that keeps several copies.
     ///
-    /// The volume records these pools, so they are needed only when it is created.
+    /// Borealis then replicates the data itself, so each pool is an unreplicated one (size 1) on separate disks. The
+    /// volume records the names, so they have to be specified only when it is created.
     public var zonePools: [String]
     /// The path of Ceph's configuration file, or nil to use `CEPH_CONF` and then `/etc/ceph/ceph.conf`.
     public var configurationFile: String?
@@ -24,11 +25,12 @@
     public var user: String?
     /// The maximum size of each storage node's cache of recently read and written data, which is allocated on demand.
     public var cacheBytes = ByteCount.mebibytes(256)
-    /// The time after which an unresponsive owner of the volume is fenced and the volume is taken over.
+    /// How long this process waits for an unresponsive process that has the volume open, before it fences that process
+    /// and takes the volume over.
     ///
     /// The value is in whole seconds, from one second to one day.
     public var patience = Duration.seconds(5)
-    /// The timeout for Ceph requests while opening and for metadata, from one second to one day.
+    /// The timeout for the Ceph requests that open the volume or access its metadata, from one second to one day.
     ///
     /// Reads and writes of an open node have no timeout, because an abandoned write could still be applied later.
     public var answerLimit = Duration.seconds(45)

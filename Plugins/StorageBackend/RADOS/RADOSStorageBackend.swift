@@ -26,8 +26,8 @@
 
     /// Opens or creates the files of `node` in `options.pool` on a dedicated connection.
     ///
-    /// The call blocks. Taking over from a dead or unresponsive process takes `options.patience`. The caller must close
-    /// the backend.
+    /// The call blocks. Taking over from a dead or unresponsive process first waits for the timeout `options.patience`.
+    /// The caller must close the backend.
     ///
     /// - Throws: `.locked` if a responsive process has the files open; `.cannotOpen` if Ceph is unreachable, rejects
     ///   the user, or does not have the pool; `.inputOutput` if the pool does not respond within `options.answerLimit`;
@@ -98,8 +98,9 @@
     {
       (try? call("read", file) { $0.readIfReady(at: offset, into: buffer) }) ?? false
     }
-    /// Sends the data to Ceph immediately if the write extends an object, and otherwise buffers it until the next
-    /// `sync`.
+    /// Buffers the data until the next `sync`, or until 16 MiB are buffered.
+    ///
+    /// A write that extends a Ceph object is sent immediately instead.
     public func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer)
       throws(StorageBackendError)
     {
@@ -109,11 +110,12 @@
     public func sync(_ file: StorageFile) throws(StorageBackendError) {
       try call("sync", file) { striped throws(RADOSFailure) in try striped.sync() }
     }
-    /// Extends the objects to `size`, so that writes within them succeed even when the pool is full.
+    /// Extends the file's Ceph objects to cover `size` bytes, so that writes within them succeed even when the pool is
+    /// full.
     public func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError) {
       try call("reserve", file) { striped throws(RADOSFailure) in try striped.reserve(upTo: size.value) }
     }
-    /// Removes whole objects and deallocates parts of others, even in a full pool.
+    /// Frees a range by removing or partly deallocating the Ceph objects that hold it, even in a full pool.
     public func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
       try call("release", file) { striped throws(RADOSFailure) in
         try striped.release(from: offset, length: length.value)
@@ -123,7 +125,7 @@
     public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
       try call("truncate", file) { striped throws(RADOSFailure) in try striped.truncate(to: size.value) }
     }
-    /// Returns an error if the node's header object or its pool was removed.
+    /// Returns an error if the pool, or the Ceph object with the node's metadata (`NodeHeader`), was removed.
     public func findLoss() -> StorageBackendError? { (try? call("look", .log) { _ in header.findLoss() }) ?? nil }
     /// The pool's free space as of a few seconds ago, or nil if no Ceph manager reports it.
     ///

@@ -20,7 +20,9 @@
     private let lock = Guarded<RADOSLock?>(nil)
 
     private static let lockObject = "volume.lock"
-    /// The name and maximum size of the notes: state from the cluster directory that a machine needs to take over.
+    /// The name and the maximum size in bytes of the Ceph object with the *notes*.
+    ///
+    /// The notes are the state from the cluster directory that another machine needs in order to take over the cluster.
     private static let (notesObject, notesBytesMax) = ("directory", 1 << 20)
     /// A read timeout that outlasts the 30 s in which Ceph detects a failed OSD, and the recovery after that.
     private static let readTimeoutNanoseconds: UInt64 = 120_000_000_000
@@ -45,7 +47,7 @@
       }
     }
 
-    /// Checks that the policy and pools match the existing volume, or are compatible for a new one.
+    /// Checks that the policy and pools match the existing volume, or suit each other if there is no volume yet.
     package func check(_ policy: any ReplicationPolicy) throws(StorageBackendError) {
       let (layout, known) = (try VolumeLayout.load(from: objects), try metadata())
       // Refuse a different policy before any node starts. If that policy had more nodes, their objects would be created
@@ -141,9 +143,9 @@
       return fleet
     }
 
-    /// Acquires the lock and returns the layout, which it creates if necessary.
+    /// Acquires the lock and returns the layout (the volume's ID and its nodes' pools), creating it if necessary.
     ///
-    /// A rejected configuration creates no objects.
+    /// The policy and pools are checked first, so that nothing is created in Ceph if they are rejected.
     private func holdLayout(for policy: any ReplicationPolicy) throws(StorageBackendError) -> VolumeLayout {
       try check(policy)
       try hold()

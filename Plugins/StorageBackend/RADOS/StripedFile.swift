@@ -34,7 +34,10 @@
     }
     /// Held throughout a change, but not by reads.
     private let state: Guarded<State>
-    /// The file's size: stored with release after the cache has the bytes below it, and loaded with acquire.
+    /// The file's size, which is atomic because reads do not lock `state`.
+    ///
+    /// A write raises it only after the cache has the new bytes. Release and acquire ordering ensure that a read that
+    /// sees the new size also sees those bytes.
     private let end: Atomic<UInt64>
     private let file: StorageFile
     private let node: String

@@ -2,8 +2,8 @@ import CBorealisCrypto
 
 /// OpenSSL's random numbers, digests and encodings.
 ///
-/// The functions whose results are not optional fail only if memory runs out. The process then aborts, because no
-/// caller could continue safely.
+/// The functions whose results are not optional fail only if OpenSSL itself does, as when it cannot be initialized or
+/// memory runs out. The process then aborts, because no caller could continue safely.
 package enum Crypto {
   package static let isReady = borealis_crypto_begin() == 1
 
@@ -40,7 +40,9 @@ package enum Crypto {
     )
     return key
   }
-  /// Returns the PEM blocks of a new key, of its certificate for ten years, and of the authority's certificate.
+  /// Returns the PEM blocks of a new key, of its certificate, and of the authority's certificate.
+  ///
+  /// The new certificate is valid for ten years.
   ///
   /// - Parameters:
   ///   - name: The common name, which can have at most 64 characters.

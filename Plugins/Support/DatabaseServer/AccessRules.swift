@@ -12,6 +12,8 @@ package struct AccessRules: Hashable, Sendable {
   /// Whether the accounts for IAM database authentication can log in.
   package var acceptsTokens = false
   /// Whether all clients are refused, because the server may still accept a password that is no longer valid.
+  ///
+  /// A writer starts this way if it must first set passwords in the database, as after a backtrack.
   package var isClosed = false
 
   /// Whether clients on the loopback interface must use TLS, too.
@@ -39,7 +41,7 @@ package struct AccessRules: Hashable, Sendable {
 /// The access rules of an engine, which can change while its servers run.
 package final class LiveAccess: Sendable {
   private let rules: Guarded<AccessRules>
-  /// The rules that were last applied, by process ID; the lock is held while they are applied.
+  /// The rules that were last applied to each server, by its process ID; `set` holds this lock while it runs.
   ///
   /// A nil value means that the server's rules are unknown, because a change has failed and may be partly in effect.
   private let applied: Guarded<[Int32: AccessRules?]> = Guarded([:])

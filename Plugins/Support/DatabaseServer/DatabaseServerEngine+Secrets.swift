@@ -5,9 +5,11 @@ import BorealisSystem
 /// The host names that are added to the servers' certificates at run time, beyond `ServerOptions.serverNames`.
 package final class LiveNames: Sendable {
   fileprivate let names = Guarded<[String]>([])
-  /// Everything that the certificates depended on when they were last brought up to date.
+  /// The inputs of the last successful `updateCertificates`, which does nothing while they stay the same.
+  ///
+  /// They include the current day, so that the certificates are checked for renewal daily.
   fileprivate let checked = Guarded<[String]>([])
-  /// The processes of the servers that have a new certificate and have not read it yet.
+  /// The process IDs of the servers that have a new certificate and have not read it yet.
   fileprivate let outdated = Guarded<Set<Int32>>([])
 
   package init() {}
@@ -43,11 +45,11 @@ extension DatabaseServerEngine {
     serverOptions.serverNames + liveNames.names.withLock { $0 } + endpointNames(of: cluster)
   }
 
-  /// Sets the additional names, and reissues the certificates that are due for renewal or whose names or CA have
-  /// changed.
+  /// Sets the names in `LiveNames`, and reissues the certificates that are due for renewal or whose names or
+  /// certificate authority (CA) have changed.
   ///
-  /// Call it periodically, because it also retries failed reloads. All running servers of this engine must belong to
-  /// `cluster`.
+  /// Each server with a new certificate is made to reload it. Call this method periodically, because it also retries
+  /// failed reloads. All running servers of this engine must belong to `cluster`.
   package func updateCertificates(of cluster: String, names: [String]) throws(ServerError) {
     let names = Set(names).sorted()
     liveNames.names.withLock { $0 = names }

@@ -34,7 +34,7 @@ package protocol ServerOptions: Sendable {
   var host: String { get }
   var ports: ClosedRange<UInt16>? { get }
   var hasAddressForEach: Bool { get }
-  /// The port of an instance that has an address of its own.
+  /// The port that instances use if each has its own IP address (`hasAddressForEach`).
   var standardPort: UInt16 { get }
   var addresses: [InstanceIdentifier: EngineAddress] { get }
   var domain: String { get }
@@ -66,7 +66,7 @@ package protocol RunningServer: AnyObject, Sendable {
   func reload(parameters: [String: String], after loaded: [String: String]) throws(ServerError) -> [String]
   /// The access rules with which the server was started.
   var startAccess: AccessRules { get }
-  /// Applies other access rules to new connections; blocks.
+  /// Replaces the access rules, which affects new connections; blocks.
   func apply(_ rules: AccessRules) throws(ServerError)
   /// Makes the server read its certificate again, without affecting open connections.
   func reloadCertificate() throws(ServerError)
@@ -90,8 +90,8 @@ extension DatabaseServerEngine {
     options.source = "borealis:\(cluster)"
     options.allowsOtherUsers = owners != nil
     options.ownerMapping = owners
-    // Crash recovery reads many pages concurrently, so several threads serve the mount. Many more would be slower,
-    // because nearly every request would then have to wake a sleeping thread.
+    // The server's crash recovery reads many pages concurrently, so several threads serve the mount. Many more would be
+    // slower, because nearly every request would then have to wake a sleeping thread.
     options.threads = 8
     if let limit {
       options.capacity = serverOptions.freeSpace
@@ -102,9 +102,11 @@ extension DatabaseServerEngine {
     return try mounter.mount(files, at: path, options: options)
   }
 
-  /// Calls `start` with the instance's address, and retries with another one if `isTaken` recognizes a port conflict.
+  /// Calls `start` with the instance's address, and retries with another address if `isTaken` recognizes a port
+  /// conflict.
   ///
-  /// Another process can take a port between the search for a free one and the server's start.
+  /// Another process can take a port between the search for a free one and the server's start. There is no retry if
+  /// `serverOptions.addresses` fixes the instance's address.
   package func withAddress<T>(
     of cluster: String, _ instance: InstanceIdentifier, isTaken: (ServerError) -> Bool,
     start: (EngineAddress) throws -> T

@@ -9,15 +9,17 @@ import Synchronization
 /// the server keeps running. Space is *granted* when the server extends a file. Granted space that is not yet written
 /// does not count as free, because the server later writes its buffers regardless of the remaining space.
 package final class GrowthLimit: Sendable {
-  /// The WAL's reserve is at most the capacity divided by this number; replication slots may retain as much again.
+  /// The divisor that limits the space reserved for the WAL to a fraction of the total capacity.
+  ///
+  /// The same fraction is reserved in addition for the WAL that replication slots retain.
   package static let logPart: UInt64 = 16
-  /// The interval between checks of the disks, which are checked sooner if tables have grown by `recheckBytes`.
+  /// The time for which a check of the free space stays valid, unless tables grow by `recheckBytes` before then.
   private static let recheckMilliseconds: UInt64 = 100
   private static let recheckBytes: UInt64 = 1 << 20
   /// The free space that a storage node with the default configuration needs to keep working: 16 MiB each for incoming
   /// records, for the next chunk of its log, and for the pages into which it coalesces a chunk.
   private static let nodeBytes: UInt64 = 48 << 20
-  /// The extra free space that is required to resume growth shortly after it has stopped.
+  /// The extra free space that is required to resume growth within `marginMilliseconds` after it has stopped.
   ///
   /// The size of a node's log fluctuates by one chunk, so without the margin, growth would stop and resume repeatedly,
   /// with a cluster event each time.
@@ -50,7 +52,7 @@ package final class GrowthLimit: Sendable {
     self.onChange = onChange
     reserve = options.reserve
   }
-  /// Enables the limit, which must not apply during WAL replay, where a failed write would end the server.
+  /// Enables the limit; call it only after WAL replay, during which a refused write would end the server.
   package func begin() { isOn.store(true, ordering: .releasing) }
 
   /// Whether files must stop growing.

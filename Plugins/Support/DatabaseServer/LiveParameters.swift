@@ -50,9 +50,10 @@ package final class LiveParameters: Sendable {
     }
   }
 
-  /// Sets the parameters for future servers, and reloads the running servers that have other ones; blocks.
+  /// Sets the parameters for future servers, and reloads each running server whose parameters differ; blocks.
   ///
-  /// Call it repeatedly: a server that was starting during an earlier call is reloaded by a later one.
+  /// A server that is still starting is not registered yet, and misses the change. Call this method periodically, so
+  /// that a later call reloads that server.
   ///
   /// - Throws: `.refusedParameter`, in which case nothing has changed; or the error of a server that could not be
   ///   reloaded, after the others have been.

@@ -7,14 +7,19 @@ import BorealisSystem
 /// and group ID, which cannot access the files, sockets, shared memory and processes of other clusters' servers. These
 /// IDs work without a user account, so a temporary cluster leaves nothing in `/etc/passwd`.
 package struct ServerAccount: Sendable {
-  /// IDs above the ranges of `useradd`, systemd and SSSD, and below 2^31, which some programs mishandle.
+  /// The IDs that clusters can get.
+  ///
+  /// They are above the ranges of `useradd`, systemd and SSSD. They are below 2^31, because some programs mishandle
+  /// higher IDs.
   package static let range: Range<UInt32> = 2_001_000_000..<2_147_000_000
   /// The directory that has, for each ID in use since the machine started, a link to its cluster's directory.
   package static let reservations = "/run/borealis-users"
 
   /// The user that runs the servers.
   package let user: ServiceUser
-  /// The account that owns the files on the volume, and that runs `initdb`, which requires an account.
+  /// The account that owns the files on the volume, and that runs `initdb`.
+  ///
+  /// `initdb` cannot run under the cluster's own user ID, because it fails for an ID without a user account.
   package let named: ServiceUser
   /// Why the cluster did not get an ID of its own although it should have.
   package var warning: String?
@@ -24,8 +29,8 @@ package struct ServerAccount: Sendable {
   /// The user that runs `initdb`.
   ///
   /// It combines the user ID of `named` with the cluster's own group ID, which other processes of the account `named`
-  /// do not have. They cannot attach a debugger to `initdb`, because that requires the same group ID, and they cannot
-  /// enter the directory that `restrict` has limited to the group.
+  /// do not have. Those processes cannot attach a debugger to `initdb`, because that requires the same group ID, and
+  /// they cannot enter the directory that `restrict` has limited to the group.
   package var initializer: ServiceUser { ServiceUser(name: named.name, user: named.user, group: user.group) }
 
   /// Chooses the identity for a cluster's directory, and returns nil unless this process runs as root.
@@ -64,7 +69,7 @@ package struct ServerAccount: Sendable {
   ///
   /// A copy of a directory thus gets another ID, and a cluster that is restored to the same path gets the same ID.
   package static func reserve(for path: String, in reservations: String = reservations) -> UInt32 {
-    // FNV-1a, which is the same in every process.
+    // Unlike Swift's `Hasher`, FNV-1a gives the same result in every process.
     let hash = path.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
     var id = range.lowerBound + UInt32(hash % UInt64(range.count))
     // If the reservation cannot be written, the ID is used without one. Two clusters then share an ID only if their

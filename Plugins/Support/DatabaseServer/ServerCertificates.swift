@@ -81,9 +81,11 @@ package struct ServerCertificates: Hashable, Sendable {
     let folder = SecretFolder(SystemFiles.parent(of: directory))
     var all = try blocks(in: key, folder)
     if all.count == 1 { all += try blocks(in: certificate, folder) }
+    // The number of PEM blocks shows the progress: 2 outside a rotation, 4 after `start` (the old pair and the new
+    // pair), and 3 after `switch` (the new pair and the old certificate).
     switch (step, all.count) {
     case ("start", 2):
-      // Clients tell the two authorities apart by their names.
+      // The random number gives the new authority a different name, which clients need to distinguish it from the old.
       all += try issue("Borealis \(UInt32.random(in: 1...UInt32.max)) \(cluster)", by: nil, in: directory)
     case ("switch", 4): all = [all[2], all[3], all[1]]
     case ("finish", 3): all.removeLast()

@@ -38,7 +38,9 @@ package final class ServerDirectories: Sendable {
   package struct Leftovers: Sendable {
     /// Kills the processes whose working directory is below an instance's directory.
     package var killProcesses: @Sendable (_ home: String) -> Void = { _ in }
-    /// Removes the external files of a killed server, given the directory of its configuration.
+    /// Removes a killed server's *external files*, such as its shared memory and its socket in /tmp.
+    ///
+    /// The argument is the directory of the server's configuration.
     package var removeFiles: @Sendable (_ directory: String) -> Void = { _ in }
     package init() {}
   }
@@ -46,7 +48,7 @@ package final class ServerDirectories: Sendable {
   package init(_ root: String, leftovers: Leftovers) { (self.root, self.leftovers) = (root, leftovers) }
 
   package func secrets(of cluster: String) -> String { "\(root)/\(cluster)/secrets" }
-  /// Returns the folder of a cluster, which encrypts its secrets and logs if the cluster is encrypted.
+  /// Returns the accessor for a cluster's directory, which encrypts secrets and logs if the cluster is encrypted.
   package func folder(of cluster: String) -> SecretFolder { SecretFolder("\(root)/\(cluster)") }
   /// Returns the path of the file that lists the instances of a managed cluster; the leading dot keeps its name apart
   /// from the directories of instances.
@@ -90,8 +92,8 @@ package final class ServerDirectories: Sendable {
   package func claim(_ cluster: String, _ instance: InstanceIdentifier, _ mounter: any FileSystemMounter) -> String {
     let home = home(cluster, instance)
     return taken.withLock { taken in
-      // Servers that a killed process has left are found by their working directory in a mount, so they must be killed
-      // before the mounts are removed.
+      // A killed Borealis process may have left servers running. They are recognized by their working directory, which
+      // is inside a mount, so they must be killed before the mounts are removed.
       if !taken.contains(where: { $0.hasPrefix(home + "/") }) { leftovers.killProcesses(home) }
       var number = 0
       while !taken.insert("\(home)/\(number)").inserted { number += 1 }
@@ -131,8 +133,9 @@ package final class ServerDirectories: Sendable {
   /// Returns the superuser's password, and generates one if necessary.
   ///
   /// `isNew` is true while the database may not have that password; `passwordIsSet` ends this state. The text is empty
-  /// if the caller must not set a password. That is the case if the database's password is marked as unknown, or if
-  /// `keptLogins` has statements that restore the password hashes after a backtrack.
+  /// if the caller must not set a password. That is the case if the database has a password that Borealis does not
+  /// know, for example because it was restored without its secrets. It is also the case after a backtrack if
+  /// `keptLogins` returns SQL statements, which the writer runs instead to restore the current password hashes.
   package func password(of cluster: String) throws(ServerError) -> (text: String, isNew: Bool) {
     try secretsLock.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/superuser-password"
@@ -162,13 +165,13 @@ package final class ServerDirectories: Sendable {
     do { try folder(of: cluster).write(new + "\n", to: path) } catch { throw ServerError(error) }
     return new
   }
-  /// Returns the password of the cluster's internal account, and generates it if necessary.
+  /// Returns the password of the database account with which the cluster itself logs in, and generates it if necessary.
   package func clusterPassword(of cluster: String) throws(ServerError) -> String {
     try secretsLock.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/cluster-password"
       if let text = try readSecret(path, of: cluster) { return text }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
-      // A changed count tells the writer that it must set the password in the database.
+      // The writer notices that `clusterPasswordCount` has changed, and then sets the new password in the database.
       madePasswords.wrappingAdd(1, ordering: .relaxed)
       return try makePassword(in: path, of: cluster)
     }
@@ -223,8 +226,8 @@ package final class ServerDirectories: Sendable {
       let range = options.ports.map { " from \($0.lowerBound) to \($0.upperBound)" } ?? ""
       throw ServerError(.notStarted, "instance \(instance)", "no free port\(range) is available on \(options.host)")
     }
-    // A stored address that the options still allow is kept, so that a temporary port conflict does not change the
-    // instance's address permanently.
+    // If the options still allow the stored address, the new one is used for this run only, so that a temporary port
+    // conflict does not change the instance's address permanently.
     if before == nil {
       try SystemFiles.makeDirectory(home(cluster, instance), mode: 0o711)
       try SystemFiles.write("\(new)\n", to: path, mode: 0o644)
@@ -253,7 +256,8 @@ package final class ServerDirectories: Sendable {
   }
   /// Returns a loopback address on which `port` is free, or nil if there is none among the cluster's 64 addresses.
   private func ownAddress(_ cluster: String, port: UInt16, _ taken: [EngineAddress]) -> EngineAddress? {
-    // An FNV-1a hash of the directory separates clusters, and is the same at each start.
+    // The second and third bytes of the addresses come from an FNV-1a hash of the cluster's directory, so they are the
+    // same at each start and usually differ between clusters.
     let hash = "\(root)/\(cluster)".utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
     let network = "127.\(1 + hash % 254).\(hash >> 8 & 255)"
     let others = knownAddresses(cluster)

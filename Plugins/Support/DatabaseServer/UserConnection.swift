@@ -67,7 +67,7 @@ package struct UserResult: Sendable {
   /// The description of a column.
   package struct Column: Sendable {
     package var label: String
-    /// The name in the column's table.
+    /// The name that the column has in its table, which differs from `label` if the statement uses an alias.
     package var name: String
     /// The name of the type as the engine's JDBC driver reports it, such as `int4` or `BIGINT UNSIGNED`.
     package var type: String

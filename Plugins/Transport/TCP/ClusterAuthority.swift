@@ -7,9 +7,9 @@ import CBorealisTCP
 /// The authority's file lets its holder join the cluster in any role, so keep it secret. The cluster's processes need
 /// only their bundles, and run without this file.
 public struct ClusterAuthority: Sendable {
-  /// The roles that give full access to the cluster.
+  /// The roles of the cluster's own processes.
   ///
-  /// `makeApplicationBundle(named:at:)` issues a bundle with restricted access.
+  /// `makeApplicationBundle(named:at:)` issues the more restricted bundle of an application.
   public enum Role: String, Sendable {
     /// The holder runs storage nodes.
     case node
@@ -52,8 +52,8 @@ public struct ClusterAuthority: Sendable {
 
   /// Writes a bundle for `Cluster.join`, which can read pages and run SQL but cannot manage the cluster.
   ///
-  /// Its holder gets no secrets, cannot accept connections or become the writer, and is refused by etcd and by release
-  /// 0.2.0. The file is durable on return, and only its owner can read it.
+  /// Its holder gets no secrets, and cannot accept connections or become the writer. Both etcd and processes that still
+  /// run Borealis 0.2.0 refuse the bundle. The file is durable on return, and only its owner can read it.
   ///
   /// - Parameters:
   ///   - name: The name that `borealis status` shows, of which the first 52 characters are kept.

@@ -25,9 +25,9 @@ struct Connection {
   private let dialled: (address: TCPAddress, lane: Lane)?
   private var reader = FrameReader()
   private var hasSentHello = false
-  /// Whether the other end's greeting has arrived; `isReady` is set by its first heartbeat, which it sends after
-  /// announcing its peers.
+  /// Whether the other end's greeting has arrived.
   private var isGreeted = false
+  /// Whether the other end's first heartbeat has arrived, which it sends after it has announced all of its peers.
   private var isReady = false
   /// The name in the other end's certificate; nil without TLS.
   private var certificate: CertificateName?
@@ -90,6 +90,7 @@ struct Connection {
     var waits = [
       pollfd(fd: socket, events: 0, revents: 0), pollfd(fd: outlet.alarm, events: Int16(POLLIN), revents: 0),
     ]
+    // Processing empty input starts the TLS handshake or, without TLS, queues the greeting.
     try take(UnsafeRawBufferPointer(rebasing: buffer[..<0]))
     while true {
       waits[0].events = Int16(outlet.flush() ? POLLIN | POLLOUT : POLLIN)

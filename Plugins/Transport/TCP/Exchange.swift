@@ -46,7 +46,7 @@ final class Exchange: Sendable {
     var cluster = ""
     var isStopped = false
     var reserved = ReservedPeers()
-    /// Nil if this process refuses applications.
+    /// Decides which messages of applications are delivered; nil if this process refuses applications.
     var applicationFilter: ApplicationFilter?
 
     mutating func connection(to peer: PeerID, _ lane: Lane) -> Int? {
@@ -70,7 +70,7 @@ final class Exchange: Sendable {
   /// valid peers.
   private static let handshakesMax = 64
   private static let (connectionsMax, peersMax) = (1024, 4096)
-  /// The maximum number of connections from applications, which leaves some for the cluster's own processes.
+  /// The maximum number of connections from applications, so that they cannot use up `connectionsMax`.
   private static let applicationConnectionsMax = 768
 
   let options: TCPOptions
@@ -268,7 +268,8 @@ final class Exchange: Sendable {
 
   /// Delivers messages that arrived together, and flushes their log records on this thread to avoid a thread switch.
   ///
-  /// The nodes of this process finish that flush together, so their acknowledgements return to `outlet` in one packet.
+  /// This requires storage nodes in this process that share a disk; otherwise the nodes flush on their own threads. The
+  /// acknowledgements that the flush produces on this thread are sent through `outlet` with one system call.
   func deliver(_ messages: [Outgoing], from outlet: Outlet) {
     guard messages.contains(where: { EnvelopeKind(of: $0.bytes) == .append }), let flusher = flusher.withLock({ $0 })
     else { return local.send(messages) }

@@ -12,7 +12,8 @@ struct Frame: Hashable, Sendable {
     case register, unregister
     /// A heartbeat.
     ///
-    /// The first one marks the end of the initial list of peers.
+    /// After the greeting, each end sends a `register` frame for each of its peers. The first heartbeat marks the end
+    /// of that list.
     case ping
     /// The last frame, with a human-readable reason why the sender closes the connection.
     case refuse
@@ -51,9 +52,10 @@ struct FrameBatch {
   /// Appends a message.
   ///
   /// With `mayShare`, consecutive messages with the same bytes are sent once, with a `recipient` frame for each further
-  /// peer.
+  /// peer. Set it only if the cluster's format level allows `recipient` frames.
   mutating func add(_ bytes: [UInt8], for peer: PeerID, mayShare: Bool) {
-    // Comparing the bodies is cheap for the copies of one batch, because arrays that share storage compare in O(1).
+    // Comparing the bodies is cheap when one array is sent to several peers, because arrays that share storage compare
+    // in O(1).
     if mayShare, recipients < Frame.recipientsMax, let last = frames.last, last.body == bytes {
       frames[frames.count - 1] = Frame(kind: .recipient, peer: last.peer)
       recipients += 1
@@ -115,7 +117,9 @@ struct FrameReader: Sendable {
   }
 }
 
-/// One of the two connections between two processes, which keep acknowledgements from queuing behind page data.
+/// One of the two connections between two processes.
+///
+/// Separate connections keep acknowledgements from queuing behind page data.
 enum Lane: UInt8, CaseIterable, Sendable {
   case express, bulk
 

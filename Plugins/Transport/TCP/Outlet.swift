@@ -6,7 +6,7 @@ import CBorealisTCP
 /// Data that does not fit in the socket's buffer stays in the outbox, and the connection's thread is woken to send it.
 final class Outlet: Sendable {
   private struct State: Sendable {
-    /// The descriptor, or -1 after it is closed, because its number may then be reused for another file.
+    /// The socket's descriptor, which `close` sets to -1 so that no thread writes to a file that reuses the number.
     var socket: Int32
     var outbox: [UInt8] = []
     /// The number of bytes of the outbox that have been written to the socket.
@@ -25,6 +25,7 @@ final class Outlet: Sendable {
   /// The read end of a pipe that becomes readable when a flush leaves output pending.
   let alarm: Int32
   private let wakeWriteEnd: Int32
+  /// The number of unsent bytes beyond which messages are dropped; an empty outbox also accepts a larger message.
   private let limit: Int
   private let state: Guarded<State>
 
@@ -42,7 +43,8 @@ final class Outlet: Sendable {
   func add(_ frame: Frame) -> Bool { add(CollectionOfOne(frame)) == 0 }
   /// Adds frames to the outbox and encrypts them together; returns how many were dropped.
   ///
-  /// A message for several peers is preceded by `recipient` frames, which are added or dropped together with it.
+  /// A message for several peers is preceded by `recipient` frames that name the additional peers. Those frames are
+  /// added or dropped together with the message.
   func add(_ frames: some Collection<Frame>) -> Int {
     state.withLock { state in
       guard state.socket >= 0 else { return frames.count }
@@ -110,6 +112,9 @@ final class Outlet: Sendable {
   func send(_ frame: Frame) { if add(frame) { flush() } }
 
   /// Passes received bytes to `reader`, after decrypting them if TLS is used.
+  ///
+  /// Decryption belongs to the sending half because both directions share one TLS session, and because it can produce
+  /// output, such as handshake replies.
   ///
   /// - Returns: The name in the other end's certificate, if `naming` is set and the TLS handshake is complete.
   func take(_ bytes: UnsafeRawBufferPointer, into reader: inout FrameReader, naming: Bool) throws(FrameError)

@@ -40,7 +40,7 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
 
   /// The loopback address to which `host` resolves, as a machine's own name often does; blocks during the lookup.
   ///
-  /// It is nil for any other name, for `localhost` and for a numeric address.
+  /// It is nil for a name that does not resolve to a loopback address, for `localhost` and for a numeric address.
   package var ownLoopback: String? {
     var text = [CChar](repeating: 0, count: 128)
     return borealis_tcp_own_loopback(host, &text, 128) != 0 ? String(terminated: text) : nil
@@ -67,7 +67,8 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
   }
   /// Returns a socket that listens on this address or is connected to it; blocks for a few seconds at most.
   ///
-  /// With mutual TLS, a listener binds to all addresses if the host is the machine's own name and resolves to loopback.
+  /// With mutual TLS, a listener binds to all addresses if the host is the machine's own name and resolves to a
+  /// loopback address, which other machines could not reach.
   func open(listening: Bool, _ security: TCPOptions.Security) throws(TCPError) -> Int32 {
     if listening, case .mutualTLS = security, ownLoopback != nil {
       if let both = try? TCPAddress(host: "::", port: port).open(listening: true, security) { return both }
@@ -132,7 +133,9 @@ public struct TCPOptions: Sendable {
   /// A connection is closed after five intervals without input, or if the other end's first message has not arrived
   /// five intervals after connecting.
   package var pingMilliseconds: UInt64 = 1000
-  /// Whether the transport may start with an application's bundle; a transport that listens never may.
+  /// Whether the transport may start with an application's bundle, which has restricted access.
+  ///
+  /// A transport that listens refuses such a bundle regardless of this value.
   package var allowsApplicationBundle = true
 
   /// Creates options with no listening address and no routes.

@@ -15,7 +15,7 @@ package struct RemoteProcess: Hashable, Sendable {
   }
   /// The release of Borealis that the process announced when it connected.
   package var release: String
-  /// The number of its storage protocol messages, on the open connections, whose version or kind is unknown here.
+  /// The number of storage protocol messages of an unknown version or kind that it has sent on its open connections.
   package var unknownMessages: UInt64 = 0
   /// Nil for a process with full access.
   package var application: Application?
@@ -51,7 +51,7 @@ public final class TCPTransport: Transport {
   private let bytesSent = Atomic<UInt64>(0)
   private let dropped = Atomic<UInt64>(0)
 
-  /// Starts listening and connecting to the routes.
+  /// Starts listening, and starts connecting to the *routes*, which are the peers' addresses in `options.routes`.
   ///
   /// It does not wait for peers, but blocks while the listening address is resolved.
   ///
@@ -88,6 +88,8 @@ public final class TCPTransport: Transport {
   }
 
   /// Starts to maintain connections to an address, as for a configured route, and returns immediately.
+  ///
+  /// There is one connection for each `Lane`, so that bulk transfers do not delay urgent messages.
   public func dial(_ other: TCPAddress) {
     guard other != address, let dialler = exchange.beginDialling(other) else { return }
     for lane in Lane.allCases {
@@ -108,11 +110,12 @@ public final class TCPTransport: Transport {
   package var remoteProcesses: [PeerID: RemoteProcess] { exchange.remoteProcesses }
   /// Lets a thread that receives log records for local storage nodes also flush those records to disk.
   ///
-  /// `nodes` is the in-process transport of those nodes. The call has no effect unless it supports such flushes.
+  /// `nodes` is the in-process transport of those nodes. Such a flush saves a switch to the nodes' own thread, and
+  /// happens only if the nodes share one disk.
   package func flush(through nodes: any Transport) { exchange.flusher.withLock { $0 = nodes } }
   /// Returns the peers of all connected processes, or only those of the process that was dialed at `address`.
   package func peers(at address: TCPAddress? = nil) -> [PeerID] { exchange.peers(at: address) }
-  /// Sends an RPC message to another process; returns false if the message certainly will not arrive.
+  /// Sends an RPC message to another process, and returns false if the message could not be queued.
   @discardableResult
   package func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool = false) -> Bool {
     count(bytes)
@@ -201,8 +204,8 @@ public final class TCPTransport: Transport {
   }
   /// Returns false if the peer is known to be absent.
   ///
-  /// That is the case if its process is connected but has not announced it, if no process listens at its address, or if
-  /// there is neither a connection nor a route to it.
+  /// That is the case if its process is connected but has not registered the peer, if no process listens at its
+  /// address, or if there is neither a connection nor a route to it.
   public func isListening(_ peer: PeerID) -> Bool {
     if exchange.local.isListening(peer) || exchange.outlet(to: peer, .express) != nil { return true }
     guard let route = exchange.options.routes[peer], route != address else { return false }

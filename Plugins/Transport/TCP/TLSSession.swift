@@ -19,7 +19,8 @@ struct CertificateName: Sendable {
   var isNode: Bool { bytes.starts(with: (ClusterAuthority.Role.node.rawValue + " ").utf8) }
   /// The name of the application, or nil for any other role.
   ///
-  /// The prefix is compared by bytes, as in `borealis_tls_verify`, so that both agree on who is an application.
+  /// Swift compares strings by Unicode characters, but the C function `borealis_tls_verify` checks the same prefix by
+  /// bytes. Bytes are compared here too, so that both agree on which certificates belong to applications.
   var application: String? {
     guard bytes.starts(with: Self.applicationPrefix.utf8) else { return nil }
     return Connection.printable(Array(bytes.dropFirst(Self.applicationPrefix.utf8.count)))
@@ -48,8 +49,9 @@ final class TLSBundle: Sendable {
 
   /// Returns the context after looking for a new file, which it does at most once a second.
   ///
-  /// A file that is incomplete, invalid or of a role that cannot replace the current one leaves the context as it is,
-  /// and causes a warning.
+  /// A file that is incomplete, invalid or for an unsuitable role leaves the context as it is, and causes a warning. A
+  /// node's bundle can be replaced only by a node's, an application's only by an application's, and a host's by a
+  /// host's or a node's.
   func refreshed() -> TLSContext {
     let now = SystemClock.now
     let (old, known, isDue) = state.withLock { state in

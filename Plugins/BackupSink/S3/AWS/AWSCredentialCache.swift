@@ -75,9 +75,9 @@
     func replace(_ rejected: AWSCredentials, isExpired: Bool) async throws(BackupSinkError) -> Bool {
       let lease = state.withLock { $0.lease }
       guard lease.credentials == rejected else { return true }
-      // If the credentials lack a permission, the service rejects every request. To keep each rejection from causing a
-      // request to the credentials' source, a cache with `isAutomatic` forces the renewal of recent credentials only if
-      // they were rejected as expired.
+      // If the credentials lack a permission, the service rejects every request. Renewing them each time would overload
+      // their source. A cache with `isAutomatic` therefore does not force the renewal of credentials that it has just
+      // obtained, unless they were rejected as expired.
       let isForced = isExpired || !isAutomatic || !lease.isRecent
       return try await lookup.value(renewal(of: lease, isForced: isForced)) != rejected
     }

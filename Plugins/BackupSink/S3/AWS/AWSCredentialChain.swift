@@ -25,8 +25,8 @@
 
     private func firstSource() throws(BackupSinkError) -> AWSLease {
       let name = settings.profileName
-      // A profile can also set the endpoint. A misspelled profile name is an error even if the environment has keys,
-      // because requests would otherwise go to AWS instead of the intended store.
+      // A misspelled profile name is an error even if the environment has keys. The intended profile may set the URL of
+      // an S3-compatible store, and without that URL, requests would go to AWS.
       if name != "default" { _ = try profile(name) }
       if let lease = try fromVariables() { return lease }
       if let lease = try fromProfile(name, sourceOf: []) { return lease }

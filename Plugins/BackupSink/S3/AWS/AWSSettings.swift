@@ -73,7 +73,7 @@
       let services = profile["services"].flatMap { configSections["services " + $0] }
       return services?[key] ?? profile[key] ?? profile["endpoint_url"]
     }
-    /// The endpoint of a service: the configured one, or else that of AWS, whose host name begins with `host`.
+    /// The endpoint of a service: the configured one, or else AWS's own, such as `https://HOST.REGION.amazonaws.com`.
     package func endpoint(of service: String, host: String, region: String) -> String {
       configuredEndpoint(of: service) ?? Self.amazonEndpoint(host: host, region: region)
     }

@@ -88,7 +88,7 @@
     /// It blocks SIGPIPE on the calling thread and does not restore the signal mask, so the caller must use a temporary
     /// thread.
     func perform(_ request: HTTPRequest, _ options: HTTPOptions) -> Result<HTTPResponse, HTTPFailure> {
-      // A peer that has closed the connection must not end the process.
+      // Writing to a connection that the server has closed raises SIGPIPE, which would terminate the process.
       var signals = sigset_t()
       sigemptyset(&signals)
       sigaddset(&signals, SIGPIPE)

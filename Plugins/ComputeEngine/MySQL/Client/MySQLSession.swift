@@ -40,7 +40,7 @@
     private var isClosed = false
     /// Whether `begin` has started the open transaction.
     private var hasBegun = false
-    /// The error with which the server has rolled back the transaction of `begin`.
+    /// The error with which the server has rolled back the transaction that `begin` started.
     ///
     /// Statements fail with this error until the caller ends the transaction, because they would otherwise run in
     /// autocommit mode.
@@ -133,6 +133,9 @@
     }
 
     /// Sends statements and reads all their results, and returns the number of rows that the last one changed.
+    ///
+    /// Once `onRow` returns false, the remaining rows are discarded. Outside a transaction, the statement is also
+    /// canceled, and its error is then ignored unless the connection is lost.
     private func run(_ sql: String, _ parameters: [SQLValue], onRow: ((SQLRow) -> Bool)?) throws(SQLError) -> Int {
       guard !isLost else {
         throw SQLError(
@@ -186,7 +189,10 @@
       return failure.error(
         failure.code, sql: sql, instance: instance, isOutcomeUnknown: mayCommit && failure.leavesOutcomeUnknown)
     }
-    /// Keeps the rest of a transaction from running in autocommit mode, after DDL or an error has ended it.
+    /// Keeps the caller's remaining statements from running in autocommit mode after the server has ended the
+    /// transaction.
+    ///
+    /// DDL commits implicitly, so a new transaction is started after it. After an error, `abort` is set instead.
     private func continueTransaction(after error: SQLError?, mayHaveCommitted: Bool) throws(SQLError) {
       hasCommittedPart = hasCommittedPart || mayHaveCommitted
       abort = error.map(marked)

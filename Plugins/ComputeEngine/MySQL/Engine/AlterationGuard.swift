@@ -23,6 +23,9 @@
     var refusal: String? { state.withLock { $0.refusal } }
 
     /// Installs the guard in the options of a reader's mount.
+    ///
+    /// The guard uses the mount's protection against a full disk: all growth is refused with `ENOSPC` unless
+    /// `alwaysGrows` allows it. Logs and system tablespaces (`isEssential`) may always grow.
     func install(in options: inout MountOptions, of data: DataDirectory) {
       options.growingFreely = ByteCount(0)
       options.refusesGrowth = { true }
@@ -30,7 +33,7 @@
         ((try? data.files.attributes(of: inode).size) ?? 0) > 0 || data.isEssential(inode) || allowsNewFile()
       }
     }
-    /// Begins to watch a server that has recovered and does not replicate yet.
+    /// Begins to watch a server after its crash recovery and before it replicates; until then, every file may grow.
     func watch(_ server: MySQLServer) {
       state.withLock { ($0.connection, $0.log) = (KeptConnection(server.target()), server.configuration.onLog) }
     }

@@ -20,7 +20,9 @@
     package let parameters: LiveParameters
     package let liveNames = LiveNames()
     package let access: LiveAccess
-    /// Whether a reader is starting a new server on a fresh view, which only one reader of this engine does at a time.
+    /// Whether a reader is replacing its server with one that runs on a view at a newer read point.
+    ///
+    /// Only one reader of this engine does so at a time.
     let isReplacing = Guarded(false)
 
     /// Creates the engine without accessing the disk.
@@ -63,7 +65,7 @@
       try await instance.attach(start.storage)
       return instance
     }
-    /// Returns the path of the file with the password of a cluster's master user, which only its owner can read.
+    /// Returns the path of the file with the password of a cluster's master user; only the file's owner can read it.
     public func passwordFile(of cluster: String) -> String {
       directories.secrets(of: cluster) + "/" + ServerSecrets.passwordName
     }

@@ -29,6 +29,9 @@
   }
 
   /// An instance of MySQL or MariaDB: a server on a mount of the volume, or on a private view of it.
+  ///
+  /// A reader's server can be *replaced*, for example when its overlay has grown too large. A second server then starts
+  /// on a new view and takes the new connections, while the former server keeps serving its existing ones.
   final class MySQLEngineInstance: EngineInstance {
     typealias SessionThread = ServerSessionThread<MySQLSession>
 
@@ -87,7 +90,7 @@
     func connect() async throws(SQLError) -> any SQLConnection {
       // When a reader's server is replaced, the connection opens a new session and restores its SQL mode with this
       // statement. `setMode` becomes nil once the client has set any other session state, because such state cannot be
-      // restored. If the client sets only the SQL mode, its statement replaces this one.
+      // restored. If the client sets only the SQL mode, the client's statement becomes the value of `setMode`.
       let setMode = Guarded<String?>("SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'ANSI_QUOTES')")
       return try await ServerConnection(to: self, state) {
         [name = engine.options.database] attachment, onCommitSent throws(SQLError) in
@@ -155,7 +158,8 @@
     /// `isReplacement` means that a reader's former server keeps running for its remaining clients. Such a replacement
     /// is also refused while `attach` is in progress.
     func adopt(_ database: ServedDatabase, in generation: AttachmentGeneration?, isReplacement: Bool) async -> Bool {
-      // This connection is opened before clients can use up `max_connections`. If that fails, a health check opens it.
+      // The connection for health checks is opened before clients can use up `max_connections`. If that fails, a health
+      // check opens it.
       let probe = try? await Self.openProbe(database.server)
       let isAdopted = state.withLock { state in
         guard !state.isTerminated, state.attachment?.generation == generation, state.own.isChanging != isReplacement
@@ -187,7 +191,7 @@
       case .writer(let volume): volume.whenLost(end)
       case .reader(let reader, _): reader.whenLost(end)
       }
-      // The size may have changed while the server was starting.
+      // The instance's capacity may have changed while the server was starting.
       if state.withLock({ $0.own.capacity }) != database.server.configuration.capacity { await resizeBufferPool() }
       return true
     }

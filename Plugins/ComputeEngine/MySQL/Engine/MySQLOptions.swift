@@ -7,11 +7,11 @@
 
   /// The options of the MySQL engine.
   public struct MySQLOptions: Sendable {
-    /// The family of the servers.
+    /// Whether the servers are MySQL or MariaDB.
     public var flavor: MySQLFlavor
     /// The name of the master user, who has the privileges of Aurora's master user and no `SUPER`.
     public var superuser = "admin"
-    /// The database that a new cluster gets, and in which connections of this process start.
+    /// The database that is created in a new cluster, and that is the default for connections from this process.
     public var database = "main"
     /// System variables that override the cluster's defaults, such as `["long_query_time": "1"]`.
     ///
@@ -22,7 +22,8 @@
     /// The range from which the instances' ports are chosen, so that a firewall rule can cover them; nil allows any
     /// port.
     ///
-    /// A reader needs a second port while its server is replaced.
+    /// A reader needs a second port while its server is being replaced (see `viewLimit`), because both servers run
+    /// then.
     public var ports: ClosedRange<UInt16>?
     /// Whether each instance gets its own address in 127.0.0.0/8, with port 3306.
     public var hasAddressForEach = false
@@ -39,24 +40,27 @@
     public var viewLimit: ByteCount?
     /// The time for which a replaced server of a reader goes on serving the connections that it has.
     public var retirementTimeout = Duration.seconds(300)
-    /// Returns the capacity of the storage nodes' disks, divided by the number of copies, and must not block.
+    /// Returns the total and the free space of the storage nodes' disks, divided by the number of copies; must not
+    /// block.
     ///
-    /// If it is nil, clients never get "The table is full", and all commits wait once the disks are full.
+    /// When little space is free, statements that grow a table fail with "The table is full". If this property is nil,
+    /// tables grow until the disks are full, and all commits then wait.
     public var freeSpace: (@Sendable () -> MountCapacity)?
     /// The part of `freeSpace` that is reserved for the server's logs, up to one sixteenth of the disks' capacity.
     public var reserve = ByteCount.gibibytes(1)
     /// The account that runs the servers if this process runs as root.
     ///
-    /// Unless you assign this property, each cluster's servers run under a numeric user ID of their own.
+    /// The value is used only if you assign it. Otherwise, each cluster's servers run under a numeric user ID of their
+    /// own.
     public var serviceUser = "nobody" { didSet { hasServiceUser = true } }
     package private(set) var hasServiceUser = false
     /// The time without progress after which a server that is starting or shutting down is killed.
     public var progressTimeout = Duration.seconds(60)
-    /// The directories that are searched for a server.
+    /// The directories that are searched for the server program.
     public var places = MySQLInstallation.places
     /// Called on the engine's threads with each line of each server's error log, and must return promptly.
     ///
-    /// The lines are also written to `DIRECTORY/CLUSTER/INSTANCE/log`.
+    /// The lines are also written to `CLUSTER/INSTANCE/log` in the engine's directory.
     public var onLog: @Sendable (InstanceIdentifier, String) -> Void = { _, _ in }
     /// Values that override `ServerSettings.fixed`, so that tests can show what fails without those settings.
     var overrides: [String: String] = [:]

@@ -17,13 +17,14 @@
     private static let stepMilliseconds: UInt64 = 10_000
     /// The bytes of stream after which the read point moves.
     ///
-    /// A read point expires after a few hundred MiB of later log records, and sooner on small disks.
+    /// The value is low so that the read point moves before it expires, which happens after a few hundred MiB of later
+    /// log records, and sooner on small disks.
     private static let stepBytes: UInt64 = 16 << 20
 
     private struct State: Sendable {
       var isEnded = false
       var failure: String?
-      /// The time up to which the reader's server has replayed all commits of the writer.
+      /// The time up to which the reader's server has replayed all commits from the writer's binary log.
       var appliedUpTo = Instant.zero
     }
     let files: VolumeFileSystem
@@ -63,6 +64,7 @@
     var failure: String? { state.withLock { $0.failure } }
     /// Whether the read point has expired, so that only private pages can be read.
     var isExpired: Bool {
+      // `lowestReadPoint` ignores expired read points, so it can exceed the view's open one only if that has expired.
       let kept = reader.lowestReadPoint
       return reader.isAttached && readPoint < kept
     }

@@ -7,8 +7,8 @@
 
   /// Sets up binary log replication on a reader's server, and monitors its lag and its errors on a thread.
   ///
-  /// The thread asks the writer for its position and waits until the reader has applied it. The lag is therefore what
-  /// a client would see, whatever holds replication up.
+  /// The thread asks the writer for its binary log position, and waits until the reader has applied the log up to
+  /// there. The lag is therefore what a client would see, whatever holds replication up.
   final class Replica: Sendable {
     /// The seconds after which client sessions that block the replication of DDL are ended.
     private static let conflictSeconds = 5
@@ -19,14 +19,18 @@
       var outstanding: [(position: SQLValue, askedAt: Instant)] = []
       /// When the writer last answered, if it does not answer now.
       var unresponsiveSince: Instant?
-      /// The nanoseconds that the reader took to reach the last position, or 0 once the writer reports no newer one.
+      /// The nanoseconds that the reader took to reach the last position, or 0 if a later poll of the writer has found
+      /// nothing to apply.
       var lastDelay: UInt64 = 0
       /// The error with which replication has stopped, and when that was noticed.
       var stop: (error: String, since: Instant)?
       /// The writer's count of `RESET` statements, and when that was seen to change.
       var resets: SQLValue?
       var resetAt: Instant?
-      /// Whether the reader has applied all events that it has received, so that replacing its server would not help.
+      /// Whether the reader has applied all events that it has received.
+      ///
+      /// A reader that lags far behind normally gets a new server. That would not help in this state, so `condition`
+      /// then reports no backlog.
       var isWaitingForEvents = false
 
       var failure: (error: String, since: Instant)? { resetAt.map { ("RESET was run on the writer", $0) } ?? stop }
@@ -49,8 +53,8 @@
       let password = server.configuration.accounts.clusterPassword
       view.alterations.watch(server)
       try server.runUnlogged(server.flavor.follow(address, password: password, authority: authority))
-      // The view has the writer's old binary logs. Unless they are removed here, they would have to be copied into the
-      // overlay when the writer purges them.
+      // The view has the writer's old binary logs. Unless they are removed here, their pages would have to be copied
+      // into the overlay to stay readable after the writer has purged them from the volume.
       do throws(SQLError) {
         if let current = try server.admin.query("SHOW BINARY LOGS").last?[0] {
           try server.admin.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(current)"))")
@@ -161,8 +165,9 @@
       }
       state.withLock { state in
         state.stop = error.map { ($0, state.stop?.since ?? SystemClock.now) }
-        // A MariaDB writer reports a position before it is durable, and sends its events only afterwards. Without a
-        // write quorum, that looks like lag although the reader is not at fault.
+        // A MariaDB writer reports a position before it is durable, and sends its events only afterwards. While the
+        // volume has no write quorum, the reader therefore cannot reach that position, although it has applied all
+        // events that it has received.
         state.isWaitingForEvents = rows.first?["Seconds_Behind_Master"] == 0
       }
       guard !isCurrent, let session = (try? own.query(Self.conflictQuery))?.first?[0],

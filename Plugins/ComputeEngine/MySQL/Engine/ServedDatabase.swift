@@ -100,13 +100,17 @@
       replica?.end()
       maintenance?.end()
       _ = WorkerThread { [server, mount, release] in
-        // Aborting the mount lets threads exit that are blocked on it.
+        // Aborting the mount fails its pending requests, so that server threads that are waiting for them can exit.
         mount.abort()
         server.waitForEnd(milliseconds: 10_000)
         release()
       }
     }
-    /// Shuts a writer down, and kills it if it makes no progress; blocks, and returns whether it exited by itself.
+    /// Stops the server; blocks.
+    ///
+    /// A writer's server is shut down gracefully, and is killed if the VDL does not advance for the timeout, which is
+    /// at most 5 s without a write quorum. The result is whether it exited by itself. A reader's server is killed at
+    /// once, and the result is whether it has exited within 10 s.
     func stop(timeoutMilliseconds: UInt64) -> Bool {
       guard case .writer(let volume) = storage, !isEnded.exchange(true, ordering: .acquiringAndReleasing) else {
         terminate()
@@ -161,14 +165,15 @@
       try data.write(record)
       return record
     }
-    /// Gives the server of an encrypted cluster a folder in the mount whose files stay local and are encrypted.
+    /// Gives the server of an encrypted cluster a folder in the mount for temporary files, which are stored as
+    /// encrypted scratch files.
     fileprivate func temporaryFiles(in files: VolumeFileSystem, on path: String, _ account: ServerAccount?) throws
       -> ScratchFiles?
     {
       guard engine.directories.folder(of: start.cluster).isEncrypted else { return nil }
       let name = FileName(ServerConfiguration.encryptedTemporaryFolder)
       // Any error of the lookup is taken to mean that the folder is missing. If the folder does exist, `makeDirectory`
-      // throws, so the failure is not hidden.
+      // throws, so a failed lookup makes the start fail.
       if (try? files.lookup(name, in: .root)) == nil {
         let user = account?.named
         _ = try files.makeDirectory(

@@ -10,7 +10,7 @@
     public let program: String
     /// The version, such as `[8, 4, 2]`.
     public let version: [Int]
-    /// The release series, such as `8.4`; only the series that has created a database is used to run it.
+    /// The release series, such as `8.4`; a database is run only by a server of the series that created it.
     public var series: String { "\(version[0]).\(version[1])" }
     /// A description such as `MySQL 8.4.2 (/usr/sbin/mysqld)`.
     public var description: String { "\(flavor.title) \(fullVersion) (\(program))" }
@@ -107,7 +107,9 @@
         }
       }
     }
-    /// Returns a client program and its own flavor, preferring the one that is installed beside the server.
+    /// Returns a client program and that program's flavor, which may differ from `flavor`.
+    ///
+    /// The client that is installed beside the server is preferred.
     package static func client(_ client: Client, for flavor: MySQLFlavor) -> (path: String, flavor: MySQLFlavor)? {
       if let path = (try? find(flavor))?.tool(client.name(in: flavor)) { return (path, flavor) }
       // MariaDB's names are tried first, because a program with MySQL's name can belong to either flavor.

@@ -32,7 +32,8 @@
     var parameters: [String: String] = [:]
     /// The directory of the slow query log, or nil to keep that log with the temporary files.
     var slowLogDirectory: String?
-    /// Values that override `ServerSettings.fixed`, so that tests can show what fails without those settings.
+    /// Values that override the mandatory system variables in `ServerSettings.fixed`, so that tests can show what fails
+    /// without those settings.
     var overrides: [String: String] = [:]
     var onLog: @Sendable (String) -> Void = { _ in }
 
@@ -72,7 +73,7 @@
     var flavor: MySQLFlavor { configuration.settings.flavor }
     /// Whether the server has loaded the `AccessLibrary`, which enforces the allow-list and checks IAM tokens.
     var hasAccessControl: Bool { log.withLock { $0.hasAccessControl } }
-    /// The end of the log, for an error.
+    /// The last lines of the server's log, formatted to be appended to an error message.
     var logExcerpt: String {
       let lines = log.withLock { $0.lastLines }
       return lines.isEmpty ? "; its log is empty" : ":" + lines.map { "\n  " + $0 }.joined()
@@ -127,7 +128,8 @@
           throw ServerError(.notStarted, subject, "\(ending)\(logExcerpt)\(confinementAdvice)")
         }
         let (now, ticks) = (SystemClock.now, ProcessTree.processorTicks(of: pid))
-        // CPU time counts as progress only above a threshold, because an idle server uses a few ticks for its timers.
+        // CPU time counts as progress only above a threshold, because an idle server uses a little CPU time for its
+        // timers.
         if ticks > progress.ticks + 50 { progress = (ticks, now) }
         if !isDelayed, now.nanoseconds(since: begin) > 5_000_000_000 {
           isDelayed = true

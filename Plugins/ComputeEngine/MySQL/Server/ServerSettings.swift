@@ -40,14 +40,15 @@
       guard isReader else { return all }
       let reader = ["event_scheduler": "OFF", name("skip_replica_start"): "ON", "relay_log_space_limit": "256M"]
       all.merge(reader) { $1 }
-      // `AlterationGuard` stops a reader before a table rebuild that could give it other rows than the writer has. It
-      // notices a rebuild by the table's new file, so each table needs a file of its own.
+      // A reader runs each `ALTER TABLE` again, so a column default such as `UUID()` would give it other values than
+      // the writer has. `AlterationGuard` stops the reader before it rebuilds a table in that way. The guard notices a
+      // rebuild by the table's new file, so each table needs a file of its own.
       all["innodb_file_per_table"] = "ON"
       for name in ["sync_relay_log", "sync_relay_log_info", "sync_master_info"] { all["loose_" + name] = "0" }
       return all
     }
 
-    /// The values that the user's parameters override.
+    /// The values that apply unless the user's parameters override them.
     var defaults: [String: String] {
       let workers = "\(max(2, min(8, Int(bounds.upperBound.processors))))"
       let shared = [
@@ -70,7 +71,7 @@
     /// The connections that are added to `max_connections` for the cluster itself and for up to 15 readers.
     private static let ownConnections = 36
 
-    /// Returns the name of a variable in this flavor.
+    /// Translates MySQL's name of a variable to the name that this server, MySQL or MariaDB, uses.
     func name(_ name: String) -> String {
       flavor == .mariadb && ["skip_replica_start", "replica_net_timeout"].contains(name)
         ? name.replacing("replica", with: "slave") : name

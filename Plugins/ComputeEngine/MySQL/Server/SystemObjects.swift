@@ -3,8 +3,8 @@
   struct SystemObjects {
     /// The version that is recorded for a database in which `statements` have run.
     ///
-    /// When the statements change, raise this and `versionWithTimeZones` above all earlier values, so that existing
-    /// databases run them at their next start.
+    /// When the statements change, raise this and `versionWithTimeZones` above all earlier values of both, so that
+    /// existing databases run the new statements at their next start.
     static let version = 1
     /// The version of a database whose time zone tables have been filled, too.
     static let versionWithTimeZones = 2
@@ -63,7 +63,7 @@
     /// The procedures that make the writer replicate from an external server.
     ///
     /// The replication applier has every privilege, so the source has to be trusted. MariaDB's procedure takes a GTID
-    /// instead of a file position, because only the GTID is stored atomically with the replicated changes.
+    /// instead of a file position, because MariaDB stores only the GTID atomically with the replicated changes.
     private var externalSource: [String] {
       let (change, prefix) = flavor.changeSource
       let (name, parameters, preparation, position) =

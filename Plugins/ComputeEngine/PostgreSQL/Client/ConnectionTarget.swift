@@ -21,7 +21,9 @@ package struct ConnectionTarget: Hashable, Sendable {
   package var password: String?
   /// The database.
   package var database: String
-  /// The fallback databases, because users can drop or rename any database, or disallow connections to it.
+  /// The databases to try if the connection to `database` is refused.
+  ///
+  /// They are needed because users can drop or rename any database, or disallow connections to it.
   var otherDatabases: [String] = []
   /// The fallback roles for when `user` cannot log in or is not a superuser.
   var otherUsers: [String] = []
@@ -100,10 +102,11 @@ package struct ConnectionTarget: Hashable, Sendable {
 
   /// The options that make internal connections independent of the settings of the server, the role and the database.
   ///
-  /// The search path is fixed because these sessions have superuser privileges, so user-defined functions and operators
-  /// must not shadow built-in ones. The isolation level is fixed because a standby rejects serializable transactions.
-  /// Preload libraries are disabled because a misspelled name would prevent every login. Statement logging is off
-  /// because the cluster's own statements, about ten per second, would fill the server's log.
+  /// A session for a user's statements gets none of these options. The search path is fixed because internal
+  /// connections have superuser privileges, so user-defined functions and operators must not shadow built-in ones. The
+  /// isolation level is fixed because a standby rejects serializable transactions. Preload libraries are disabled
+  /// because a misspelled name would prevent every login. Statement logging is off because the cluster's own
+  /// statements, about ten per second, would fill the server's log.
   private var ownOptions: String {
     guard let use = OwnConnection(rawValue: application), use != .session else { return "" }
     var all = [

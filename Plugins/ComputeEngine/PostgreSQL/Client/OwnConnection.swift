@@ -11,7 +11,7 @@ package enum OwnConnection: String, CaseIterable, Sendable {
   case position = "borealis position"
   /// Queries the WAL positions that decide when a reader's view can advance to a newer read point.
   case view = "borealis view"
-  /// Requests a checkpoint on the writer before a reader starts.
+  /// Requests a checkpoint on the writer before a reader starts, so that the reader has less WAL to replay.
   case checkpoint = "borealis checkpoint"
   /// Repairs the cluster's internal superuser (`ClusterRole`), or runs other administrative statements.
   case role = "borealis role"
@@ -25,6 +25,8 @@ package enum OwnConnection: String, CaseIterable, Sendable {
   /// failed.
   var lockMilliseconds: Int { self == .health ? 100 : 0 }
   /// Whether the connection stays open, which prevents its database from being dropped, renamed or copied.
+  ///
+  /// Such a connection therefore does not fall back to a user's database if its usual database refuses it.
   var isLasting: Bool { self == .health || self == .handover || self == .session }
 
   /// The SQL condition that a row of `pg_stat_activity` or `pg_stat_get_activity` is an external client.

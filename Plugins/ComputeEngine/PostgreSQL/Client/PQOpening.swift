@@ -53,8 +53,8 @@ struct PQOpening {
     var wants = PGRES_POLLING_WRITING
     while PQstatus(connection) != CONNECTION_BAD {
       let socket = PQsocket(connection)
-      // This is repeated because libpq opens a new socket, possibly with the same descriptor number, for each address
-      // of a host.
+      // The cutter, which aborts the attempt through the socket, is given the socket in every iteration, because libpq
+      // opens a new socket, possibly with the same descriptor number, for each address of a host.
       cutter.follow(socket)
       let now = SystemClock.now
       guard now < deadline else { return false }
@@ -119,7 +119,7 @@ struct Refusal: Hashable {
     case "57P01", "57P02", "57P03", "53000", "53100", "53200": .unavailable
     // An I/O error means that the server has lost its volume and will be replaced.
     case _ where state.hasPrefix("58"): .unavailable
-    // The same applies to an aborted mount, which PostgreSQL reports as an internal error.
+    // The server has also lost its volume if its FUSE mount was aborted, which PostgreSQL reports as an internal error.
     case "XX000" where Refusal.endedMount.contains { message.contains($0) }: .unavailable
     default: .engine
     }

@@ -22,7 +22,7 @@ final class PostmasterProbe: Sendable {
   private static let pauseMilliseconds: UInt64 = 1000
   /// The time without a response before a failure is reported, which allows for a slow fork on a busy machine.
   private static let graceMilliseconds: UInt64 = 1000
-  /// The timeout of one attempt; each health check starts another attempt until one is answered.
+  /// The timeout of one probe; until a probe is answered, each call of `acceptProblem` starts another one.
   private static let attemptMilliseconds = 10_000
   private let addresses: [ResolvedAddress]
   /// Returns whether the server reports that it accepts connections, or nil if its status is unknown.
@@ -72,7 +72,8 @@ final class PostmasterProbe: Sendable {
       defer { state.isReadingStatus = true }
       return !state.isReadingStatus
     }
-    // `isReady` reads a file on the volume, which can be slow and must not count toward the server's response time.
+    // The response was recorded first, because `isReady` reads `postmaster.pid` on the volume, which can be slow and
+    // must not count toward the server's response time. Only one thread at a time reads that file.
     guard reads else { return }
     let isClosing = isReady() == false
     state.withLock { state in

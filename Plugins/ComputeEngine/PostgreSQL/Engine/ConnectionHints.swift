@@ -18,7 +18,9 @@ final class ConnectionHints: Sendable {
 
   /// Returns the verifier that this process has set for `ClusterRole`, or nil if it has set none.
   ///
-  /// The result is also nil if this process has generated a password for any cluster's `ClusterRole` since then.
+  /// The result is also nil if this process has generated a password for any cluster's `ClusterRole` since then. The
+  /// verifier may be outdated in that case, and the count of generated passwords does not show which cluster is
+  /// affected.
   func verifier(of cluster: String) -> String? {
     verifiers.withLock { $0[cluster] }.flatMap { $0.passwordCount == directories.clusterPasswordCount ? $0.text : nil }
   }
@@ -50,7 +52,8 @@ final class ConnectionHints: Sendable {
   }
   /// Records the databases to use if `postgres` and `template1` refuse connections.
   ///
-  /// They are also written to a file, because a restarted process would need a working connection to query them.
+  /// They are also written to a file, because a restarted process cannot query their names from the server while those
+  /// two databases refuse connections.
   func note(databases names: [String], of cluster: String) {
     // The file has one name per line, so it cannot store a name that contains a line feed.
     let names = names.filter { !$0.contains("\n") }

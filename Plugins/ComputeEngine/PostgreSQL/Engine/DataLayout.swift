@@ -4,9 +4,10 @@ import BorealisFileSystem
 struct DataLayout {
   /// Main forks of tables and indexes, by their paths: `base/5/16384`, `base/5/16384.1`, `global/1260`.
   private(set) var relations: [[UInt8]: InodeNumber] = [:]
-  /// The free space maps, whose contents a reader's view drops because they take up to 24 KiB even for a small table.
+  /// The free space maps, whose contents a reader drops from its view to keep its overlay small.
   ///
-  /// Dropping them is safe, because queries on a standby do not read them, and WAL replay accepts zeroed pages in them.
+  /// A map takes up to 24 KiB even for a small table. Dropping the contents is safe, because queries on a standby do
+  /// not read them, and WAL replay accepts zeroed pages in them.
   private(set) var spaceMaps: Set<InodeNumber> = []
   /// The WAL segment files, whose names have 24 hexadecimal digits.
   private var segments: [(name: [UInt8], inode: InodeNumber)] = []
@@ -33,15 +34,16 @@ struct DataLayout {
   }
   /// Returns the inodes of the relations that exist both in a reader's view (`own`) and on the volume (`base`).
   ///
-  /// Equal paths identify the same relation, because PostgreSQL assigns a relfilenode only if no file has that number,
-  /// and keeps the files of dropped relations until the next checkpoint.
+  /// `self` describes the view, and `other` the volume. Equal paths identify the same relation, because PostgreSQL
+  /// assigns a relfilenode only if no file has that number, and keeps the files of dropped relations until the next
+  /// checkpoint.
   func pairs(with other: DataLayout) -> [(own: InodeNumber, base: InodeNumber)] {
     relations.compactMap { path, own in other.relations[path].map { (own, $0) } }.sorted { $0.own < $1.own }
   }
   private static func isNumber(_ name: ArraySlice<UInt8>) -> Bool {
     !name.isEmpty && name.allSatisfy { (48...57).contains($0) }
   }
-  /// The relation forks, whose blocks must be written atomically because the WAL has no full-page images.
+  /// The relation forks, whose blocks must be written atomically because `full_page_writes` is off.
   static let wholeBlocks = WholeBlocks(
     size: 8192, in: [["*", "base", "*"], ["*", "global"], ["*", "pg_tblspc", "*", "*", "*"]]
   ) { name in
@@ -63,9 +65,9 @@ struct DataLayout {
   ]
   /// Returns whether a file name is that of a main fork, which has no suffix such as `_fsm`.
   ///
-  /// A reader compares the page LSNs of its private blocks with those on the volume, to find the blocks that it can
-  /// drop. That works only for main forks, because the blocks of other files have no LSN or can change without getting
-  /// a new one.
+  /// A reader compares the page LSNs of the blocks in its overlay with those on the volume, to find the blocks that it
+  /// can drop and read from the volume instead. That works only for main forks, because the blocks of other files have
+  /// no LSN or can change without getting a new one.
   static func isRelation(_ name: [UInt8]) -> Bool {
     let parts = name.split(separator: 46, maxSplits: 1, omittingEmptySubsequences: false)
     return parts.allSatisfy(isNumber)

@@ -75,11 +75,11 @@ public struct PostgreSQLEngine: ComputeEngine {
     try ClusterRole.make(verifier, on: session)
     hints.note(verifier: verifier, of: cluster)
   }
-  /// Returns the path of the file with a cluster's superuser password, which only its owner can read.
+  /// Returns the path of the file with a cluster's superuser password; only the file's owner can read it.
   public func passwordFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/superuser-password" }
   /// Returns the superuser's password, or nil before the first start; blocks.
   ///
-  /// Unlike the contents of `passwordFile(of:)`, the result is never encrypted.
+  /// The result is plain text, even if the file at `passwordFile(of:)` is encrypted.
   public func password(of cluster: String) throws(ServerError) -> String? { try storedPassword(of: cluster) }
   /// Returns the path of a cluster's CA certificate, for clients that use `sslmode=verify-full`.
   public func authorityFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/ca.crt" }
@@ -115,13 +115,15 @@ extension PostgreSQLEngine: DatabaseServerEngine {
     return try session.verifier(of: password, for: role)
   }
 
+  /// Returns whether the server at `address` accepts `password` for the superuser, or nil if that is unknown; blocks.
   package func accepts(password: String, at address: EngineAddress, of cluster: String) -> Bool? {
     var target = ConnectionTarget(
       host: address.host, port: address.port, user: options.superuser, password: password,
       security: certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
       application: OwnConnection.role.rawValue
     ).orElse(hints.databases(of: cluster), version: hints.version(of: cluster))
-    // A server checks the password before it looks for the database, so no other database needs to be tried.
+    // A server checks the password before it looks for the database, so an error about a missing database proves that
+    // the password is right. No other database therefore needs to be tried.
     target.otherDatabases = []
     do throws(SQLError) { try PQSession(target).close() } catch {
       let isRejected = error.state == "28P01" || error.message.contains("LDAP authentication failed")

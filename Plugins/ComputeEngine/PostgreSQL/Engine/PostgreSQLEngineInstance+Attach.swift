@@ -86,7 +86,8 @@ extension PostgreSQLEngineInstance {
       state.own.replay = ReplayState()
       state.own.visible = .zero
       state.own.isEndingRecord = false
-      // `attach` has cleared this value, but a late log line of the old server may have set it again.
+      // `staleness` is the reason why a reader cannot continue replay. `attach` has cleared it, but a late log line of
+      // the old server may have set it again.
       state.own.staleness = nil
       state.own.probe = probe
       state.own.nextQueryAt = .zero
@@ -119,7 +120,9 @@ extension PostgreSQLEngineInstance {
     if !isKept { session.close() }
   }
 
-  /// The log messages which show that a reader cannot continue replay, as process type, text and reported reason.
+  /// The log messages which show that a reader cannot continue replay.
+  ///
+  /// Each entry has the type of the process that logs the message, a part of its text, and the reason to report.
   private static let staleLines = [
     ("walreceiver", "has already been removed", "the writer has already removed WAL that this reader needs"),
     ("startup", "insufficient parameter settings", "the writer's parameter settings are higher than this reader's"),
@@ -145,7 +148,8 @@ extension PostgreSQLEngineInstance {
     }
   }
   private func noteLog(_ line: String) {
-    // Only the writer warns, because the readers have the same `postgresql.auto.conf` and would repeat its warnings.
+    // SIGHUP reloads the configuration, which may have new `ALTER SYSTEM` settings. Only the writer warns, because the
+    // readers have the same `postgresql.auto.conf` and would repeat its warnings.
     if role == .writer, line.contains("] postmaster LOG:  received SIGHUP") { warnOfIgnoredSettings(after: line) }
     if SlotWatch.isRefusal(line) { state.withLock { $0.own.slots.refusedAt = SystemClock.now } }
     guard let staleness = Self.staleness(in: line) else { return }
@@ -155,7 +159,8 @@ extension PostgreSQLEngineInstance {
   }
   /// Returns the reason why a reader cannot continue replay, if a line of its log reports one.
   ///
-  /// Clients can put arbitrary text in the log, but cannot forge the `log_line_prefix` at the start of a line.
+  /// A line counts only if its `log_line_prefix` names the expected process type. Clients can put arbitrary text in the
+  /// log, but cannot forge that prefix.
   static func staleness(in line: String) -> String? {
     // "2026-12-19 17:00:00.123 UTC [4711] walreceiver FATAL:  …"; a line that continues another begins with a tab.
     guard !line.hasPrefix("\t"), let process = line.firstRange(of: "] ")?.upperBound else { return nil }

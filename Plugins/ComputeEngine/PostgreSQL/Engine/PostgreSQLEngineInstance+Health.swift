@@ -34,8 +34,9 @@ extension PostgreSQLEngineInstance {
     if self.isTerminated { throw state.ended }
     try state.checkNotFenced(attachment.database.storage)
     guard answered == true, acceptProblem == nil else {
-      // This process raises its CPU priority above that of the servers (`ProcessorShare`). That may have left the
-      // server too little CPU time to answer, so the priority is lowered again.
+      // This process may have raised its CPU priority, because it serves the I/O of all servers. Linux can then delay
+      // threads for up to a second (see `ProcessorShare`), which may have caused the timeout. The priority is therefore
+      // reset.
       if answered == nil, !isIsolated { ProcessorShare.own.reset() }
       let problem = answered == true ? acceptProblem : nil
       throw EngineError(
@@ -48,7 +49,7 @@ extension PostgreSQLEngineInstance {
       return
     }
     attachment.database.limit?.recheck()
-    // The server has responded, so the outcome of `checkRole` does not affect the health check.
+    // The writer has passed the health check. `checkRole` only uses the remaining time, and cannot fail the check.
     let rest = timeoutMilliseconds - min(timeoutMilliseconds, SystemClock.now.nanoseconds(since: begin) / 1_000_000)
     _ = await withTimeout(milliseconds: rest) { [self] in await checkRole(attachment.database.server, rest) }
   }
@@ -56,6 +57,7 @@ extension PostgreSQLEngineInstance {
   private func runHealthQuery(
     _ attachment: Attachment, _ timeoutMilliseconds: UInt64, isIsolated: Bool, wasStale: Bool
   ) async -> Bool {
+    // An injected fault (`EngineFault.isolate`) makes the instance appear unreachable.
     if isIsolated {
       try? await Task.sleep(for: .milliseconds(timeoutMilliseconds))
       return false
@@ -217,7 +219,8 @@ extension PostgreSQLEngineInstance {
   /// Waits until all commits that the writer acknowledged before this call are visible, and returns whether they are.
   ///
   /// Volume LSNs are unrelated to WAL positions. A reader therefore queries the writer's WAL flush position and waits
-  /// until it has replayed that far. This covers `lsn`, provided that `lsn` is an earlier position of the writer.
+  /// until it has replayed that far. That includes the commits up to `lsn`, which must be a volume LSN that the writer
+  /// reached before this call.
   public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
     guard let attachment = attachment() else { return false }
     let database = attachment.database
@@ -273,6 +276,7 @@ extension PostgreSQLEngineInstance {
   ///
   /// Unless a commit is waiting, PostgreSQL flushes only whole WAL pages, so the flush position can lie inside a record
   /// of an open transaction. A standby cannot replay a partial record, and would stay behind until the next commit.
+  /// This method therefore commits an empty logical message on the writer.
   ///
   /// - Returns: False if such a request is already in progress.
   private func endRecord(_ writer: ConnectionTarget) -> Bool {

@@ -57,8 +57,9 @@ extension PostgreSQLEngineInstance {
     """
   /// Returns whether a backend serves a client that has not logged in yet.
   ///
-  /// Such a backend has the postmaster's title until it receives the startup packet. The result is true only if every
-  /// scan during 100 ms finds such a backend, so that internal connections, which log in quickly, do not count.
+  /// Such a backend is recognized by its process title. It has the postmaster's title until it receives the startup
+  /// packet, and then a title that ends in "authentication" or "startup". The result is true only if every scan during
+  /// 100 ms finds such a backend, so that internal connections, which log in quickly, do not count.
   private static func hasPendingLogins(_ server: PostgreSQLServer) -> Bool {
     for _ in 0..<10 {
       let isAnyPending = server.meter.withLock { $0.children(of: server.pid) }.contains { pid in

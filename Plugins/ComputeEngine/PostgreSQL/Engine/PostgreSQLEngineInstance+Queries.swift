@@ -20,14 +20,14 @@ struct ProbeAttempt: Sendable {
 extension PostgreSQLEngineInstance {
   /// The minimum interval between health checks on short-lived connections, in milliseconds.
   private static let briefMilliseconds: UInt64 = 1000
-  /// The timeout of recurring connection attempts in milliseconds, which is deliberately too long to expire.
+  /// The timeout of the health checks' connection attempts in milliseconds, which is deliberately too long to expire.
   ///
-  /// A backend takes a connection slot before its startup, and notices a lost client only after the startup. Attempts
-  /// that timed out would therefore use up the slots of a slow server. An attempt ends at the latest when its server
-  /// exits.
+  /// A backend takes a connection slot before its startup, and notices a lost client only after the startup. Abandoning
+  /// attempts and starting new ones would therefore use up the slots of a slow server. An attempt ends at the latest
+  /// when its server exits.
   static let attemptMilliseconds: UInt64 = 86_400_000
 
-  /// Runs an internal query on the persistent health check connection.
+  /// Runs an internal query on the persistent health check connection, which is called the *probe*.
   ///
   /// That connection uses the database `postgres`. If `postgres` was dropped or disallows connections, each query opens
   /// a short-lived connection to another database. A persistent connection would keep users from dropping, renaming or
@@ -111,7 +111,8 @@ extension PostgreSQLEngineInstance {
       if error.isAnswer, error.code != .tooManyConnections { engine.hints.preferFallback(cluster) }
       return .failure(error)
     }
-    // A connection that is not kept closes when the checks that waited for it have released it.
+    // If the conditions below keep the connection from becoming the probe, it still serves the checks that waited for
+    // it, and closes when they have released it.
     state.withLock { state in
       guard !state.isTerminated, !state.own.isChanging, state.own.probe == nil,
         state.attachment?.generation == attachment.generation
@@ -138,6 +139,8 @@ extension PostgreSQLEngineInstance {
     }.flatMap(\.self)
     if case .success(let rows)? = answered { return rows }
     if case .failure(let error)? = answered, error.state != nil { throw error }
+    // A lock on a system catalog or a database can block new connections to a healthy server, which must then be
+    // reported as busy and not as unresponsive.
     guard await onThread({ ProcessTree.hasClientWaitingForLock(below: server.pid) }) else {
       if case .failure(let error)? = answered { throw error }
       throw SQLError(.unavailable, "no response within \(timeoutMilliseconds) ms", instance: identifier.name)

@@ -10,7 +10,8 @@ import BorealisVolumeHost
 extension PostgreSQLEngineInstance: PausableEngineInstance {
   /// The time without progress after which a reader, or a writer without a write quorum, is killed.
   ///
-  /// A reader's writes are discarded in any case, and such a writer cannot finish its checkpoint.
+  /// Waiting longer would gain nothing: a reader writes only to its overlay, which is discarded, and a writer without a
+  /// write quorum cannot finish its checkpoint.
   private static let briefStopTimeout = Duration.seconds(5)
   /// The time after which the instance reports through `onWait` that it is waiting for the shutdown.
   private static let stopReportDelay = Duration.seconds(3)
@@ -26,6 +27,9 @@ extension PostgreSQLEngineInstance: PausableEngineInstance {
     guard role == .writer else { return true }
     return await writeCheckpoint()
   }
+  /// Stops the server like `stop`, but kills a stalled server only if `isNeeded` returns true.
+  ///
+  /// `isNeeded` reports whether a client or an operation is waiting for the shutdown to end.
   package func pause(isNeeded: @escaping @Sendable () async -> Bool) async {
     _ = await drain(timeoutMilliseconds: 1000)
     let (attachment, own) = end()

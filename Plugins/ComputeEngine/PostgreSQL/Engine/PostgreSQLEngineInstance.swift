@@ -7,7 +7,7 @@ import BorealisVolumeHost
 
 /// An instance that runs one PostgreSQL server, on a mount of the volume (writer) or of a private view of it (reader).
 public final class PostgreSQLEngineInstance: EngineInstance {
-  /// The running server and its storage, which `attach` replaces together.
+  /// The running server and its storage, which `attach` replaces together when the role or the writer changes.
   struct Attachment: EngineAttachment {
     let database: ServedDatabase
     let generation: AttachmentGeneration
@@ -27,14 +27,15 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var commits = CommitCounter()
     /// The health check connection.
     ///
-    /// It stays open after a timeout, because clients may use up `max_connections` and prevent a new connection.
+    /// It stays open when a health check times out, because clients may use up `max_connections` and prevent a new
+    /// connection.
     var probe: SessionThread?
     /// The earliest time of the next health query while `probe` is nil.
     var nextQueryAt = Instant.zero
     var oneShotQuery: OneShotQuery?
     /// The attempt to open `probe` that is in progress.
     var attempt: ProbeAttempt?
-    /// Detects that the server refuses clients because the cluster's own connections are stuck in their startup.
+    /// Detects that the server refuses clients because the cluster's own unfinished logins use up `max_connections`.
     var slots = SlotWatch()
     /// Since when autovacuum has been the only activity that keeps the idle instance from pausing.
     var vacuumingSince: Instant?
@@ -180,7 +181,8 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     guard await state.drain(until: deadline) else { return false }
     while !isTerminated {
-      // A timeout ends the drain, because a hung server would only delay the failover further.
+      // If the server does not answer this query, the drain fails, because waiting for a hung server would only delay
+      // the failover further.
       let isBusy = await withTimeout(milliseconds: timeoutMilliseconds + 1000) { await self.othersAreBusy() }
       if isBusy == false { return true }
       if isBusy == nil { dropProbe() }
@@ -191,7 +193,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   }
   /// Shuts the server down gracefully.
   ///
-  /// The shutdown checkpoint writes pages from memory that the next writer would otherwise have to read and recover.
+  /// The shutdown checkpoint writes the dirty buffers, so that the next writer need not rebuild them from the WAL.
   public func finishHandover(timeoutMilliseconds: UInt64) async {
     guard let server = attachment()?.database.server else { return }
     let wasWriting = role == .writer && server.isRunning
@@ -226,7 +228,8 @@ public final class PostgreSQLEngineInstance: EngineInstance {
 
   /// Sets both capacity bounds to `capacity` if it is outside them, which indicates a change of the instance class.
   ///
-  /// A capacity within the bounds has no effect here.
+  /// The bounds are the instance's minimum and maximum capacity. The server's settings are derived from them, so a
+  /// capacity within the bounds needs no change of the server.
   public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
   /// Sets the capacity bounds.
   ///

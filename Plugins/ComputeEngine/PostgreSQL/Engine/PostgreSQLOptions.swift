@@ -70,8 +70,9 @@ public struct PostgreSQLOptions: Sendable {
   /// checkpoints and operations that free space continue.
   ///
   /// The reserve is limited to one sixteenth of the capacity, and `max_wal_size` and `wal_keep_size` are set to fit in
-  /// it. Another sixteenth is reserved for replication slots (`max_slot_wal_keep_size`), and 48 MiB for the storage
-  /// nodes. Space that was granted to tables but is not yet filled does not count as free.
+  /// it. Another sixteenth is reserved for replication slots (`max_slot_wal_keep_size`), and 48 MiB as working space
+  /// for the storage nodes. Space by which the server has extended a file does not count as free, even if the server
+  /// has not written those pages yet.
   public var reserve = ByteCount.gibibytes(1)
   /// The limit on the local disk space for one instance's temporary files, or nil for half of the disk.
   ///
@@ -79,9 +80,10 @@ public struct PostgreSQLOptions: Sendable {
   /// volume. A statement fails with "No space left on device" if it exceeds the limit, or while free space is too low
   /// for tables to grow.
   public var temporaryLimit: ByteCount?
-  /// The interval in milliseconds at which a reader advances its read point and trims its overlay.
+  /// The interval in milliseconds at which a reader advances its read point and drops unneeded pages from its overlay.
   ///
-  /// The reader does so sooner if the overlay holds half of `overlayLimit`, or if much has been written.
+  /// The reader does so sooner if the overlay holds half of `overlayLimit`, or if more than 32 MiB of log records have
+  /// been written since its read point. That amount is lower if the storage nodes have small logs.
   public var trimMilliseconds: UInt64 = 10_000
   /// The maximum time in milliseconds that a reader's read point may stay behind an active writer.
   ///
@@ -92,8 +94,11 @@ public struct PostgreSQLOptions: Sendable {
   /// Linux gives each session, in the sense of `setsid`, an equal CPU share. Each server connection is a separate
   /// session, while the storage nodes, on which all connections depend, share the session of this process. A negative
   /// value has no effect without root privileges or `RLIMIT_NICE`. The value applies to everything in the session,
-  /// including the shell that started this process. If other programs are busy in that session, Linux can delay threads
-  /// for up to a second, so the value is reset to 0 for ten minutes when a server does not respond.
+  /// including the shell that started this process.
+  ///
+  /// With a negative value, Linux can delay threads for up to a second if other programs are busy in the same session.
+  /// Such a delay can make a server's health check time out, so the value is reset to 0 for ten minutes after that
+  /// happens.
   public var sessionNice: Int? = -5
   /// The account that runs the servers if this process runs as root, because PostgreSQL refuses to run as root.
   ///
@@ -110,8 +115,8 @@ public struct PostgreSQLOptions: Sendable {
   package var isInDeployment: @Sendable () -> Bool = { false }
   /// The time without progress after which a writer that is shutting down is killed.
   ///
-  /// A shutdown that makes progress may take any time. When an idle serverless instance pauses, the timeout applies
-  /// only while a client or a management operation is waiting for the instance.
+  /// A shutdown that makes progress may take any time. If the shutdown is for the pause of an idle serverless cluster,
+  /// the timeout applies only while a client or a management operation is waiting for the instance.
   public var stopTimeout = Duration.seconds(60)
   /// The major version with which a new database is created, or nil for the newest one that is installed.
   public var majorVersion: Int?
@@ -119,9 +124,9 @@ public struct PostgreSQLOptions: Sendable {
   public var places = PostgreSQLInstallation.places
   /// The time in milliseconds after which a starting server that makes no progress is terminated.
   ///
-  /// While it makes progress, a writer may take any time, and a reader up to five times this long. On Linux, the kernel
-  /// reports whether the server is making progress. Other systems rely on the messages that PostgreSQL 15 or later logs
-  /// during recovery. With an older version on such a system, this is the timeout for the whole start.
+  /// While it makes progress, a writer may take any time, and a reader up to five times `startMilliseconds`. On Linux,
+  /// the kernel reports whether the server is making progress. Other systems rely on the messages that PostgreSQL 15 or
+  /// later logs during recovery. With an older version on such a system, this is the timeout for the whole start.
   public var startMilliseconds: UInt64 = 60_000
   /// Called on the engine's threads with each line of each server's log, and must return promptly.
   ///

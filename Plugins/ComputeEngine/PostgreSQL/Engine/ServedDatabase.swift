@@ -14,7 +14,7 @@ final class ServedDatabase: Sendable {
   /// The directory of the database on the volume.
   static let folder: FileName = "pgdata"
 
-  /// The storage that was passed to `attach`.
+  /// The volume's writer or reader on which the server runs.
   let storage: EngineStorage
   let server: PostgreSQLServer
   /// Checks that the postmaster accepts new connections.
@@ -29,9 +29,10 @@ final class ServedDatabase: Sendable {
   /// Whether a reader's read point has expired, because too much was written since it last advanced.
   var hasLostReadPoint: Bool {
     guard case .reader(let reader, _) = storage else { return false }
-    // The lowest valid read point is read before the view's read point. In the other order, both could advance between
-    // the two reads, and the view would appear to have expired. The result is false for a reader that is detached
-    // because its writer was replaced, as that reader gets new storage in any case.
+    // `lowestReadPoint` ignores expired read points, so the view's read point is below it only after expiring.
+    // `lowestReadPoint` is read first. In the other order, both could advance between the two reads, and the view would
+    // appear to have expired. The result is false for a reader that is detached because its writer was replaced, as
+    // that reader is attached to the new writer with a new view in any case.
     let kept = reader.lowestReadPoint
     return reader.isAttached && readPoint.map { $0 < kept } ?? false
   }
@@ -58,7 +59,8 @@ final class ServedDatabase: Sendable {
     do {
       let account = try directories.account(of: starter.cluster, starter.engine.options, starter.engine.mounter)
       let isNew = try view.prepare(account?.named)
-      // If the configured engine was changed, an empty database must not be created beside the existing one.
+      // If the cluster's engine setting was changed, the volume holds another engine's database. An empty PostgreSQL
+      // database must not be created beside it.
       if isNew { try starter.engine.checkVolume(view.files, of: starter.cluster, isFreeFor: Self.folder) }
       if isNew { try starter.engine.checkParametersOfNewDatabase() }
       // A reader needs no growth limit, because it writes to its overlay, which has its own limit.
@@ -157,7 +159,8 @@ private struct View {
     case .reader(let reader, _):
       let (options, folder) = (starter.engine.options, starter.engine.directories.secrets(of: starter.cluster))
       let usual = options.overlayLimit.value
-      // Without a spill file, the overlay is limited to memory, and the reader restarts sooner when it falls behind.
+      // The spill file is a local file for the overlay's pages that do not fit in memory. If it cannot be created, the
+      // overlay is limited to memory, and the reader restarts sooner when it falls behind.
       let spill = try? SpillFile(in: Files.parent(of: folder), pageSize: reader.pageSize, grantedBytes: usual)
       let overflow = spill.map { min(options.temporaryLimit?.value ?? .max, $0.availableSpace.bytes / 2) } ?? 0
       reader.trackChanges()
@@ -191,8 +194,8 @@ private struct View {
     var names: [FileName] = ["postmaster.pid"]
     // A writer must start as a primary even if its files were copied from a standby.
     if overlay == nil { names += ["standby.signal", "recovery.signal"] }
-    // Versions 13 and 14 have this file during an exclusive backup. A reader must start from the writer's current
-    // state, not from the start of that backup.
+    // PostgreSQL 13 and 14 have the file `backup_label` during an exclusive backup. A reader must start from the
+    // writer's current state, not from the start of that backup.
     if overlay != nil { names.append("backup_label") }
     for name in names {
       do throws(FileSystemError) { try files.unlink(name, in: data) } catch {

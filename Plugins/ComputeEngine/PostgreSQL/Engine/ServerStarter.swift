@@ -17,7 +17,7 @@ struct ServerStarter: Sendable {
   var resources: InstanceResources?
   var features = EngineFeatures()
 
-  /// How long a reader waits for a checkpoint before it starts from the last one, in milliseconds.
+  /// How long a starting reader waits for the checkpoint that `prepareWriter` requests, in milliseconds.
   private static let checkpointMilliseconds: UInt64 = 8000
   /// The time that is allowed for the checkpoint's writes to reach this reader in the volume's stream, in milliseconds.
   private static let lagMilliseconds: UInt64 = 20
@@ -44,7 +44,7 @@ struct ServerStarter: Sendable {
       application: use.rawValue
     ).orElse(engine.hints.databases(of: cluster), version: engine.hints.version(of: cluster))
   }
-  /// Creates the worker that advances a reader's view, or returns nil for a writer.
+  /// Creates the worker that moves a reader's view to newer read points, or returns nil for a writer.
   func maintenance(
     _ storage: EngineStorage, _ files: VolumeFileSystem, _ overlay: OverlaySpace?, _ server: PostgreSQLServer
   ) -> ViewMaintenance? {
@@ -91,8 +91,8 @@ struct ServerStarter: Sendable {
     _ body: (String) throws -> Void
   ) throws {
     try engine.checkFreeSpace(of: cluster, mebibytes: Self.newDatabaseMebibytes)
-    // Other servers on this machine may run under the same named account, but they lack the cluster's group ID. While
-    // the mount exists, only that group and this process's user may therefore enter the directory.
+    // Other servers on this machine may run under the same named account, but they lack the cluster's group ID. To keep
+    // those servers out while the mount exists, the directory is restricted to that group and this process's user.
     try account?.restrict(directory)
     defer { chmod(directory, 0o711) }
     let mount = try self.mount(files, in: directory, account.map { $0.mapping(to: $0.initializer) }, limit) { false }
@@ -139,6 +139,7 @@ struct ServerStarter: Sendable {
       }
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
+      // A writer whose database may still have an outdated password refuses clients until `setPasswords` has run.
       configuration.access.isClosed = password.isNew && storage.role == .writer
       let server = try launch(configuration, on: storage)
       engine.hints.note(version: server.installation.version, of: cluster)
@@ -153,7 +154,8 @@ struct ServerStarter: Sendable {
   }
   /// Starts a server, and retries with a higher `max_prepared_transactions` if a writer's WAL replay exceeds it.
   ///
-  /// Transactions that were prepared after the last checkpoint are only in the WAL, and cannot be counted in advance.
+  /// Transactions that were prepared after the last checkpoint are only in the WAL, so the required value is not known
+  /// in advance. The retry uses the value in the control file, with which the WAL was written.
   private func launch(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(PostgreSQLError)
     -> PostgreSQLServer
   {
@@ -227,6 +229,7 @@ struct ServerStarter: Sendable {
       ]
       _ = try session.execute(settings.map { "SET \($0);" }.joined(), parameters: [])
       try engine.makeRole(of: cluster, on: session)
+      // After a backtrack, these statements restore the passwords that were current before it.
       if let kept { _ = try session.execute(kept, parameters: []) }
       if let superuser {
         // Unlike `ALTER ROLE`, this does not fail if the superuser has another name in the restored data.

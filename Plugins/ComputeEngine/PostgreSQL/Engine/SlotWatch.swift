@@ -28,9 +28,11 @@ struct SlotWatch: Sendable {
   }
   /// Returns whether a process title belongs to a connection of the cluster that has not finished its startup.
   ///
-  /// A backend that waits for a user's lock has a title that ends in "waiting", and does not count.
+  /// A backend that waits for a lock held by a user has a title that ends in "waiting". It does not count, because the
+  /// user's transaction causes that delay.
   static func isOwnStartup(_ title: String) -> Bool {
-    // A title looks like "postgres: INSTANCE: USER DATABASE [local] startup".
+    // A title looks like "postgres: INSTANCE: USER DATABASE [local] startup". "[local]" denotes the server's private
+    // Unix socket, so such a connection counts as the cluster's whatever its user is.
     let words = title.prefix { $0 != "\0" }.split(separator: " ")
     guard words.count > 5, words.last == "startup" || words.last == "authentication" else { return false }
     return words[2] == ClusterRole.name || words[words.count - 2] == "[local]"

@@ -15,7 +15,7 @@ public struct ViewStatistics: Sendable, Hashable {
   public var pagesCompared: UInt64 = 0
   /// The number of compared pages that were dropped from the overlay because the shared volume has them.
   public var pagesGivenBack: UInt64 = 0
-  /// The number of replayed WAL files that were emptied.
+  /// The number of replayed WAL files whose contents were discarded to free space in the overlay.
   public var logFilesEmptied: UInt64 = 0
   /// The number of times that the view advanced before WAL replay had caught up, as `ViewMaintenance` describes.
   package var movesAheadOfReplay: UInt64 = 0
@@ -105,12 +105,16 @@ final class ViewMaintenance: Sendable {
     signal.raise()
   }
   var statistics: ViewStatistics { counters.withLock { $0 } }
-  /// The time for which the view has made no progress although the writer has advanced.
+  /// The time for which the view has been stalled.
+  ///
+  /// It restarts at zero when the view moves to a read point that replay has passed, when the view is found to be
+  /// current, and when the writer is found to be down. A move ahead of replay restarts it only if it follows another
+  /// such move, and replay has reached a later WAL segment in between.
   var heldMilliseconds: UInt64 {
     let moved = movedAt.withLock { $0 }
     return (SystemClock.now.nanoseconds - min(moved.nanoseconds, SystemClock.now.nanoseconds)) / 1_000_000
   }
-  /// Why the reader should restart soon, if its read point's age or its overlay's size is close to the limit.
+  /// Why the reader should restart soon (a long stall of the view, or little space for the overlay), or nil.
   var restartReason: String? {
     let (bytes, usual) = (overlay.statistics.bytes, options.overlayLimit.value)
     if heldMilliseconds > options.readPointMillisecondsMax / 5 * 4 {
@@ -128,7 +132,7 @@ final class ViewMaintenance: Sendable {
   /// Above three times this value, the view is *overdue* and moves even if replay has not caught up. Both thresholds
   /// are well below `reader.readPointBytes`, at which the view's read point would expire.
   private var stepBytes: UInt64 { min(32 << 20, reader.readPointBytes / 16) }
-  /// The size of the records that have been written since the view's read point.
+  /// The bytes of the volume's stream that the reader has received since the view's read point.
   private var bytesBehind: UInt64 { reader.statistics.streamBytes - streamed.load(ordering: .relaxed) }
   private var isOverdue: Bool { bytesBehind > 3 * stepBytes }
   private var hasEnded: Bool { isEnded.load(ordering: .acquiring) }

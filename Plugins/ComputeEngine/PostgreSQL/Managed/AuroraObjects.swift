@@ -5,9 +5,10 @@ extension AdminClient {
   /// The group role from which the master user gets its privileges.
   package static let masterGroup = "rds_superuser"
 
-  /// Creates the roles, and the functions in every database, unless that has been done for this major version.
+  /// Creates the roles, and the functions in every database, unless this session's database already has the functions.
   ///
-  /// The functions are in `pg_catalog`, so `pg_dump` omits them. New databases get them from their templates.
+  /// The functions are in `pg_catalog`, so `pg_dump` omits them, and they have to be created again after a major
+  /// upgrade. New databases get them from their templates.
   package func installAuroraObjects() throws(SQLError) {
     let isInstalled = "SELECT to_regprocedure('pg_catalog.aurora_version()')::text"
     guard try texts(isInstalled).isEmpty else { return }
@@ -27,7 +28,8 @@ extension AdminClient {
     try run(Self.functions)
   }
 
-  /// Grants the group its privileges, and denies the master user the roles that access server files and programs.
+  /// The SQL that creates the roles, grants `masterGroup` its privileges, and denies the master user the roles that
+  /// access server files and programs.
   ///
   /// Before PostgreSQL 16, a role with CREATEROLE can grant itself any role that is not a superuser. The three
   /// predefined roles that access server files and programs are therefore marked as superusers in those versions.
@@ -84,7 +86,7 @@ extension AdminClient {
       pg_read_file(regexp_replace(current_setting('config_file'), '[^/]*$', '\(ServerFiles.topologyLink)'), 0, 65536, true),
       chr(10)) line, string_to_array(line, ' ') field WHERE line <> ''
     """
-  /// The SQL that creates Aurora's functions, and lets the group reset statistics and manage replication origins.
+  /// The SQL that creates Aurora's functions, and lets `masterGroup` reset statistics and manage replication origins.
   ///
   /// Those grants are recorded in `pg_init_privs`, so that `pg_dump` omits them.
   private static let functions = """

@@ -25,7 +25,8 @@
       /// With `isCheck`, the proxy has prepared a client's statement again, and compares its result columns with those
       /// that the statement had when the client prepared it.
       case description(name: [UInt8], isCheck: Bool)
-      /// The error that the proxy causes deliberately if that comparison fails, so that the transaction is aborted.
+      /// The error that the proxy causes deliberately if the result columns of a statement have changed (see
+      /// `isCheck`), so that the transaction is aborted.
       case changedResult
 
       fileprivate var isReadyForQuery: Bool {
@@ -43,7 +44,9 @@
     /// Whether the server ignores Sync, because it reads the data of a `COPY` that an Execute message has begun.
     var isCopying = false
     var isInTransaction = false
-    /// Whether the client's next message waits for the replies to what the proxy has sent.
+    /// Whether the client's next message waits until all expected replies have arrived.
+    ///
+    /// The proxy sets this while it makes the connection's prepared statements match those of the client.
     var isAligning = false
     /// Whether all messages of the client have been answered.
     var isCurrent = true
@@ -74,13 +77,15 @@
       while queue.first?.isReadyForQuery == false { removeFirst() }
       isSkipping = queue.isEmpty
     }
-    /// Removes the replies up to the next ReadyForQuery.
+    /// Removes the replies up to and including the next ReadyForQuery.
     mutating func finishBatch() {
       while queue.first?.isReadyForQuery == false { removeFirst() }
       removeFirst()
       if queue.isEmpty, !isUnsynced, !deallocations.isEmpty { deallocations = [] }
     }
     mutating func beginCopy() {
+      // A `COPY` that a simple Query began changes no expected reply. After an Execute, the server ignores a Sync that
+      // the client has already sent, and the client must send another one after the data.
       if case .query = queue.first { return }
       if case .sync = queue.first { removeFirst() }
       (isCopying, isUnsynced) = (true, true)

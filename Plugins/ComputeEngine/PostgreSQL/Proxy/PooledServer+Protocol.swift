@@ -61,7 +61,8 @@
       let wanted = owner?.statements[name]
       guard wanted != statements[name], !replies.isSkipping else { return true }
       // The client's earlier messages may redefine the statement. If any of them is unanswered, this call just closes
-      // the statement, and a later call prepares it.
+      // the statement. The server answers in order, so the reply to that Close shows that the earlier messages are
+      // done, and the next call then prepares the statement.
       replace(name, with: replies.isCurrent ? wanted : nil)
       if replies.isCurrent, wanted != nil, !name.isEmpty {
         output.writeMessage("D", statement: name)
@@ -78,6 +79,7 @@
     /// replies.
     private func catchUp() -> Bool {
       guard !replies.isCurrent, !replies.isSkipping else { return true }
+      // Closing a nonexistent statement has no effect, but its reply marks the end of all earlier replies.
       replace(Array("borealis: no such statement".utf8), with: nil)
       return awaitReplies()
     }
@@ -88,14 +90,15 @@
     /// Aligns the statements that `PREPARE`, `EXECUTE` or `DEALLOCATE` name, and returns false if the client must wait.
     func align(for scan: StatementScan) -> Bool {
       // The command tag of `DEALLOCATE` does not name the statement, so the proxy must remember the names. It does so
-      // for only one query at a time.
+      // for only one query at a time, so a further query with `DEALLOCATE` waits for the replies to the first.
       (scan.deallocated.isEmpty || replies.deallocations.isEmpty || catchUp())
         && scan.namedStatements.allSatisfy(align) && scan.deallocated.allSatisfy(alignExistence)
     }
     /// Makes the name exist on the server exactly if the client has it, and returns false if the client must wait.
     ///
-    /// A missing name is created as an empty statement, because preparing the client's real statement could fail, for
-    /// example after `DROP TABLE`.
+    /// This suffices for a Parse or a `DEALLOCATE`, which does not use the existing definition. A missing name is
+    /// created as an empty statement, because preparing the client's real statement could fail, for example after
+    /// `DROP TABLE`.
     private func alignExistence(of name: [UInt8]) -> Bool {
       guard (owner?.statements[name] == nil) != (statements[name] == nil), !replies.isSkipping else { return true }
       replace(name, with: replies.isCurrent && statements[name] == nil ? .empty : nil)
@@ -225,8 +228,9 @@
       if !isCheck {
         owner?.statements[name] = statements[name]
       } else if statements[name] != owner?.statements[name] {
-        // The result columns have changed, for which the client must get an error. Describing a nonexistent portal
-        // makes the server fail too, so that it aborts the transaction and skips the client's messages.
+        // The result columns have changed since the client prepared the statement, so the client must get the error
+        // that it would get without a proxy. Describing a nonexistent portal makes the server fail too, so that it
+        // aborts the transaction and skips the client's messages.
         output.writeMessage("D") { $0.writeTerminated("Pborealis: cached plan must not change result type".utf8) }
         output.writeMessage("H")
         replies.append(.changedResult)
@@ -261,6 +265,7 @@
       // which has happened, so the connection is never shared again.
       if replies.isCopying { pinPermanently() }
       // An error with a context comes from a function or a DO block, which may have left a session-level advisory lock.
+      // `suspect` notes that the connection may have such session state.
       if body.errorField("W") != "" { suspect() }
       let isChangedResult = if case .changedResult = replies.first { true } else { false }
       replies.isCopying = false

@@ -15,11 +15,12 @@
     private static let statementsMax = 500
     /// The time for which a client keeps its connection after it may have advanced a sequence, as an insert does.
     ///
-    /// It applies only once a client of the pool has read `currval` in a later transaction, which needs the same
-    /// session.
+    /// `currval` works only in the session that advanced the sequence, so this delay lets the client call it in its
+    /// next transaction. The delay applies only after some client of the pool has called `currval` in a transaction
+    /// that had not advanced a sequence (`readsSequences`).
     private static let sequenceMilliseconds: UInt64 = 100
 
-    /// Whether the connection may be given to another client.
+    /// The reason why the connection must stay with its owner, if there is one.
     enum Pin { case none, whileStateExists, bySessionPooling, permanent }
 
     let pool: ServerPool
@@ -39,7 +40,7 @@
     ///
     /// The connection keeps its owner until they have, because they could otherwise cancel another client's statement.
     var pendingCancels = 0
-    /// The bytes of the current message that have yet to be passed on.
+    /// The number of bytes of the server's current message that have yet to be passed on to the owner.
     var remaining = 0
     /// The result of the probe that is running.
     var probe = SessionProbe()
@@ -118,6 +119,8 @@
         guard replies.isAtRest, owner.map({ $0.remaining == 0 && $0.input.readableBytes == 0 }) ?? true else { return }
         (isInUse, idleSince) = (false, SystemClock.now)
         owner?.since = idleSince
+        // Probe now if a survey is due, or to empty `watchedNames` before it reaches the limit at which `watch` pins
+        // the client permanently.
         let isUrgent =
           pin == .none && watchedNames.count > StatementScan.namesMax / 10 || pool.isSurveyDue && pool.surveyor == nil
         if isUrgent, needsProbe { return startProbe() }
@@ -207,7 +210,8 @@
         (isUnchecked, isSuspect) = (false, false)
         guard error == nil else { break }
         (settings, owner.settings) = (probe.settings, probe.settings)
-        // A pinned session keeps the names, because a later `EXECUTE` can change those settings without naming them.
+        // A pinned session keeps `watchedNames`. It may have a statement from `PREPARE` that changes those settings,
+        // and the text of a later `EXECUTE` would not name them.
         if pin == .none { watchedNames = [] }
         // The pooler may now give the connection to a client that has waited longer than the owner.
         pool.pooler.noteIdle(self)

@@ -20,12 +20,14 @@
       var clientTLS: TLSStream.Context?
       var serverTLS: TLSStream.Context?
     }
-    /// The longest wait for a login or for a server connection, which exceeds an endpoint's own wait for an instance.
+    /// The longest time that a client waits for its login or for a server connection.
+    ///
+    /// It exceeds the time for which an endpoint waits for an available instance, so the proxy does not give up first.
     private static let waitMilliseconds: UInt64 = 130_000
     /// The idle time after which a connection is probed, and after which it is closed.
     ///
     /// The time until closing is shorter than the five seconds for which `DROP DATABASE` waits for other sessions, so
-    /// an idle connection cannot make that statement fail.
+    /// an idle connection does not make that statement fail, unless a client is pinned to it.
     private static let (settleMilliseconds, idleMilliseconds): (UInt64, UInt64) = (50, 3000)
     /// The number of connections that one pool opens at a time.
     private static let openingMax = 4
@@ -160,7 +162,10 @@
       if !isReusing || isExpired(server) { retire(server) }
       if !starved.isEmpty { dispatch() }
     }
-    /// Handles a server's refusal of a login; SQLSTATE class 57 means that the server is starting or stopping.
+    /// Handles a server's refusal of a login.
+    ///
+    /// SQLSTATE class 57 means that the server is starting or stopping, so the pool's clients keep waiting. Any other
+    /// error is passed to the waiting clients, unless the pool has an established connection that is not pinned.
     func refused(_ server: PooledServer, _ state: String, _ message: String) {
       let pool = server.pool
       server.close()
@@ -181,7 +186,7 @@
     }
     /// Returns whether a connection has reached its maximum age.
     ///
-    /// That age is low for the reader endpoint, because only new connections can go to a reader that has been added.
+    /// That age is low for the reader endpoint, so that a newly added reader soon gets its share of the connections.
     private func isExpired(_ server: PooledServer) -> Bool {
       server.idleSince >= server.openedAt.advanced(byMilliseconds: start.endpoint == "reader" ? 30_000 : 600_000)
     }
@@ -224,6 +229,9 @@
       }
       for server in pool.servers { probeIfNecessary(server) }
       guard mayOpen, pool.servers.count < servers.count else { return false }
+      // No connection could be opened, so close an idle one of another pool to get below the connection limit. It
+      // qualifies if that pool has no use for it, or if this pool has no unpinned connection or at least two fewer than
+      // that pool. A new connection for which clients are waiting must be lent once before it qualifies.
       let own = pool.sharedCount
       for other in servers where other.pool !== pool && other.isIdle {
         let isWanted = other.pool.nextClient != nil

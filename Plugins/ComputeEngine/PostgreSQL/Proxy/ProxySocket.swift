@@ -35,7 +35,9 @@
     /// Called once, when either end has closed the connection.
     func didClose() {}
 
-    /// Calls `consume`, but never from within itself.
+    /// Calls `consume` and sends the output.
+    ///
+    /// A nested call, made while `consume` is running, only makes the outer call run `consume` once more.
     final func process() {
       needsAnotherPass = true
       guard !isProcessing else { return }
@@ -77,7 +79,7 @@
       if let tls { sent = ByteBuffer(bytes: tls.encrypt(Array(sent.readableBytesView))) }
       context.writeAndFlush(wrapOutboundOut(sent), promise: nil)
     }
-    /// Encrypts everything after the current output.
+    /// Sends the current output in plaintext, and uses TLS in both directions from then on.
     final func startTLS(_ settings: TLSStream.Context) {
       flush()
       // Close the connection if `input` still has bytes. They arrived in plaintext, but would otherwise be treated as

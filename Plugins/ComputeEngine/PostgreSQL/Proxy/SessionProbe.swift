@@ -1,6 +1,6 @@
 import BorealisSystem
 
-/// The query with which the proxy finds out what state a session has, and its result.
+/// Builds the query with which the proxy finds out what state a session has, and holds the query's result.
 ///
 /// Names and values are sent as hexadecimal UTF-8, so they do not depend on the client's encoding and cannot inject
 /// SQL.
@@ -10,17 +10,19 @@ struct SessionProbe {
     let name: [UInt8]
     let value: [UInt8]
   }
-  /// What the functions and procedures of a database may do to a session, according to their source.
+  /// What a database's *routines*, its functions and procedures, may do to a session according to their source code.
   struct Routines {
     /// A text that changes with each change of a routine.
     var fingerprint: [UInt8] = []
     var mayChangeState = true
-    /// The names of the custom settings in their source.
+    /// The names of the custom settings, such as `app.tenant`, that occur in the routines' source code.
+    ///
+    /// The query must ask for such settings by name, because `pg_settings` does not list them.
     var settingNames: [[UInt8]] = []
   }
 
   private(set) var settings: [Setting] = []
-  /// Whether the session has state that cannot be carried, or the query has failed.
+  /// Whether the session has state that cannot be carried to another server connection, or the query has failed.
   var isBound = false
   /// The routines' fingerprint, or nil if the query did not examine the routines.
   ///
@@ -28,6 +30,8 @@ struct SessionProbe {
   private(set) var survey: (fingerprint: [UInt8], changed: Routines?)?
 
   /// Adds a row of the query's result.
+  ///
+  /// The first column is `s` for a setting, `f` for the routines' fingerprint, and `b` for state that sets `isBound`.
   mutating func add(_ row: [[UInt8]?]) {
     let texts = row.map { $0.flatMap { [UInt8](hexDigits: Substring(decoding: $0, as: UTF8.self)) } }
     guard texts.count == 3, let name = texts[1] else { return isBound = true }
@@ -61,7 +65,9 @@ struct SessionProbe {
     \(fingerprint.map(survey) ?? "")) state (kind, name, value) ORDER BY name = 'role', 2
     """
   }
-  /// Returns the statements that replace the settings of a session which has no other state.
+  /// Returns the statements that reset a session's settings and then apply `settings`.
+  ///
+  /// The session must have none of the `boundStates`, because these statements do not clear them.
   static func restoring(_ settings: [Setting]) -> String {
     let calls = settings.map { "pg_catalog.set_config(\(literal($0.name)), \(literal($0.value)), false)" }
     return "RESET ROLE; RESET ALL; DISCARD SEQUENCES; SELECT " + calls.joined(separator: ", ")
@@ -80,7 +86,10 @@ struct SessionProbe {
       + "AND refobjid = pg_catalog.pg_my_temp_schema()",
     "pg_catalog.pg_locks WHERE locktype = 'advisory' AND pid = pg_catalog.pg_backend_pid()",
   ]
-  /// Returns the SQL that searches the source of user-defined routines, if they no longer match `fingerprint`.
+  /// Returns the SQL that computes the fingerprint of the user-defined routines.
+  ///
+  /// If the result differs from `fingerprint`, the SQL also searches the routines' source code for words that indicate
+  /// a change of session state, and for the names of custom settings.
   private static func survey(_ fingerprint: [UInt8]) -> String {
     let words = #"set_config|advisory_(un)?lock|\m(set|reset|temp|temporary|pg_temp|listen|prepare|hold)\M"#
     let names = #"(?:'|\mset\s+(?:session\s+)?)"?([a-z_]\w*\.[\w.]+)"#

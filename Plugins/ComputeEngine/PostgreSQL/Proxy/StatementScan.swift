@@ -1,25 +1,28 @@
 /// A keyword-based estimate of a statement's effects on session state.
 ///
 /// The scan does not parse SQL, so it also finds words in strings and comments. A false positive costs only efficiency:
-/// the proxy needlessly asks the server for the session's state (`SessionProbe`), or pins the client. Statements such
-/// as `SET` and `LISTEN` are recognized by their command tags instead.
+/// the proxy needlessly asks the server for the session's state (`SessionProbe`), or pins the client. The scan need not
+/// report that statements such as `SET` and `LISTEN` change the session, because the proxy sees that from the command
+/// tags in the server's replies.
 struct StatementScan: Sendable {
   struct Traits: OptionSet, Sendable {
     let rawValue: UInt8
-    /// It may create or remove session state.
+    /// The statement may create or remove session state.
     static let changesState = Traits(rawValue: 1)
-    /// It calls `set_config`, so the name of a setting may arrive as a parameter of a Bind message.
+    /// The statement calls `set_config`, so the name of a setting may arrive as a parameter of a Bind message.
     static let setsConfiguration = Traits(rawValue: 2)
-    /// It creates session state that no system view shows, so the client must stay pinned to its connection.
+    /// The statement creates session state that no system view shows, so the client must stay pinned to its connection.
     static let hidesState = Traits(rawValue: 4)
     static let advancesSequence = Traits(rawValue: 8)
     static let readsSequence = Traits(rawValue: 16)
   }
-  /// The number of names above which the scan collects no more.
+  /// The limit for each list of names; a list stops growing at `namesMax + 1`, so callers can detect the overflow.
   static let namesMax = 1000
 
   private(set) var traits: Traits = []
-  /// The names with a dot that may be those of custom settings, which `pg_settings` does not list.
+  /// The possible names of custom settings, such as `app.user`.
+  ///
+  /// `pg_settings` does not list custom settings, so the proxy must know their names to ask for their values.
   private(set) var settingNames: [[UInt8]] = []
   /// The prepared statements that `PREPARE` or `EXECUTE` name.
   private(set) var namedStatements: [[UInt8]] = []

@@ -5,7 +5,8 @@ import BorealisSystem
 extension ServerConfiguration {
   /// Returns the lines of `pg_hba.conf` for TCP connections.
   ///
-  /// For IAM tokens and during password rotations, the server delegates the check to this process through LDAP.
+  /// For IAM tokens and during password rotations, PostgreSQL cannot check the password itself. It then uses LDAP
+  /// authentication, with this process as the LDAP server.
   func clientRules(_ access: AccessRules, hasLDAP: Bool) -> [String] {
     guard !access.isClosed else { return [] }
     let remote = certificates == nil ? "host" : "hostssl"
@@ -28,7 +29,8 @@ extension ServerConfiguration {
       (type, "+" + PostgreSQLEngine.rotationGroup, ldap("password:\(instance)")), (type, "all", "scram-sha-256"),
     ]
     return rules.flatMap { rule in
-      // Users of a managed cluster get no physical replication, with which they could copy the server's files.
+      // Users of a managed cluster get no physical replication, with which they could copy the server's files. Only a
+      // managed cluster has a `topologyFile`.
       let databases = access.topologyFile == nil || rule.role == ClusterRole.name ? "all,replication" : "all"
       return sources.compactMap { source in
         rule.method.map { "\(rule.type ?? source.type)  \(databases)  \(rule.role)  \(source.address)  \($0)" }
@@ -46,7 +48,7 @@ extension PostgreSQLInstallation {
     return Self.known.withLock { known in
       let version = Files.version(of: path)
       if let answer = known[version] { return answer }
-      // The names of the functions that a program imports are near its beginning.
+      // A server with LDAP imports this function, and the names of imports are near the beginning of the executable.
       let answer = Files.bytes(of: path, bytesMax: 2 << 20).contains(text: "ldap_simple_bind_s")
       known[version] = answer
       return answer

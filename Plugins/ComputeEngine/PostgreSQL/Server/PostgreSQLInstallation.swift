@@ -38,7 +38,8 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
 
   /// Returns every supported installation in `places`, newest first.
   ///
-  /// The call runs each server whose version is not cached yet, so it may block for a few milliseconds.
+  /// The call runs `postgres --version` for each installation whose version is not cached yet, so it may block for a
+  /// few milliseconds.
   public static func all(in places: [String] = places) -> [PostgreSQLInstallation] { discover(in: places).found }
 
   /// Returns the supported installations, the unsupported ones, and the last error from querying a version.

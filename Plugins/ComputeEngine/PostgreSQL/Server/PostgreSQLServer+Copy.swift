@@ -30,10 +30,10 @@ extension PostgreSQLInstallation {
   ///
   /// - Parameters:
   ///   - name: The program's name.
-  ///   - arguments: The arguments, which must not contain passwords.
+  ///   - arguments: The arguments, which must not contain passwords, because other users can see them.
   ///   - password: The password, which is passed in the environment.
   ///   - milliseconds: The timeout.
-  ///   - shouldContinue: Is polled, and returns false to kill the program.
+  ///   - shouldContinue: A function that is called every 50 ms; if it returns false, the program is killed.
   /// - Throws: `.notInstalled` if the program is missing, `.program` if it fails or is killed, or `.timedOut`.
   package func run(
     _ name: String, _ arguments: [String], password: String, milliseconds: UInt64,
@@ -49,7 +49,7 @@ extension PostgreSQLInstallation {
     let deadline = SystemClock.now.advanced(byMilliseconds: milliseconds)
     while true {
       if let ending = child.waitForEnd(milliseconds: 50) {
-        // The last lines of output may not have been read yet.
+        // The first wait can time out after the exit but before all output is read, so this one waits for the rest.
         _ = child.waitForEnd(milliseconds: 2000)
         guard ending == .exited(0) else {
           let last = log.lines.suffix(8).map { "\n  " + $0 }.joined()

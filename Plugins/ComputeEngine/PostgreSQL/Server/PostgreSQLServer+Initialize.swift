@@ -10,8 +10,9 @@ extension PostgreSQLServer {
   /// Data checksums are off. The volume already protects every page and message with a CRC32C, and checksums would
   /// require a page image in the WAL for hint bit changes.
   ///
-  /// The encoding is UTF8 and the locale is C.UTF-8, which sorts the same on every machine. Otherwise, an index that
-  /// was built with one C library could be corrupt under another. Version 17 and later have this locale built in.
+  /// The encoding is UTF8 and the locale is C.UTF-8, which sorts the same on every machine. With a locale whose order
+  /// depends on the C library, an index that was built with one C library could be corrupt under another. From version
+  /// 17 on, PostgreSQL's built-in implementation of C.UTF-8 is used instead of the C library's.
   ///
   /// - Parameters:
   ///   - path: The data directory, which must not exist yet, in an existing parent directory.
@@ -67,7 +68,8 @@ extension PostgreSQLServer {
   /// Runs shell commands, with the arguments starting at `$0`.
   ///
   /// A child process is used because this process may serve the mount that the commands access. If this process were
-  /// killed during an access to its own mount, it would hang forever.
+  /// killed during an access to its own mount, it could never exit, because the kernel would keep waiting for a reply
+  /// from the threads that were killed.
   @discardableResult
   static func shell(_ commands: String, _ arguments: String...) throws(PostgreSQLError) -> [String] {
     var program = Program(path: "/bin/sh", arguments: ["-c", commands] + arguments)

@@ -29,7 +29,7 @@ package final class PostgreSQLServer: Sendable {
 
   /// Whether the postmaster is running.
   package var isRunning: Bool { process.ending == nil }
-  /// Is called when the server has exited, just before `isRunning` shows that.
+  /// Is called when the server has exited, just before `isRunning` becomes false.
   let onExit = Callback<@Sendable () -> Void>()
   /// The postmaster's process ID.
   package var pid: Int32 { process.pid }
@@ -42,7 +42,7 @@ package final class PostgreSQLServer: Sendable {
   ///
   /// - Parameters:
   ///   - configuration: The server's configuration.
-  ///   - startMilliseconds: The maximum time without progress. While it makes progress, a primary may take any time,
+  ///   - startMilliseconds: The maximum time without progress. A primary that makes progress may take any time,
   ///     and a standby up to five times this long. A standby that has reached consistency waits without a timeout for
   ///     transactions on its primary, and reports that to `onWait`.
   ///   - isWanted: Returns false to cancel the start and kill the server.
@@ -66,8 +66,8 @@ package final class PostgreSQLServer: Sendable {
       diskCapacity: configuration.diskCapacity)
     settings.least = configuration.bounds.lowerBound
     settings.grantedBuffers = configuration.resources?.reserveBuffers(UInt64(settings.bounds.sharedMebibytes) << 20)
-    // This turns on `allow_in_place_tablespaces`, without which a standby exits on such a tablespace. Before version
-    // 15, only later minor releases know that parameter, so it is set there only if such a tablespace already exists.
+    // This turns on `allow_in_place_tablespaces`, without which a standby exits if it finds an in-place tablespace.
+    // Early minor releases of versions below 15 lack the parameter, so those versions get it only if the data needs it.
     settings.mayHaveOwnTablespaces =
       configuration.hasOwnTablespaces || configuration.role != .primary && version >= 15
     settings.progressMilliseconds = configuration.progressMilliseconds
@@ -276,7 +276,7 @@ package final class PostgreSQLServer: Sendable {
     if use == .session, database == Self.ownDatabase { target.otherDatabases = ["template1"] }
     return use.isLasting ? target : target.orElse(configuration.databases(), version: target.version)
   }
-  /// The preferred database of internal connections.
+  /// The database that internal connections try first.
   package static let ownDatabase = "postgres"
   /// Whether `postmaster.pid` reports that the server accepts connections, or nil if the file cannot be read.
   var isReady: Bool? { PostmasterFile(configuration.dataFile("postmaster.pid"))?.isReady }

@@ -53,7 +53,7 @@ package struct ServerConfiguration: Sendable {
   ///
   /// They override lower values in `parameters`.
   var requirements = DataRequirements()
-  /// The disk capacity for one copy of the volume, which determines WAL retention, or nil if it is unknown.
+  /// The disk capacity for one copy of the volume, or nil if it is unknown; it limits how much WAL the server keeps.
   package var diskCapacity: ByteCount?
   /// The value of `log_startup_progress_interval`, which version 15 and later have.
   var progressMilliseconds = 10_000
@@ -61,10 +61,10 @@ package struct ServerConfiguration: Sendable {
   package var serviceUser = "postgres"
   /// The OS user and group of this cluster's servers, which override `serviceUser`.
   var account: ServerAccount?
-  /// Reads a file by its name in the data directory, or is nil to read it through the operating system.
+  /// A function that reads a named file of the data directory; if it is nil, ordinary system calls are used.
   ///
-  /// The process that serves the mount must read from the volume directly. While a process waits for a reply from its
-  /// own FUSE mount, it cannot be killed.
+  /// The process that serves the mount must supply a function that reads from the volume directly, because a process
+  /// cannot be killed while it waits for a reply from its own FUSE mount.
   package var readData: (@Sendable (String) -> String?)?
   /// Returns the databases that internal connections try, in order.
   var databases: @Sendable () -> [String] = { [PostgreSQLServer.ownDatabase, "template1"] }

@@ -79,7 +79,7 @@ struct ServerFiles: Sendable {
       throw PostgreSQLError(
         .file, directory + socketLink, "could not create the symbolic link: \(SystemFiles.reason())")
     }
-    // Another user could read the link and create the directory first, so an existing one is an error.
+    // Another user could read the link and create the directory first, so an existing directory is an error.
     guard mkdir(path, 0o700) == 0 else {
       throw PostgreSQLError(.file, path, "could not create the directory: \(SystemFiles.reason())")
     }
@@ -89,7 +89,7 @@ struct ServerFiles: Sendable {
   func write(_ parameters: [ServerParameter], hasLDAP: Bool) throws(PostgreSQLError) {
     try SystemFiles.makeOwnDirectory(directory)
     if hasTemporarySocket { try Self.makeTemporaryDirectory(socketDirectory, notedIn: directory) }
-    // The server can write to this directory, so this process never stores its own files there.
+    // The server can write to the socket directory, so this process never stores its own files there.
     try SystemFiles.makeDirectory(socketDirectory, mode: 0o700, owner: owner)
     SystemFiles.removeFiles(in: socketDirectory)
     try writeSettings(parameters)
@@ -214,7 +214,7 @@ struct ServerFiles: Sendable {
   }
   private var userMap: String {
     let names = Set(["root", ServiceUser.ownName] + (owner.map { [$0.name] } ?? [])).sorted()
-    // The cluster's own database role is mapped too, in case the superuser was renamed or may no longer log in.
+    // The cluster's own database role is mapped too, in case the superuser was renamed or is not allowed to log in.
     return [Self.name(configuration.superuser), ClusterRole.name].flatMap { role in
       names.map { "borealis \(Self.name($0)) \(role)\n" }
     }.joined()

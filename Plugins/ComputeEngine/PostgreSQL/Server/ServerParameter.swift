@@ -28,7 +28,7 @@ struct ServerSettings: Sendable {
   var isTransient = false
   /// The disk capacity for one copy of the volume, or nil if it is unknown and assumed to be sufficient.
   var diskCapacity: ByteCount?
-  /// Whether the server may encounter in-place tablespaces.
+  /// Whether the database may have in-place tablespaces, which are stored inside the data directory.
   var mayHaveOwnTablespaces = false
   /// The minimum parameter values for a standby, from the writer's control file.
   var minima: [String: Int] = [:]
@@ -36,7 +36,8 @@ struct ServerSettings: Sendable {
   var progressMilliseconds = 10_000
   /// The minimum capacity of the instance, or nil if its size is fixed.
   var least: InstanceCapacity?
-  /// The bytes of `shared_buffers` that the memory budget allows, or nil if the server has no budget.
+  /// The bytes of `shared_buffers` that were granted from a memory budget shared with other servers, or nil without
+  /// such a budget.
   var grantedBuffers: UInt64?
   /// Whether the number of parallel workers follows the processors of the instance.
   var hasParallelQuery = false
@@ -48,10 +49,10 @@ struct ServerSettings: Sendable {
 }
 
 extension ClosedRange<InstanceCapacity> {
-  /// The size of `shared_buffers` in MiB, which cannot change while a server runs.
+  /// The size of `shared_buffers` in MiB, before any memory budget is applied.
   ///
-  /// It is a quarter of the memory at the minimum capacity, and at least 16 MiB. For an instance that scales, that
-  /// quarter is clamped to the range from 128 MiB to 1 GiB.
+  /// The size cannot change while a server runs, so it is a quarter of the memory at the minimum capacity, and at least
+  /// 16 MiB. For an instance that scales, that quarter is clamped to the range from 128 MiB to 1 GiB.
   var sharedMebibytes: Int {
     let quarter = Int(clamping: lowerBound.memory.value >> 22)
     return lowerBound == upperBound ? Swift.max(16, quarter) : Swift.min(1024, Swift.max(128, quarter))
@@ -65,7 +66,7 @@ extension ServerParameter {
   /// The size of the lock table with PostgreSQL's defaults of 64 locks for each of 100 connections.
   private static let stockLocks = 6400
 
-  /// The parameters that every server of a cluster gets, in the order of the file.
+  /// The parameters that every server of a cluster gets, in the order in which they are written.
   static func table(_ settings: ServerSettings) -> [ServerParameter] {
     durability(settings) + damage + volume + log(settings) + tablespaces(settings) + replication + streaming(settings)
       + memory(settings) + features(settings) + operation(settings) + access(settings) + language
@@ -222,7 +223,8 @@ extension ServerParameter {
 
   /// Returns overrides for the parameters that could stop a reader's replication.
   ///
-  /// If a user sets such a parameter on the writer, readers would otherwise inherit it through the files on the volume.
+  /// Without the overrides, readers would inherit a value that a user sets on the writer with `ALTER SYSTEM`, because
+  /// that value is stored on the volume.
   private static func streaming(_ settings: ServerSettings) -> [ServerParameter] {
     let why = "a reader starts from a read point of the volume and streams from the writer from there"
     var all = [
@@ -284,7 +286,7 @@ extension ServerParameter {
   }
 
   private static func operation(_ settings: ServerSettings) -> [ServerParameter] {
-    // Version 13 lacks this parameter, and detects a disconnected client only when it sends data.
+    // Version 13 lacks this parameter, and detects a disconnected client only when the server next uses the connection.
     let checks = ServerParameter(
       name: "client_connection_check_interval", value: "1s",
       reason: "cancels a statement whose client has disconnected, which releases its locks")

@@ -3,8 +3,8 @@ import CBorealisSystem
 
 /// The shared memory segments that must be removed after a server is killed.
 ///
-/// PostgreSQL cannot reclaim them. It recognizes its segments by the device number of the data directory, which changes
-/// with each mount.
+/// PostgreSQL normally removes such segments at its next start, but cannot do so here. It recognizes an earlier
+/// server's segments by the device number of the data directory, which changes with each mount.
 struct SharedLeftovers: Hashable, Sendable {
   /// The postmaster.
   let creator: pid_t
@@ -64,10 +64,11 @@ struct SharedLeftovers: Hashable, Sendable {
 
   /// Returns the segments that a dynamic shared memory control segment lists, including those that no process maps.
   ///
-  /// The postmaster always maps the control segment. Its layout is that of `dsm_control_header` and `dsm_control_item`
-  /// in PostgreSQL's `dsm.c`: a magic number, the used and the maximum item counts, and items that start with a handle.
-  /// An item has 40 bytes, or 24 before version 14. Both sizes are tried, which is harmless because handles are random
-  /// numbers, so one that is read with the wrong size is very unlikely to name an existing file.
+  /// The result is empty if `name` is not a control segment. The postmaster always maps the control segment, so that
+  /// segment is among `names`. Its layout is that of `dsm_control_header` and `dsm_control_item` in PostgreSQL's
+  /// `dsm.c`: a magic number, the used and the maximum item counts, and items that start with a handle. An item has 40
+  /// bytes, or 24 before version 14. Both sizes are tried, which is harmless because handles are random numbers, so one
+  /// that is read with the wrong size is very unlikely to name an existing file.
   private static func names(listedIn name: String) -> Set<String> {
     let (magic, header, itemSizes) = (UInt32(0x9a50_3d32), 16, [40, 24])
     let bytes = SystemFiles.bytes(of: folder + name)

@@ -10,8 +10,8 @@ struct WALLimits: Sendable {
   private static let (checkpointsMax, readersMax): (UInt64, UInt64) = (512, 256)
   /// The lower bounds of the same two parameters in MiB.
   ///
-  /// Even on a small disk, a checkpoint needs two WAL files of 16 MiB, and some WAL must be kept for readers, which
-  /// always lag slightly.
+  /// They apply even on a small disk, because `max_wal_size` must cover at least two WAL files of 16 MiB, and some WAL
+  /// must be kept for readers, which always lag slightly.
   private static let (checkpointsMin, readersMin): (UInt64, UInt64) = (64, 32)
   /// The bounds on the WAL that replication slots retain, in MiB.
   ///

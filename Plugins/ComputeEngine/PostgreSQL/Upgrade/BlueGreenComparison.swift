@@ -24,6 +24,7 @@ package final class BlueGreenComparison {
   private let standby: BlueGreenServer
   /// The sessions that hold the snapshots of production and of the standby.
   private let readers: [AdminClient]
+  /// The sessions on production that request the table locks which block writes.
   private let gate: AdminClient
   /// The sessions that own the standby's temporary replication slots.
   ///
@@ -46,7 +47,7 @@ package final class BlueGreenComparison {
 
   // MARK: Changes since the comparison
 
-  /// Begins to record the changes of the standby.
+  /// Begins to record the changes of the standby, with a temporary logical replication slot in each database.
   package func startWatching() throws(SQLError) {
     for database in production.databases {
       do throws(SQLError) {
@@ -64,7 +65,8 @@ package final class BlueGreenComparison {
     }
     // This commit flushes the WAL. Only flushed WAL is decoded, and a client may have committed asynchronously.
     try standby.client.run("SELECT pg_logical_emit_message(true, '\(BlueGreenServer.name)', '')::text")
-    // A replicated transaction has a message 'O' with its origin; the other letters are the four kinds of changes.
+    // The query looks for a client's transaction: one that inserts, updates, deletes or truncates ('I', 'U', 'D', 'T'),
+    // and lacks the origin message ('O') that every replicated transaction has.
     let query = """
       SELECT FROM pg_logical_slot_get_binary_changes(\(Self.slot), NULL, NULL, 'proto_version', '1',
         'publication_names', '\(BlueGreenServer.name)'), chr(get_byte(data, 0)) AS kind
@@ -96,7 +98,8 @@ package final class BlueGreenComparison {
       let tables = try tables(in: database)
       for start in stride(from: 0, to: tables.count, by: Self.batchSize) where found.count < 20 {
         let batch = Array(tables[start...].prefix(Self.batchSize))
-        // Most tables are not being written, and match without a lock that blocks writes.
+        // Most tables do not change between the two snapshots, so the first comparison does not block writes. Only the
+        // tables that it does not show to be equal are compared again while writes are blocked.
         let suspects = try takeSnapshots(in: database, within: timeout) ? unequal(batch, in: database) : batch
         for table in suspects where found.count < 20 {
           guard let problem = try problem(with: table, in: database, timeout: timeout) else { continue }
@@ -164,8 +167,8 @@ package final class BlueGreenComparison {
   /// Takes both snapshots while no transaction can begin to write to a table.
   ///
   /// A request for a lock keeps later writers waiting even before it is granted, so the snapshots can be taken even if
-  /// a long transaction keeps the lock from being granted. If this process is suspended, `statement_timeout` ends the
-  /// request.
+  /// a long transaction keeps the lock from being granted. `statement_timeout` ends the request or releases the lock
+  /// even if this process hangs, so that writes do not stay blocked.
   ///
   /// - Returns: The transactions that were already writing, or nil if the attempt took too long.
   private func takeSnapshotsHoldingWriters(of table: Table, in database: String) throws(SQLError) -> [String]? {

@@ -5,9 +5,10 @@ import BorealisSystem
 ///
 /// All calls block.
 ///
-/// Green is a copy of blue, so each database of both has the same publication, the event triggers that refuse DDL, and
-/// a one-row marker table, whose updates show how far replication has come. Production has a replication slot for each
-/// database. The standby has the subscriptions, and `default_transaction_read_only` is on there.
+/// Green is copied from blue after `publish`, so each database of both has the same publication, the event triggers
+/// that refuse DDL, and a one-row marker table, whose updates show how far replication has come. Production has a
+/// replication slot for each database. The standby has the subscriptions, and `default_transaction_read_only` is on
+/// there.
 package struct BlueGreenServer {
   /// The name of the schema, the publication and the subscription, and the prefix of the slots and the triggers.
   static let name = "borealis_blue_green"
@@ -121,7 +122,10 @@ package struct BlueGreenServer {
       }
     }
   }
-  /// Returns the WAL position at which green's crash recovery has ended, from which it must replicate blue's changes.
+  /// Returns the WAL position from which green must replicate blue's changes.
+  ///
+  /// Green is a copy of a running server, so it starts with a crash recovery. It has all of blue's changes up to the
+  /// position at which that recovery has ended.
   package func endOfRecovery() throws(SQLError) -> String {
     guard let position = try client.texts("SELECT pg_last_wal_replay_lsn()::text").first else {
       throw SQLError(.engine, "the copy has restarted, so the position at which it was taken is unknown; try again")
@@ -135,8 +139,9 @@ package struct BlueGreenServer {
   }
   /// Subscribes to another server, without letting users of either server gain superuser privileges that way.
   ///
-  /// A separate unprivileged role is used for two reasons. Members of `pg_read_all_data` can read the password of a
-  /// subscription. Before version 16, a table's index expressions and constraints run as the subscription's owner.
+  /// The subscriptions log in to `source` as a separate role that is not a superuser, because members of
+  /// `pg_read_all_data` can read a subscription's password. Before PostgreSQL 16, such a role also owns the
+  /// subscriptions, because users' index expressions and constraints run with the privileges of that owner.
   package func subscribeWithoutPrivileges(to source: BlueGreenServer, at address: EngineAddress, after position: String)
     throws(SQLError)
   {
@@ -205,7 +210,7 @@ package struct BlueGreenServer {
       try client.run("DROP SUBSCRIPTION \(Self.name)", in: database)
     }
   }
-  /// Returns the WAL that the standby has not confirmed, and whether a slot is missing or has lost WAL.
+  /// Returns the bytes of WAL that the standby has not confirmed, and whether a slot is missing or has lost WAL.
   package func backlog() throws(SQLError) -> (bytes: UInt64, isBroken: Bool) {
     let row = try client.run(
       """
@@ -255,7 +260,7 @@ package struct BlueGreenServer {
     }
     return true
   }
-  /// Gives the roles of `standby` the same passwords, including the previous ones that a rotation has left valid.
+  /// Copies this server's role passwords to `standby`, including previous passwords that a rotation has left valid.
   package func copyPasswords(to standby: BlueGreenServer) throws(SQLError) {
     let query = """
       SELECT format('ALTER ROLE %I PASSWORD %L VALID UNTIL %L', rolname, rolpassword, coalesce(rolvaliduntil, 'infinity'))
@@ -320,7 +325,9 @@ package struct BlueGreenServer {
     }
     throw SQLError(.engine, "the server has not reloaded its configuration")
   }
-  /// Closes all client connections, after up to a second for their transactions, and waits until nothing can commit.
+  /// Closes all client connections, and waits until no write transaction is left.
+  ///
+  /// A client with an open transaction gets up to a second to finish it.
   package func disconnectClients() throws(SQLError) {
     let own = OwnConnection.allCases.filter { $0 != .session }.map { "'\($0.rawValue)'" }.joined(separator: ", ")
     let begin = ContinuousClock.now

@@ -7,13 +7,14 @@ import BorealisVolumeHost
 
 /// Upgrades the database on a volume to another major version with `pg_upgrade --link`; all calls block.
 ///
-/// The new data directory is built beside the old one, whose files it shares through hard links and does not change.
-/// One atomic rename then exchanges the two. Even if the process is killed, `pgdata` therefore holds one whole version,
-/// and `cleanUp` removes the other.
+/// The new data directory is built beside the old one, `pgdata`. It shares the old data files through hard links, and
+/// the upgrade does not change those files. One atomic rename then exchanges the two directories. Even if the process
+/// is killed, `pgdata` therefore holds one whole version, and `cleanUp` removes the other.
 struct MajorUpgrade {
   /// The new data directory before the exchange, and the old one after it.
   private static let otherFolder: FileName = "pgdata.upgrade"
-  /// The parameters that the servers of `pg_upgrade` must not have, by the beginnings of their names.
+  /// The name prefixes of the parameters that are omitted from the configuration of the servers that `pg_upgrade`
+  /// starts.
   private static let omitted = [
     "archive_", "max_slot_wal_keep_size", "idle_replication_slot_timeout", "shared_buffers", "default_transaction_",
     "statement_timeout", "synchronous_standby_names",
@@ -130,8 +131,8 @@ struct MajorUpgrade {
     var (ending, ticks, idleRounds) = (child.waitForEnd(milliseconds: 10_000), UInt64(0), 0)
     while ending == nil {
       // A change in the PIDs or the CPU time of pg_upgrade and its descendants counts as progress. The PostgreSQL
-      // servers that pg_upgrade starts are not its descendants, so their work is not counted. However, each step of
-      // pg_upgrade starts new client programs or keeps a client program busy.
+      // servers that pg_upgrade starts are not its descendants, so their work is not counted. That does not hide
+      // progress, because each step of pg_upgrade starts new client programs or keeps a client program busy.
       let now = ([child.pid] + ProcessTree.descendants(of: child.pid)).reduce(0) {
         $0 + UInt64($1) + ProcessTree.processorTicks(of: $1)
       }

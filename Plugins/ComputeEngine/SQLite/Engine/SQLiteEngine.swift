@@ -59,7 +59,7 @@ extension SQLiteEngine {
           ? try VolumeFileSystem.mount(volume) : try VolumeFileSystem.format(on: volume)
         try checkForOtherEngines(files, for: instance)
         let vfs = try SQLiteVFS(writer: files)
-        // Create the file, which readers cannot do, and verify that it is a database.
+        // Create the database file if it is missing, which readers cannot do, and verify that it is a database.
         let session = try SQLiteSession(vfs, path)
         _ = try session.query("SELECT count(*) FROM sqlite_schema")
         session.close()

@@ -142,7 +142,9 @@ public final class SQLiteEngineInstance: EngineInstance {
   public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
   /// Sets the capacity bounds, and immediately applies the connection limit that is derived from them.
   public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
-  /// Returns the CPU time of the connections from `connect`, and counts SQLite's 2 MB cache for each.
+  /// Returns the CPU time and the memory of the connections that `connect` has opened.
+  ///
+  /// The memory is estimated as 2 MB per connection, the default size of SQLite's page cache.
   public func measure() async -> EngineUsage {
     EngineUsage(
       processorNanoseconds: threads.nanoseconds,
@@ -151,7 +153,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   /// Returns whether a client, such as GRDB, has opened a database directly on `vfs`.
   public func hasOtherClients() async -> Bool {
     guard let vfs else { return false }
-    // The additional connection is for health checks.
+    // The statistics count only the connections of `connect`, so 1 is added for the connection of health checks.
     return vfs.connections > state.withLock { $0.statistics.connections } + 1
   }
 
@@ -182,7 +184,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     }
     if let vfs { arm(vfs) }
   }
-  /// Arranges termination after the next transaction is submitted and before it is acknowledged.
+  /// Arranges termination after the next commit is submitted to the volume and before it is acknowledged.
   private func arm(_ vfs: SQLiteVFS) { vfs.onSubmit { [weak self] in self?.terminate() } }
 
   // MARK: Connections

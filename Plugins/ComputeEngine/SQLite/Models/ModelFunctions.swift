@@ -22,15 +22,15 @@ final class ModelFunctions {
       let width: Int
     }
     let group: Group
-    /// The texts as bytes, because Swift considers differently normalized strings equal.
+    /// The arguments for the model, as bytes because Swift would consider differently normalized strings equal.
     let row: [[UInt8]]
   }
   private enum Mode {
-    /// An unknown answer is fetched at once.
+    /// An answer that is not in `answers` is fetched from the model at once.
     case calling
     /// Calls without an answer return NULL or an empty value, and are collected until they fill `batches` batches.
     case gathering(batches: Int, usesNull: Bool)
-    /// An unknown answer aborts the statement, which is repeated after another gathering pass.
+    /// A call without an answer aborts the statement, which is repeated after another gathering pass.
     ///
     /// This avoids calling a model while the statement holds the write lock.
     case refusing
@@ -95,8 +95,10 @@ final class ModelFunctions {
     _ statement: SQLiteStatement, passes: Int? = nil,
     _ run: (_ body: (() -> SQLRow) -> Bool) throws(SQLiteError) -> Void
   ) throws(SQLiteError) {
-    // The argument of one call may be the result of another, which needs one more pass.
+    // The argument of one call may be the result of another, and each level of such nesting needs its own pass. The
+    // number of function names in the text is an estimate of the depth.
     var remaining = passes ?? min(4, statement.sql.lowercased().ranges(of: "ml_").count)
+    // With `OR ROLLBACK`, a NULL placeholder that violates a constraint would roll back the client's transaction.
     var (batches, usesNull) = (1, !statement.sql.lowercased().contains("rollback"))
     while remaining > 0 {
       (mode, missing, hasStopped) = (.gathering(batches: batches, usesNull: usesNull), [], false)

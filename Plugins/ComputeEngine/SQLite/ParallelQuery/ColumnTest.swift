@@ -13,8 +13,8 @@ package struct ColumnTest: Hashable, Sendable {
     case number(low: Double, high: Double)
     /// A text.
     ///
-    /// With `keepsNumerals`, a row is never rejected if its value looks like a number, because SQLite would compare
-    /// that value as a number and not as text.
+    /// `keepsNumerals` means that SQLite may convert the column's text to a number before it compares. A row is then
+    /// never rejected if its value looks like a number.
     case text([UInt8], keepsNumerals: Bool)
   }
   package let column: Int
@@ -47,7 +47,8 @@ package struct ColumnTest: Hashable, Sendable {
   /// Returns whether a stored column value certainly fails the test.
   ///
   /// `type` is its serial type, the code for its data type and size in SQLite's record format. `value` must have that
-  /// size.
+  /// size. Type 0 is NULL, 1 to 6 are integers, 7 is a floating-point number, 8 and 9 are the constants 0 and 1, and
+  /// odd types from 13 are texts.
   func rejects(type: UInt64, _ value: UnsafeRawBufferPointer) -> Bool {
     guard type != 0 else { return true }
     switch constant {

@@ -5,7 +5,7 @@ import BorealisWire
 ///
 /// It runs on the storage nodes and does not use the SQLite library. SQLite tests the remaining rows again, so a row is
 /// kept in every case of doubt. In the resulting leaf, the cells directly follow the cell pointers, so that the free
-/// space is at the end of the page and can be left out.
+/// space is at the end of the page and need not be sent over the network.
 ///
 /// Source: SQLite's document "Database File Format" (1.6, b-tree pages).
 package struct LeafFilter: PageFilter, Hashable {
@@ -82,6 +82,7 @@ package struct LeafFilter: PageFilter, Hashable {
   }
   private static func appendLeaf(_ cells: [UInt8], _ starts: [Int], to output: inout [UInt8]) {
     output.append(leafType)
+    // A leaf without rows is sent as its type byte alone, and the receiver substitutes `placeholder`.
     guard !starts.isEmpty else { return }
     let content = headerBytes + 2 * starts.count
     for field in [0, starts.count, content] { output.appendInteger(UInt16(field).byteSwapped) }
@@ -97,7 +98,8 @@ package struct LeafFilter: PageFilter, Hashable {
     let rowid = at
     guard Self.varint(page, &at, page.count) != nil else { return false }
     guard payload <= page.count - 35 else {
-      // The row continues on overflow pages, and is kept as it is.
+      // The row continues on overflow pages, and is kept as it is. The file format defines these formulas for the size
+      // of the part in this page, which is followed by the 4-byte number of the first overflow page.
       let least = (page.count - 12) * 32 / 255 - 23
       let local = least + Int((payload - UInt64(least)) % UInt64(page.count - 4))
       let end = at + (local <= page.count - 35 ? local : least) + 4

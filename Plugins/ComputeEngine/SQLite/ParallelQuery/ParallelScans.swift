@@ -42,13 +42,15 @@ final class ParallelScans {
       mode == .force || mode == .on && handle.layout.size >= TableScan.bytesMin,
       sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
     else { return try run(statement, body) }
-    // A statement that finishes quickly needs no listing. One run in 256 still gets one, because a listing without a
-    // table scan makes `mayScan` false, which saves later runs the cost of `rowsIfShort`.
+    // A statement that finishes within `rowsIfShort` needs no listing. One run in 256 skips that call and gets the
+    // listing anyway. If the listing has no table scan, `mayScan` becomes false, which saves later runs the overhead of
+    // `rowsIfShort`.
     if mode == .on, statement.runCount % 256 != 8, let rows = rowsIfShort(statement, with: run) {
       for row in rows { _ = body { row } }
       return
     }
-    // This open statement keeps one snapshot and one schema for the listing and the scan.
+    // `holder` is left unfinished to keep a read transaction open, so that the listing and the scan see the same
+    // snapshot and schema.
     guard let holder = prepare("SELECT count(*) FROM sqlite_schema"), holder.step() == SQLITE_ROW,
       let plan = plan(of: statement, parameters), let fresh = prepare(statement.sql)
     else { return try run(statement, body) }
@@ -87,7 +89,7 @@ final class ParallelScans {
   private func prepare(_ sql: String) -> SQLiteStatement? { SQLiteStatement.prepare(connection, sql[...]).statement }
 
   private func plan(of statement: SQLiteStatement, _ parameters: [SQLValue]) -> [(root: Int, filter: LeafFilter)]? {
-    // The filter needs pages of the volume's size without reserved bytes, and texts in UTF-8.
+    // The filter works only if the database header shows the volume's page size, no reserved bytes per page, and UTF-8.
     guard let header = handle.wholePage(1), Int(header[16]) << 8 == handle.pageSize, header[20] == 0, header[59] == 1,
       let explain = prepare("EXPLAIN " + statement.sql), explain.parameterCount == parameters.count,
       explain.bind(parameters) == SQLITE_OK
@@ -99,7 +101,7 @@ final class ParallelScans {
     }
     return code == SQLITE_DONE ? ScanPlan(listing) { explain.value(ofParameter: $0, in: parameters) }.scans : nil
   }
-  /// Drops all pages from SQLite's cache that no statement uses, and returns the size of the others.
+  /// Drops all pages from SQLite's cache that no statement uses, and returns the cache's remaining size in bytes.
   private func dropCache() -> Int32 {
     var (bytes, highest): (Int32, Int32) = (0, 0)
     sqlite3_db_release_memory(connection)

@@ -1,6 +1,8 @@
 import BorealisComputeEngine
 
-/// Finds the full table scans in the `EXPLAIN` listing of a statement, and what each needs from its table.
+/// Finds the full table scans in the `EXPLAIN` listing of a statement, and builds a filter for each of them.
+///
+/// A filter names the columns that the scan reads, and the comparisons by which storage nodes can remove rows.
 ///
 /// The listing is not a stable interface, so unknown instructions are treated conservatively. The filter includes only
 /// the comparisons that precede the first unknown instruction in a scan's loop. If an unknown instruction may use the
@@ -39,7 +41,7 @@ struct ScanPlan {
   /// The registers that hold one known value while the statement runs.
   private var constants: [Int: ColumnTest.Constant] = [:]
 
-  /// Reads a listing; `parameter` returns the value that is bound to a parameter with a number from 1 on.
+  /// Reads a listing; `parameter` returns the value that is bound to a parameter, given its number (from 1).
   init(_ listing: [SQLRow], parameter: (Int) -> SQLValue?) {
     program = listing.map { row in
       func number(_ column: Int) -> Int { (try? row.get(column, as: Int.self)) ?? -1 }
@@ -55,6 +57,7 @@ struct ScanPlan {
       return
     }
   }
+  /// Records an instruction's effect on `constants`, and returns false if the instruction is unknown.
   private mutating func load(_ step: Instruction, _ parameter: (Int) -> SQLValue?) -> Bool {
     switch step.name {
     case "Transaction", "TableLock": break
@@ -95,7 +98,7 @@ struct ScanPlan {
     }
   }
 
-  /// The root pages of the tables that nothing reads except one loop over all rows, with their filters.
+  /// The root page and the filter of each table that the statement reads only in a single loop over all rows.
   var scans: [(root: Int, filter: LeafFilter)] {
     // Filtered pages lack rows, and stay in SQLite's page cache while the statement runs. A virtual table or a trigger
     // could read them there, so such statements are not filtered. After the statement, `ParallelScans` empties the
@@ -129,7 +132,10 @@ struct ScanPlan {
     else { return nil }
     return LeafFilter(columns: columns, tests: Array(tests(of: cursor, in: others[1] + 1..<others[2]).prefix(16)))
   }
-  /// Returns the tests at the beginning of a loop, up to the first instruction that could have an effect.
+  /// Returns the tests at the beginning of a loop, up to the first instruction that could have a side effect.
+  ///
+  /// A test is a comparison that skips the row. Tests after that instruction are not used, because the instruction
+  /// would never run for a row that storage nodes have removed.
   private func tests(of cursor: Int, in loop: Range<Int>) -> [ColumnTest] {
     var (columns, constants, tests) = ([Int: Int](), constants, [ColumnTest]())
     for step in program[loop] {
@@ -152,7 +158,10 @@ struct ScanPlan {
     }
     return tests
   }
-  /// Returns the constant for a `ColumnTest`, or nil if the comparison converts it or uses a non-binary collation.
+  /// Returns the constant for a `ColumnTest`, or nil if storage nodes cannot evaluate the comparison.
+  ///
+  /// They cannot if the comparison converts the constant, uses a non-binary collation, or does not simply skip a row
+  /// whose value is NULL.
   private static func compared(_ constant: ColumnTest.Constant, by step: Instruction) -> ColumnTest.Constant? {
     guard step.p5 >= 0, step.p5 & (jumpIfNull | nullsAreEqual) == jumpIfNull else { return nil }
     let affinity = step.p5 & affinityMask

@@ -12,7 +12,7 @@
       case idle, head, body
       /// Nothing is read from the socket until the response has been sent.
       case responding
-      /// The last response is being sent.
+      /// The final response is being sent or has been sent, and the connection is about to be closed.
       ///
       /// Input is still read and discarded for a short time. Closing a socket with unread input resets the connection,
       /// which could make the client lose the response.
@@ -20,6 +20,7 @@
     }
 
     private let shared: HTTPServer.Shared
+    /// Whether this connection exceeds the server's limit on connections, so that its first request is refused.
     private let isBeyondLimit: Bool
     private var context: ChannelHandlerContext?
     private var state = State.idle
@@ -104,7 +105,8 @@
       reservedBytes += buffer.readableBytes
       let total = shared.bodyBytes.add(buffer.readableBytes, ordering: .relaxed).newValue
       guard reservedBytes <= shared.limits.bodyBytes else { return refuse(bodyTooLarge) }
-      // A body of at most `headBytes` is exempt from the total limit, so that large requests cannot block small ones.
+      // A small body, no larger than the limit on headers, is exempt from the limit on the total of all bodies, so that
+      // large requests cannot block small ones.
       guard total <= shared.limits.totalBodyBytes || reservedBytes <= shared.limits.headBytes else {
         return refuse(Self.busy("\(shared.limits.totalBodyBytes >> 20) MiB of requests in progress"))
       }

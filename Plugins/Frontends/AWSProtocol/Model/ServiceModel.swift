@@ -20,8 +20,9 @@
 
   /// The operations, shapes and errors of one service, parsed from a generated table on first use.
   ///
-  /// A table consists of words, whose fields are separated by commas. A type is a letter for a scalar, or the index of
-  /// an *aggregate* (a list, map, structure or union) in the order of the table.
+  /// A table is a text of words that are separated by white space. The fields of a word are separated by commas. A type
+  /// is a letter for a scalar, or the index of an *aggregate* (a list, map, structure or union) in the order of the
+  /// table.
   ///
   /// | Word | Meaning |
   /// |---|---|

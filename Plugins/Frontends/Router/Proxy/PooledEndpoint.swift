@@ -11,15 +11,16 @@
   ///
   /// The pooler has one *pool* of server connections for each pair of a database and a role. The route makes new server
   /// connections wait in three cases: while the endpoint has no instance, while the connection limit is reached, and
-  /// during a *hold*, which drains the server connections before a planned change such as a failover. The pooler itself
-  /// is never told to pause. A pause could abort one of its logins to a server, after which the pooler would reject its
-  /// clients until another login succeeds.
+  /// during a *hold*, which drains the server connections before a planned change such as a failover. A hold does not
+  /// use the pooler's own command for pausing, because that could abort one of its logins to a server, after which the
+  /// pooler would reject its clients until another login succeeds.
   final class PooledEndpoint: Sendable {
     /// The server connections that no pool gets, so that logins and cancellations never wait.
     private static let spareConnections = 3
     /// The limits that are sent to the pooler.
     private struct Limits: Equatable {
       let poolSize: Int
+      /// Whether a server connection is kept for the next transaction instead of being closed.
       let isReusing: Bool
     }
     private struct State: Sendable {
@@ -87,7 +88,7 @@
       status.serverConnectionsMax += known.connectionsMax
     }
 
-    /// Reads the pooler's statistics, and divides `share` of the instances' connections among its pools.
+    /// Reads the pooler's statistics, and divides the fraction `share` of the instances' connections among its pools.
     func review(share: Double) async throws(ProxyError) {
       let statistics = try await pool.statistics()
       askForLimit()
@@ -96,8 +97,8 @@
       let isStarved = state.withLock { state in
         (state.statistics, state.respondedAt, state.sent) = (statistics, SystemClock.now, nil)
         state.connectionsMax = max(2, Int(Double(state.offered.connections) * instances * share))
-        // If new server connections wait at the limit, reuse is turned off briefly. Busy pools would otherwise never
-        // close a connection, and a pool that has just become active would get none.
+        // If new server connections wait at the limit, the pooler briefly closes connections after their transactions.
+        // Busy pools would otherwise never close a connection, and a pool that has just become active would get none.
         state.isRebalancing = !state.isHeld && relay.waiting > 0 && relay.open >= state.connectionsMax
         return state.isRebalancing
       }
@@ -128,7 +129,8 @@
 
     /// Begins or ends a hold, during which the pooler closes each server connection after its transaction.
     ///
-    /// `isHeld` is called under the lock, so that an older answer never replaces a newer one.
+    /// `isHeld` returns whether a hold should be in effect now. It is called under the lock, so that with concurrent
+    /// calls an older result never replaces a newer one.
     func update(isHeld: () -> Bool) async {
       let isChanged = state.withLock { state in
         guard state.isHeld != isHeld() else { return false }

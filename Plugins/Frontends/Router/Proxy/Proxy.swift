@@ -11,7 +11,8 @@
   ///       })
   ///     print(cluster.proxyAddress)
   ///
-  /// The start of the cluster fails with `.refused` if the engine has no pooler or the proxy cannot listen.
+  /// The start of the cluster fails with `.refused` if neither the engine nor the caller supplies a pooler. It also
+  /// fails if the proxy cannot listen, except on a host or in a Region, where the proxy keeps retrying instead.
   public struct Proxy: ClusterPart {
     package let settings: ProxySettings
     package let pooler: (any ConnectionProxy)?

@@ -13,7 +13,7 @@
   package final class ProxySupervisor: ProxyFrontend {
     /// What a supervisor needs from the other hosts of its cluster.
     package struct Peers: Sendable {
-      /// Returns the number of hosts, which share the writer's connections.
+      /// Returns the number of hosts, whose poolers each get an equal share of a server's connection limit.
       package var count: @Sendable () -> Int = { 1 }
       /// Calls `holdHere` on all other hosts, or `releaseHere` if `readersOnly` is nil.
       package var send: @Sendable (_ hold: String, _ readersOnly: Bool?) async -> Void = { _, _ in }
@@ -22,7 +22,9 @@
     private struct State: Sendable {
       var settings: ProxySettings?
       var endpoints: [PooledEndpoint] = []
-      /// The holds by their identifiers; one that another host has requested expires, because that host may fail.
+      /// The holds by their identifiers.
+      ///
+      /// A hold that another host has requested expires at `until`, because that host may fail without releasing it.
       var holds: [String: (readersOnly: Bool, until: Instant?)] = [:]
       var discarded: [String: (state: String, at: Instant)] = [:]
       var problem: String?
@@ -30,7 +32,9 @@
       /// The change that was queued last, for which the next change waits.
       var lastChange: Task<Void, Never>?
 
-      /// The roles whose session state a pooler has discarded in the last hour, and that still lack session pooling.
+      /// The database roles whose session state a pooler has discarded in the last hour.
+      ///
+      /// Roles that have since been added to `sessionRoles` are omitted, because their clients now keep that state.
       var recentlyDiscarded: [String: (state: String, at: Instant)] {
         discarded.filter { role, report in
           settings?.sessionRoles.contains(role) == false
