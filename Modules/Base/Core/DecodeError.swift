@@ -17,7 +17,7 @@ public struct DecodeError: Error, Hashable, Sendable, CustomStringConvertible {
   }
   /// What was malformed.
   public let code: Code
-  /// The structure, and the field where one is known: `record.length`.
+  /// The name of the structure, followed by that of the field if it is known, as in `record.length`.
   public let structure: StaticString
   /// Byte offset into the input.
   public let offset: Int
@@ -30,7 +30,7 @@ public struct DecodeError: Error, Hashable, Sendable, CustomStringConvertible {
   }
   /// A one-line message with the cause.
   public var description: String { "\(structure): \(code.rawValue) at byte \(offset)" }
-  /// Equal when code, structure and offset are.
+  /// Returns whether two errors have the same code, structure and offset.
   public static func == (lhs: DecodeError, rhs: DecodeError) -> Bool {
     lhs.code == rhs.code && lhs.offset == rhs.offset && lhs.structure.description == rhs.structure.description
   }

@@ -12,7 +12,7 @@ extension SystemClock {
 }
 
 extension ThreadSignal {
-  /// Blocks until the signal is raised or `instant` is reached, resets it, and returns whether it was raised.
+  /// Blocks until the signal is raised or `instant` is reached, resets the signal, and returns whether it was raised.
   @discardableResult
   package func wait(until instant: Instant) -> Bool { wait(untilMonotonic: instant.nanoseconds) }
 }

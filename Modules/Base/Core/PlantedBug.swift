@@ -1,6 +1,6 @@
 /// Deliberate faults of the protocol, switched on one at a time to prove that the simulator's checkers see them.
 ///
-/// Not reachable from outside this package.
+/// Programs outside this package cannot enable them.
 package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   // Storage node
   case ackBeforeFlush

@@ -6,7 +6,9 @@ struct CalendarDate: Equatable {
   var month: Int
   var day: Int
 
-  /// The seconds from the start of 1970 to the start of this day, where a day or month that is too large carries over.
+  /// The seconds from the start of 1970 to the start of this day, in UTC.
+  ///
+  /// A day or month that is too large carries over, so that January 32 is February 1.
   var start: Int {
     // The year is taken to begin in March, which puts the leap day at its end.
     let (years, months) = ((year * 12 + month - 3) / 12, (year * 12 + month - 3) % 12)

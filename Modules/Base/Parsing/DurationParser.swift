@@ -1,4 +1,4 @@
-/// Parses durations in command-line options, in the text form of scalers, and in recovery targets.
+/// Parses durations in command-line options, in scaler settings, and in the target of a point-in-time recovery.
 package enum DurationParser {
   private static let units: [(names: [Substring], length: Duration)] = [
     (["ms", "msec", "msecs", "millisecond", "milliseconds"], .milliseconds(1)),

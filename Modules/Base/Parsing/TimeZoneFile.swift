@@ -21,7 +21,7 @@ struct TimeZoneFile: Sendable {
       let end = zip(counts, sizes).reduce(start + Self.headerBytes) { $0 + $1.0 * $1.1 }
       return end <= bytes.count ? (counts[3], counts[4], counts[5], end) : nil
     }
-    // The first block has times of 32 bits, for readers of version 1.
+    // The first block is skipped, because it has 32-bit times for programs that know only version 1 of the format.
     guard let old = block(at: 0, timeSize: 4), let data = block(at: old.end, timeSize: 8) else { return nil }
     let timesStart = old.end + Self.headerBytes
     let typesStart = timesStart + 9 * data.times
@@ -76,7 +76,7 @@ private struct RecurringRule: Sendable {
     let name = rest.first == "<" ? rest.take { $0 != ">" }.dropFirst() : rest.take(while: \.isLetter)
     rest.take { $0 == ">" }
     let written = rest.take { $0.isNumber || "+-:".contains($0) }
-    // POSIX counts offsets westward.
+    // The sign is inverted, because POSIX offsets are positive west of Greenwich.
     guard !name.isEmpty, let seconds = written.isEmpty ? otherwise : written.signedSeconds.map({ -$0 }) else {
       return nil
     }

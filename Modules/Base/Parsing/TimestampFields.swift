@@ -43,6 +43,7 @@ struct TimestampFields {
       // Timestamps in logs often omit the year, so it is inferred. That requires a time of day, because "Dec 26" alone
       // could also mean December 2026.
       guard values[.clock] != nil else { return nil }
+      // A date that would begin more than a day in the future is taken to be in the previous year.
       if date.start > today + 86_400 { date.year -= 1 }
     }
     guard date.exists else { throw TimestampError(description: "the calendar has no such day; check the date") }

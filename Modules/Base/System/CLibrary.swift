@@ -7,7 +7,7 @@
   @_exported public import Darwin
 #endif
 
-/// Unblocks calls on a socket from any thread.
+/// Shuts down a socket in both directions, which wakes any thread that is blocked on it.
 ///
-/// It exists for types in which a method hides the C function `shutdown`.
+/// This wrapper exists for types whose own method `shutdown` hides the C function of that name.
 package func shutDownSocket(_ descriptor: Int32) { _ = shutdown(descriptor, Int32(SHUT_RDWR)) }

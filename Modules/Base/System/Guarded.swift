@@ -1,7 +1,7 @@
 // This import is needed because the compiler may resolve `timespec` to its declaration in CBorealisSystem.
 import CBorealisSystem
 
-/// A value that is protected by a pthread mutex, for the hot path of commits.
+/// A value that is protected by a pthread mutex, which is faster under contention than `Synchronization.Mutex`.
 ///
 /// On Linux, `Synchronization.Mutex` uses a priority-inheriting futex. Under contention, the kernel passes the lock to
 /// the thread that has waited longest, and all other threads must wait until that thread has been scheduled. With

@@ -14,7 +14,7 @@ package enum OpenFileLimit {
     private static let files = RLIMIT_NOFILE
   #endif
 
-  /// The limit that is in effect, up to the one that `raise()` asks for.
+  /// The current soft limit, or `wanted` if that is lower.
   package static var current: Int {
     var limit = rlimit()
     return getrlimit(files, &limit) == 0 ? Int(min(limit.rlim_cur, wanted)) : 1024

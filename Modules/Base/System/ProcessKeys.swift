@@ -32,6 +32,8 @@ package enum ProcessKeys {
   }
 
   /// Encrypts all temporary files that this process creates from now on, and disables core dumps.
+  ///
+  /// A core dump would write the keys and the decrypted data in memory to disk.
   package static func protectTemporaryFiles(with make: @escaping @Sendable () -> any SectorCipher) {
     makeTemporary.current = make
     var none = rlimit(rlim_cur: 0, rlim_max: 0)

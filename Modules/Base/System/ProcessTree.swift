@@ -23,8 +23,7 @@ package enum ProcessTree {
     let fields = text[text.index(after: end)...].split(separator: " ")
     return fields.count > 1 ? pid_t(fields[1]) : nil
   }
-  /// Processor time that a process has taken so far, in the system's ticks; 0 where it is gone, or the system has no
-  /// `/proc`.
+  /// Returns the processor time that a process has used, in clock ticks, or 0 if `/proc` has no entry for the process.
   package static func processorTicks(of pid: pid_t) -> UInt64 {
     guard let text = Files.text(of: "/proc/\(pid)/stat"), let end = text.lastIndex(of: ")") else { return 0 }
     // proc(5): utime and stime are fields 14 and 15, and the first two fields have been skipped.

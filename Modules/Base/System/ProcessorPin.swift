@@ -2,8 +2,9 @@ import CBorealisSystem
 
 /// Pins threads to one processor until this value is destroyed, and then allows all processors of this process again.
 ///
-/// This helps threads that wait for each other at every step, because waking an idle processor takes longer than the
-/// step. Pinning reduces an end-of-recovery checkpoint of 20,000 pages through a mount from 2.2 s to 1.1 s.
+/// This speeds up threads that take turns at short pieces of work, because waking a thread on another, idle processor
+/// takes longer than the work. For example, pinning PostgreSQL's checkpointing process and the threads of its mount
+/// reduces an end-of-recovery checkpoint of 20,000 pages from 2.2 s to 1.1 s.
 package struct ProcessorPin: ~Copyable {
   private let threads: [Int32]
 

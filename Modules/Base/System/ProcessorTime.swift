@@ -10,7 +10,8 @@ package enum ProcessorTime {
 
   /// Reads the clock that clock_getcpuclockid(3) and pthread_getcpuclockid(3) would name.
   ///
-  /// Linux encodes that clock's ID as the inverted process or thread ID, followed by three bits for its kind.
+  /// Linux encodes that clock's ID as the inverted process or thread ID, followed by three bits for its kind: 2 for a
+  /// process, and 6 for a thread.
   private static func read(_ number: Int32, kind: Int32) -> UInt64? {
     #if os(Linux)
       var time = timespec()
@@ -24,7 +25,8 @@ package enum ProcessorTime {
 
 /// Sums the CPU time of a changing set of threads.
 ///
-/// The clocks are read on demand, so long jobs are counted while they run and short jobs have no overhead.
+/// Each access to `nanoseconds` reads the threads' clocks. The total therefore includes work that is still in progress,
+/// and the threads do not have to time each piece of work.
 package final class ThreadAccount: Sendable {
   private let state = Mutex<(threads: Set<Int32>, ended: UInt64)>(([], 0))
 

@@ -34,7 +34,8 @@ extension SectorCipher {
 
   /// Stores the ciphertext of any range, widened to whole blocks.
   ///
-  /// The caller must not let two writes to the same block overlap in time.
+  /// A block that is only partly covered is read with `load` and then rewritten, so the caller must not let two writes
+  /// to the same block overlap in time.
   package func write<Failure>(
     _ bytes: UnsafeRawBufferPointer, at offset: UInt64, stream: UInt8 = 0,
     load: (UnsafeMutableRawBufferPointer, UInt64) throws(Failure) -> Void,

@@ -17,7 +17,9 @@ package struct SystemError: SystemFailure, CustomStringConvertible {
   package var description: String { "\(subject): \(detail)" }
 }
 
-/// An error type that can represent a `SystemError`, so that other modules can keep their typed throws.
+/// An error type that can be created from a `SystemError`.
+///
+/// Functions of this module can throw any such type, so that a caller with typed throws need not convert their errors.
 package protocol SystemFailure: Error {
   init(_ error: SystemError)
 }

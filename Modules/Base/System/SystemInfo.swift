@@ -25,7 +25,8 @@ package enum SystemInfo {
   package static let usableProcessors = min(Double(processors), ControlGroup.own.processorLimit ?? .infinity)
   /// Returns the idle and total CPU ticks since boot, or nil if the system does not report them.
   package static func processorTicks() -> (idle: UInt64, all: UInt64)? {
-    // proc(5): "cpu  user nice system idle iowait irq softirq steal …"
+    // According to proc(5), the first line is "cpu user nice system idle iowait irq softirq steal …". `bytesMax: 1`
+    // stops after one read of 16 KiB, which includes that line.
     guard let line = Files.text(of: "/proc/stat", bytesMax: 1)?.prefix(while: { $0 != "\n" }) else { return nil }
     let ticks = line.split(separator: " ").dropFirst().prefix(8).compactMap { UInt64($0) }
     return ticks.count == 8 ? (ticks[3] + ticks[4], ticks.reduce(0, +)) : nil
@@ -34,7 +35,7 @@ package enum SystemInfo {
   package static func availableMemoryBytes() -> UInt64? {
     [availableOnMachine(), ControlGroup.own.availableMemoryBytes()].compactMap(\.self).min()
   }
-  /// Bytes of memory in which the kernel can cache this process's files, including those that it caches now.
+  /// Bytes of memory in which the kernel can cache this process's files, including the memory that the cache uses now.
   package static func cacheableMemoryBytes() -> UInt64 {
     min(availableOnMachine() ?? 0, memoryBytes - min(memoryBytes, ControlGroup.own.pinnedMemoryBytes() ?? 0))
   }

@@ -2,9 +2,10 @@ import BorealisCore
 
 /// Makes and reads the payload of a compressed page image, which is `u32 0xFFFFFFFF | LZ4 block`.
 ///
-/// The record has the kind `delta` and header version 2. An ordinary delta starts with the page offset of a changed
-/// byte range. The marker 0xFFFFFFFF is never a valid offset, so `RecordPayload` recognizes and applies a compressed
-/// image without help from its caller. Missing trailing bytes of the page are zero.
+/// A log record with this payload has the kind `delta`, and the version `RecordHeader.versionCompressed`. An ordinary
+/// delta starts with the page offset of a changed byte range. The marker 0xFFFFFFFF is never a valid offset, so
+/// `RecordPayload` recognizes and applies a compressed image without seeing the record's header. If the decompressed
+/// image is shorter than a page, the rest of the page is zero.
 package struct CompressedImage: Sendable {
   private static let marker = UInt32.max
   private static let markerSize = 4
@@ -44,8 +45,8 @@ package struct CompressedImage: Sendable {
 
   /// Calls `body` with a record's kind and payload, after converting a compressed image to an uncompressed one.
   ///
-  /// Backups and other Regions get this form, so they do not depend on the volume's format level. A malformed payload
-  /// is passed on unchanged, and `RecordPayload.apply` rejects it.
+  /// Backups and other Regions receive the uncompressed form, so they do not depend on the volume's format level. A
+  /// malformed payload is passed on unchanged, and `RecordPayload.apply` rejects it.
   package static func expanding<T>(
     kind: RecordKind, payload: UnsafeRawBufferPointer, _ body: (RecordKind, UnsafeRawBufferPointer) -> T
   ) -> T {

@@ -53,6 +53,7 @@ package struct FilteredRead: Hashable, Sendable {
     try bytes.withUnsafeBytesTyped { raw throws(DecodeError) in
       var reader = ByteReader(raw, structure: "filteredRead")
       let header = try Message.decodeEnvelope(from: &reader, verifying: true).header
+      // 33 is the kind byte of `readPages`.
       let read = try Message.decodeBody(kind: 33, from: &reader, bytes: bytes)
       let (wanted, kind, size) = (try reader.u64(), try reader.u8(), try reader.count(itemSize: 1))
       guard size <= filterBytesMax else { throw DecodeError(.invalidField, "filteredRead", offset: reader.offset) }

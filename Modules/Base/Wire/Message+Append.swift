@@ -15,7 +15,7 @@ extension Message {
     RecordBatch(bytes: append, range: recordsOffset..<append.count)
   }
 
-  /// Begins an `append` message, to which the caller adds records; `sealAppend` ends it.
+  /// Begins an `append` message, to which the caller adds records before it calls `sealAppend`.
   package static func beginAppend(_ header: MessageHeader, capacity: Int) -> [UInt8] {
     var bytes = begin(kind: appendKind, header, capacity: capacity)
     bytes.append(LSN.zero)

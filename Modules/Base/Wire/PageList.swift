@@ -2,9 +2,10 @@ package import BorealisCore
 
 /// Pages and the LSNs of their newest versions, which two storage nodes compare so that only changed pages are copied.
 ///
-/// A list follows the body of a `pullBaseline` or a `baseline`, the request and the reply of a page copy. The message
-/// then has the kind byte `requestKind` or `replyKind`. In a request, the list names the pages that the requester
-/// already has. In a reply, it names the pages whose images were omitted because they are unchanged.
+/// A list follows the body of a `pullBaseline` or a `baseline`, the request and the reply of a page copy. A message
+/// with a list has the kind byte `requestKind` or `replyKind` instead of its usual 23 or 24. In a request, the list
+/// names the pages that the requester already has. In a reply, it names the pages whose images were omitted because
+/// they are unchanged.
 package struct PageList: Hashable, Sendable {
   /// One page.
   package struct Entry: Hashable, Sendable {
@@ -67,7 +68,7 @@ package struct PageList: Hashable, Sendable {
 }
 
 extension Message {
-  /// Encodes a `pullBaseline` or a `baseline` with a page list, or any message without one.
+  /// Encodes a `pullBaseline` or a `baseline` followed by `list`; if `list` is nil, the message can be of any kind.
   package func encoded(_ header: MessageHeader, with list: PageList?) -> [UInt8] {
     guard let list else { return encoded(header) }
     precondition(kind == 23 || kind == 24, "only the messages of a page copy carry a page list")

@@ -2,8 +2,8 @@ public import BorealisCore
 
 /// Versions of consecutive pages, which share the buffer of their message without copying it.
 ///
-/// Each is encoded as `u64 LSN | u32 length | image`, without the image's trailing zeros. A page that does not exist
-/// has the LSN `.zero` and an empty image.
+/// Each version is encoded as `u64 LSN | u32 length | image`. An image can be shorter than a page, because storage
+/// nodes omit its trailing zeros. A page that does not exist has the LSN `.zero` and an empty image.
 public struct PageRun: Sendable {
   /// The bytes that each encoded version takes in addition to its image.
   public static let overhead = 12

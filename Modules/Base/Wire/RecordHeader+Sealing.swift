@@ -1,7 +1,7 @@
 import BorealisCore
 
 extension RecordHeader {
-  /// Marks the last record in `buffer`, which begins at `start`, as a consistency point, and sets its checksum.
+  /// Marks the record from `start` to the end of `buffer` as a consistency point, and sets its timestamp and checksum.
   ///
   /// The writer needs this because it learns only after encoding the records which record of a mini-transaction is the
   /// last one.

@@ -6,7 +6,9 @@ import Synchronization
 final class Alarm: Sendable {
   private let state = Mutex<(sleep: Task<Void, Never>?, hasRung: Bool)>((nil, false))
 
-  /// Returns at `deadline`, when the task is cancelled, or when `ring` was called since the last sleep ended.
+  /// Sleeps until `deadline` passes, the task is cancelled, or `ring` is called.
+  ///
+  /// It returns at once if `ring` has been called since the previous sleep ended.
   func sleep(until deadline: Instant) async {
     let time = Duration.nanoseconds(deadline.nanoseconds(since: SystemClock.now))
     let sleep = state.withLock { state in

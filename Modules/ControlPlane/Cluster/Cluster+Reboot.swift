@@ -2,7 +2,7 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisInstanceHost
 
-// Restarting the engine of one instance without a failover.
+// These methods restart the engine of one instance without a failover.
 extension Cluster {
   /// Restarts an instance gracefully in its current role, and returns when it accepts connections again.
   ///
@@ -12,6 +12,7 @@ extension Cluster {
     let wasPaused = isPaused
     try await serialized("the reboot of \(name)") { () async throws(ClusterError) in
       let member = members[try index(of: name)]
+      // Outside of a reboot, `isHeld` is set only to keep the instances of a zone that is down from starting.
       guard !member.isHeld else { throw .refused("the zone of '\(name)' is down; restore the zone first") }
       guard !wasPaused else { return }
       if member.role == .writer { try await rebootWriter(member) } else { await rebootReader(member) }

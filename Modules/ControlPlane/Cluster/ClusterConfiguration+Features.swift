@@ -8,6 +8,8 @@ extension InferenceModel: ClusterPart {
 
 extension ClusterConfiguration {
   /// Checks that the engine has the optional features that are enabled, and that the machine learning models are valid.
+  ///
+  /// `name` is the name of the engine, and `note` is called for each problem.
   func checkFeatures(of name: String, _ note: (_ setting: String, _ reason: String, _ remedy: String) -> Void) {
     let uses: [(String, Feature, Bool)] = [
       ("multipleWriters", .multipleWriters, multipleWriters != nil),
@@ -16,6 +18,7 @@ extension ClusterConfiguration {
     for (setting, feature, isOn) in uses where isOn {
       do { try feature.check(engine: name) } catch { note(setting, error.reason, error.remedy) }
     }
+    // Only `Deployment.start` can apply these parts of a configuration, such as the options of a host or a Region.
     for part in deploymentParts {
       note("\(type(of: part))", "has no effect here", "use `Deployment.start`, and give each `Setting` a `Directory`")
     }

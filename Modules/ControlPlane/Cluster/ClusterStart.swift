@@ -41,10 +41,11 @@ public final class ClusterStart: Sendable {
   /// The last thousand events.
   public var recentEvents: [ClusterEvent] { log.recent }
 
-  /// Cancels the start, and returns when nothing of the cluster is running any more.
+  /// Cancels the start, so that `Cluster.start` throws `.stopped`.
   ///
-  /// `Cluster.start` then throws `.stopped`. If the volume is waiting for storage nodes, the cancellation takes up to
-  /// 30 seconds.
+  /// While the start is still opening the storage nodes, this call returns at once, and `Cluster.start` stops the nodes
+  /// after it has opened them. Later in the start, this call returns when the cluster has stopped, which takes up to 30
+  /// seconds if the volume is waiting for storage nodes. It does not stop a cluster whose start has finished.
   public func giveUp() async {
     let cluster = state.withLock { state in
       state.isGivenUp = true

@@ -8,7 +8,7 @@ extension ClusterStatus {
   public struct Copy: Sendable, Codable, Hashable, CustomStringConvertible {
     /// The bytes that the node has received.
     public var copiedBytes: UInt64
-    /// The estimated bytes that remain, which may be too high because pages that the node already has are skipped.
+    /// An estimate of the remaining bytes, which may include pages that the node already has and will not fetch.
     public var remainingBytes: UInt64
     /// The recent transfer rate.
     public var bytesPerSecond: UInt64

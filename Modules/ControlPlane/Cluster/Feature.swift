@@ -38,7 +38,8 @@ package enum Feature: String, CaseIterable, Sendable {
 
   /// The kinds of deployment.
   ///
-  /// The first three differ in where a single process stores its volume. `hosts` and `regions` apply with any storage.
+  /// With `machine`, `nodes` and `ceph`, one process runs the cluster, and the case says where the volume is stored.
+  /// `hosts` and `regions` apply with any storage.
   package enum Layout: String, CaseIterable, Sendable {
     case machine = "a cluster on one machine"
     case nodes = "a cluster with remote storage"

@@ -2,7 +2,8 @@ import BorealisComputeEngine
 
 /// Runs `body`, and cancels it after `limit` unless that is nil.
 ///
-/// If `body` succeeds despite the cancellation, or fails with an unknown outcome, that result is passed on unchanged.
+/// If `body` succeeds despite the cancellation, or fails without knowing whether its statement has committed, that
+/// result is passed on unchanged.
 ///
 /// - Throws: `.engine` for any other failure after a timeout. The statement has then changed nothing, but the error is
 ///   not marked as retryable, because a retry would probably time out too.

@@ -3,9 +3,9 @@ import BorealisClusterModel
 import BorealisCore
 
 extension LoadHistory {
-  /// Creates the load history that a cluster would have after running under the load of a trace.
+  /// Creates the load history that a cluster would have after running under the load that `trace` has recorded.
   ///
-  /// List it in a `ClusterConfiguration`, so that predictive scalers can forecast immediately, instead of first
+  /// Add the history to a `ClusterConfiguration`, so that predictive scalers can forecast immediately, instead of first
   /// recording a day of load. The cluster ignores load that is more than two weeks old.
   public init(_ trace: LoadTrace) {
     self.init()
@@ -19,6 +19,7 @@ extension LoadHistory {
         })
       let next = i + 1 < trace.moments.count ? trace.moments[i + 1].time : moment.time
       let gap = next - min(next, moment.time)
+      // A moment's load lasts until the next moment, unless the gap is so long that the cluster counts as stopped.
       let seconds = gap <= LoadTrace.gapSecondsMax ? max(1, gap) : 1
       for passed in stride(from: 0, to: seconds, by: Int(Self.intervalSeconds)) {
         load.wallClockSeconds = moment.time + passed

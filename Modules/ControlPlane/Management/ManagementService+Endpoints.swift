@@ -32,8 +32,8 @@ extension ManagementService {
   }
   /// Updates the listening ports after an endpoint or an instance was removed.
   ///
-  /// If that fails, the removal is saved instead of rolled back, because a port that was closed may have been taken by
-  /// another process, so that it cannot be reopened.
+  /// If the update fails, this throws, but first saves the removal with `hooks.onChange` so that it survives a restart.
+  /// The removal is not rolled back, because another process may already have taken a port that was closed.
   func updateListenersAfterRemoval() async throws {
     do { try await hooks.onEndpoints([:]) } catch {
       try await hooks.onChange()

@@ -6,8 +6,8 @@ import BorealisSystem
 enum FleetIdentity {
   /// Reads the volume's identity, and creates the file if it is missing.
   ///
-  /// `known` returns the identity in the metadata of an existing volume. That identity is reused, because the nodes
-  /// would refuse to start with a different one.
+  /// `known` returns the identity in the volume's metadata, or nil for a new volume. A missing file is written with
+  /// that identity if there is one, because the storage nodes would refuse to start with a different one.
   static func loadOrCreate(
     in directory: String, known: () throws(StorageBackendError) -> VolumeID? = { nil }
   ) throws(StorageBackendError) -> VolumeID {
@@ -31,7 +31,8 @@ enum FleetIdentity {
 
   /// Returns whether a storage node's data directory has ever been created.
   ///
-  /// The marker file is outside that directory, so it distinguishes a node that has lost its disk from a new node.
+  /// `setFormatted` records this in a marker file outside the data directory. The marker therefore survives the loss of
+  /// the node's data, and distinguishes such a node from a new one.
   static func isFormatted(_ node: NodeID, in directory: String) -> Bool {
     access("\(directory)/nodes/\(node.value)", F_OK) == 0
   }

@@ -13,8 +13,8 @@ extension StorageFleet {
   /// Starts storage nodes in files, with one subdirectory for each node and the volume's metadata beside them.
   ///
   /// The first call creates the volume's identity, and later calls open the existing nodes. A node whose directory has
-  /// disappeared stays stopped, because it has lost data that it acknowledged; `startFailure(of:)` reports this. A
-  /// spare replaces the node, if there is one.
+  /// disappeared stays stopped, because it has lost data that it acknowledged; `startFailure(of:)` reports this. If
+  /// there is a spare, it replaces the node.
   ///
   /// - Throws: `.locked` if another process is using the directory, `.cannotOpen` or `.noSpace`.
   public static func files(
@@ -37,9 +37,10 @@ extension StorageFleet {
     return fleet
   }
 
-  /// Starts nodes whose volume keeps its identity and metadata in `directory`, and restores those files if deleted.
+  /// Starts nodes whose volume keeps its identity and metadata in files in `directory`.
   ///
-  /// With `marksNodes`, it also restores the marker files that record which nodes have ever had a data directory.
+  /// While the nodes run, the fleet restores those files if they are deleted. With `marksNodes`, it also restores the
+  /// marker files that record which nodes have ever had a data directory.
   static func withMetadata(
     in directory: String, topology: [NodePlacement], configuration: StorageNodeConfiguration, marksNodes: Bool,
     openBackend: @escaping OpenBackend
@@ -58,7 +59,7 @@ extension StorageFleet {
       openBackend: openBackend)
     fleet.saveLostCommits(in: directory)
     let place = FleetIdentity.absolutePath(directory)
-    // The nodes that have run at any time, including those that are now down.
+    // The nodes that have run at any time since this call, including those that are now down.
     let known = Guarded<[NodeID]>([])
     fleet.keepFiles { [weak fleet] in
       guard let fleet else { return [] }

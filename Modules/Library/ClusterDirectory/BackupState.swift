@@ -5,7 +5,7 @@ import Foundation
 /// The file `backup.state`, which tells commands about the backup of a cluster that is not running.
 package struct BackupState: Codable, Equatable, Sendable {
   private var format = 1
-  /// The identifier of the volume's history, or nil if its destination has never responded.
+  /// The identifier of the volume's backup history, or nil if the backup destination has never responded.
   package var history: String?
   /// The volume's last LSN, or nil if the writer is running or did not stop gracefully.
   package var end: UInt64?

@@ -4,7 +4,8 @@ import Foundation
 extension ClusterFile {
   /// Returns a sentence for each setting in which a restored cluster differs from `original`.
   ///
-  /// The settings in `summary` have their own wording. All others are compared as JSON, so none is overlooked.
+  /// The settings in `summary`, the parameters, `host` and `region` have their own wording. The other settings are
+  /// compared as JSON, except those that only serve the cluster's own bookkeeping.
   func differences(from original: ClusterFile) -> [String] {
     let changed = zip(summary, original.summary).filter { $0.value != $1.value }
     var sentences = changed.map { new, old in "\(new.subject) \(new.value); the original had \(old.value)." }

@@ -5,13 +5,15 @@ import Foundation
 extension ClusterFile {
   /// The outcome of writing a cluster's changes to its file.
   public struct Written: Sendable {
-    /// The current contents of the file.
+    /// The contents of the file after the save, or the cluster's own settings if an invalid file was left in place.
     public let file: ClusterFile
     /// If the file was invalid and has been moved aside, its new path and the error.
     public let putAside: (path: String, reason: String)?
   }
 
   /// Writes what has changed since `before`, and keeps the user's edits of other settings.
+  ///
+  /// If the file is invalid and there are changes to write, it is first renamed to `cluster.json.edited`.
   public func save(in directory: String, since before: ClusterFile) throws(ControlError) -> Written {
     let found: ClusterFile?
     var aside: (path: String, reason: String)?
@@ -67,9 +69,9 @@ extension ClusterFile {
       switch (entry(like: old, in: new), entry(like: old, in: before)) {
       case (let new?, let before?): merged.append(new == before ? old : change(new, before, old))
       case (let new?, nil): merged.append(new)
-      // It was removed from the cluster.
+      // The entry was removed from the running cluster.
       case (nil, _?): break
-      // The user has added it for the next start.
+      // The user has added the entry to the file, and it takes effect at the next start.
       case (nil, nil): merged.append(old)
       }
     }

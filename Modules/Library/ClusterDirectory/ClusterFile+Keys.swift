@@ -25,7 +25,7 @@ package enum KeyName {
         "cannot use \(name): this program was built without the trait KeyServices; build it with `make tool`")
     #endif
   }
-  /// Returns the name of a key that a user has specified, which may be a relative path or the ARN of a KMS key.
+  /// Converts a key as a user wrote it, which may be a relative path or the ARN of a KMS key, to one of `forms`.
   package static func normalized(_ written: String) throws(ControlError) -> String {
     var name = written.hasPrefix("arn:") ? "kms:" + written : written
     if name.hasPrefix("file:") || name.hasPrefix("/") || name.hasPrefix(".") || Files.exists(name) {
@@ -69,13 +69,16 @@ extension ClusterFile {
     SecretFolder(serverFolder(in: URL(fileURLWithPath: directory).standardizedFileURL.path))
   }
   /// Makes `name` the current key, and keeps the former one for whatever it still encrypts.
+  ///
+  /// `sources` names further keys to keep for decryption, such as those of the backup from which the cluster is
+  /// restored.
   package mutating func setKey(_ name: String?, reading sources: [String] = []) {
     var others: [String] = []
     for other in keyNames + sources where other != name && !others.contains(other) { others.append(other) }
     key = name
     otherKeys = others.isEmpty ? nil : others
   }
-  /// Throws an error that names the key unless the cluster's keys open its secrets; changes nothing, and blocks.
+  /// Checks that the cluster's keys can decrypt its secrets, and throws if not; changes nothing, and blocks.
   package func checkKey(in directory: String) throws(ControlError) {
     let (folder, keyring) = (secretFolder(in: directory), try keyring())
     guard key != nil || !folder.isEncrypted else {

@@ -4,7 +4,7 @@ import BorealisSQLShell
 import Foundation
 
 // Parses `cluster.json`, and reports each error with its line. Unknown keys are errors, because the cluster would
-// silently drop them when it next rewrites the file.
+// otherwise silently drop them when it next rewrites the file.
 extension ClusterFile {
   /// The valid keywords for each JSON key that takes a keyword, including nested keys such as an instance's `role`.
   private static var choices: [String: [String]] {
@@ -85,6 +85,8 @@ extension ClusterFile {
         throw refusal(member.line, "'\(name)' is specified twice")
       }
       members[i].name = name
+      // The key `program` lists the settings for which an embedding Swift program supplies its own objects. Their
+      // values need not be built-in keywords, so they are not checked.
       guard case .string(let text) = member.value.value, object["program"]?.text.contains("\"\(name)\"") != true else {
         continue
       }

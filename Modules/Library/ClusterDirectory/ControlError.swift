@@ -4,7 +4,7 @@ public struct ControlError: Error, Sendable, CustomStringConvertible {
   public enum Reason: Hashable, Sendable {
     /// The cluster is stopped.
     case notRunning
-    /// Its process was killed, and it has not been started or stopped since.
+    /// The cluster's process was killed, and the cluster has not been started or stopped since.
     case killed
     /// The cluster is starting or stopping.
     case changing

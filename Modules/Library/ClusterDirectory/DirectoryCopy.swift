@@ -46,15 +46,19 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     servers(of: file, in: directory).read(asStored: true)
   }
 
-  /// Updates the copy from a directory; a file that is missing or invalid keeps its previous contents.
+  /// Updates the copy from a directory.
+  ///
+  /// If a file is missing or invalid, the copy keeps its previous text, except for the two temporary files of a
+  /// password change.
   mutating func update(from directory: String) {
     if let text = Files.text(of: UsageFile.path(in: directory)), text != usage,
       (try? UsageFile.load(from: directory)) != nil
     {
       usage = text
     }
-    // `definition.json` is read before `cluster.json`, so that its copy is never the newer of the two. Otherwise, the
-    // outdated values in `cluster.json` would be mistaken for a user's edits, and would undo the latest revision.
+    // `definition.json` is read before `cluster.json`, so that its copy is never the newer of the two. Otherwise, a
+    // cluster that starts from this copy would mistake the outdated values in `cluster.json` for a user's edits, and
+    // would undo the latest revision.
     let state = Files.text(of: DefinitionState.path(in: directory))
     guard let text = Self.cluster(in: directory), let file = try? ClusterFile.read(Data(text.utf8), path: ""),
       file.storage != nil
@@ -62,6 +66,8 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     cluster = text
     definition = state ?? definition
     let found = Self.secrets(of: file, in: directory)
+    // The two files below exist only while a password is being set, so their deletion must be copied too. Finding the
+    // password shows that they are not missing merely because the whole folder is lost.
     if found["superuser-password"] != nil {
       let files = Self.servers(of: file, in: directory)
       for name in [ServerSecrets.unsetMark, ServerSecrets.pendingName] where files.isAbsent(name) {

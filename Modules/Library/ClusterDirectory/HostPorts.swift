@@ -7,9 +7,9 @@ import BorealisSystem
 /// file.
 package struct HostPorts: Codable, Equatable, Sendable {
   private var format = 1
-  /// The ports by the last byte of the endpoint's address; an instance is listed only while it is available.
+  /// The ports by the last byte of the address of an endpoint or an instance; only available instances are listed.
   package var ports: [Int: UInt16] = [:]
-  /// The last byte of the writer's address, if the writer runs on this host.
+  /// The last byte of the writer instance's address, if the writer runs on this host.
   package var writer: Int?
 
   package init() {}

@@ -66,7 +66,9 @@ public enum PluginRegistry {
     let open = try find(name, "storage backend", in: state.withLock { $0.backends.sorted { $0.key < $1.key } })
     return .custom(metadataIn: directory) { try open($0, String(text.dropFirst(name.count + 1)), directory) }
   }
-  /// Returns the registered destination with an address, or nil if there is none; may block.
+  /// Returns the destination registered for `address`, or else opens it with the sink for its scheme; may block.
+  ///
+  /// The result is nil if neither a destination nor a sink is registered.
   static func destination(_ address: String) throws(ControlError) -> BackupDestination? {
     let (known, open) = state.withLock { ($0.destinations[address], $0.sinks[String(address.prefix { $0 != ":" })]) }
     guard known == nil, address.contains("://"), let open else { return known }

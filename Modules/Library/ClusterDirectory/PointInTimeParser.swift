@@ -26,7 +26,7 @@ public enum PointInTimeParser {
   /// Parses a duration such as `7d`, `10 min` or `1h30m`, and returns nil if the text is not one.
   public static func span(_ written: String) -> Duration? { DurationParser.duration(written) }
 
-  /// Describes the moment of a time or of a duration before `now`, and returns nil for other points.
+  /// Formats a `.time` or `.ago` point as a date and time, and returns nil for other points, such as an LSN.
   package static func describe(_ point: PointInTime, now: Date = Date()) -> String? {
     switch point {
     case .time(let nanoseconds): describe(nanoseconds: nanoseconds)
@@ -35,7 +35,7 @@ public enum PointInTimeParser {
     default: nil
     }
   }
-  /// Describes a moment as `2026-12-21 15:03:10 +01:00 (2026-12-21 14:03:10 UTC)`, or only in UTC if that is local.
+  /// Describes a moment as `2026-12-21 15:03:10 +01:00 (2026-12-21 14:03:10 UTC)`, or only in UTC if local time is UTC.
   package static func describe(nanoseconds: UInt64) -> String {
     let (seconds, milliseconds) = (Int(nanoseconds / 1_000_000_000), Int(nanoseconds / 1_000_000 % 1000))
     let fraction = milliseconds == 0 ? "" : String(format: ".%03d", milliseconds)

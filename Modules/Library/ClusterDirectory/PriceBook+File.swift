@@ -13,7 +13,7 @@ extension PriceBook {
 
   /// Reads a book.
   ///
-  /// - Throws: An error that names the setting and its line.
+  /// - Throws: An error if the file is unreadable or invalid, with the line of the mistake where that is known.
   package static func load(from path: String) throws(ControlError) -> PriceBook {
     guard let data = try? FileHandle(forReadingAtPath: path)?.read(upToCount: 1 << 20),
       let text = ScriptText.decode(data)

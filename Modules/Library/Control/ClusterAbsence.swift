@@ -27,7 +27,8 @@ enum ClusterAbsence {
           : "\(directory) belongs to user \(owner), so only \(owner) can inspect or change a cluster in it")
     }
     let state = ClusterLease.state(of: directory)
-    // The lock file is checked first, because a new cluster takes it before it writes `cluster.json`.
+    // The directory's lock is checked before `cluster.json`, because a new cluster takes the lock before it writes that
+    // file.
     if case .held(let process) = state {
       let who = process > 0 ? "process \(process)" : ProcessTable.holder(ofLock: ClusterLease.path(in: directory))
       return ControlError(

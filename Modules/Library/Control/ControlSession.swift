@@ -24,7 +24,7 @@ final class ControlSession {
 
   /// Handles the request that has already arrived, and further ones until the client disconnects.
   ///
-  /// This also runs while the cluster is stopping, so that an open transaction can end.
+  /// Requests are still handled while the cluster is stopping, so that the client can end an open transaction.
   func run(_ first: ControlRequest) throws(ControlError) {
     var next: ControlRequest? = first
     while let request = next {
@@ -68,7 +68,8 @@ final class ControlSession {
       connection?.close()
       endpoint = arguments["endpoint"] ?? "cluster"
       let new = try connect(endpoint)
-      // If a disconnection has rolled back the client's transaction, statements are refused until the client ends it.
+      // A reconnecting client sets `lost` if the disconnection has rolled back its transaction. Its statements are then
+      // refused until it ends that transaction, because each of them would otherwise commit on its own.
       transaction = arguments["lost"] == "yes" ? .lost : .none
       if transaction == .lost { new.close() }
       connection = transaction == .lost ? nil : new

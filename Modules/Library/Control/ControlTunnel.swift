@@ -4,7 +4,8 @@ import Foundation
 
 /// A control socket whose requests are answered by a process on another machine.
 ///
-/// Each request is delivered on a new connection there, so SQL sessions and streams of events are not supported.
+/// Each request is delivered over a new connection to that process's own control socket, so SQL sessions and streams of
+/// events are not supported.
 package final class ControlTunnel: Sendable {
   private let listener: Int32
   private let path: String
@@ -48,6 +49,7 @@ package final class ControlTunnel: Sendable {
 
   private static func serve(_ socket: LineSocket, _ forward: (String) throws -> [String]) throws {
     while let line = try socket.readLine() {
+      // Clients send `hello` only to test that the socket responds, so it is not forwarded.
       guard try JSONDecoder().decode(ControlRequest.self, from: Data(line)).command != "hello" else {
         try socket.write(ControlReply.done(""))
         continue

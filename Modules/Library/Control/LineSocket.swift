@@ -3,7 +3,9 @@ import Foundation
 import Synchronization
 import BorealisSystem
 
-/// A connected Unix socket that carries one JSON message per line; calls block, and are for one thread at a time.
+/// A connected Unix socket that carries one JSON message per line.
+///
+/// Reads and writes block, and only one thread at a time may perform them.
 final class LineSocket {
   /// The maximum size of a request in bytes; replies have no limit, because one row can have any size.
   ///
@@ -133,7 +135,7 @@ final class LineSocket {
     var polled = pollfd(fd: descriptor, events: 0, revents: 0)
     return poll(&polled, 1, 0) > 0 && polled.revents & Int16(POLLHUP | POLLERR) != 0
   }
-  /// Makes a blocked read return, from any thread.
+  /// Makes a blocked read return; any thread may call this method.
   func shutdown() { shutDownSocket(descriptor) }
 }
 

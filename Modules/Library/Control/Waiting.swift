@@ -36,7 +36,7 @@ extension LineSocket {
     while !work.isOver(within: .milliseconds(200)) {
       if let text = (connection as? any SQLBatchConnection)?.takeProgress() { write(progress: text) }
       guard isAbandoned else { continue }
-      // The cancellation is repeated, because a statement that has not begun ignores it.
+      // These calls are repeated until `body` ends, because they do not interrupt a statement that has not begun yet.
       work.cancel()
       connection?.close()
     }
@@ -44,7 +44,7 @@ extension LineSocket {
   }
 }
 
-/// One listener's position in the events, for one task at a time.
+/// A `Sendable` wrapper of an event stream's iterator, which only one task may use at a time.
 private final class EventIterator: @unchecked Sendable {
   // @unchecked: the thread that serves the client waits for each `next` before it calls again.
   private var iterator: AsyncStream<ClusterEvent>.Iterator

@@ -33,7 +33,7 @@ final class FileParts {
   }
 }
 
-/// Reads the lines of a local file, in any supported encoding and with any line ends.
+/// Reads the lines of a local file, whose encoding and line ends (LF, CR LF or CR) `ScriptLines` detects.
 final class FileInput: ShellInput {
   private let parts: FileParts
   private var lines = ScriptLines()

@@ -5,11 +5,11 @@ struct MySQLCatalog: ServerCatalog {
   let importAdvice = "MySQL and MariaDB; use LOAD DATA LOCAL INFILE in the mysql client"
 
   func tables(_ pattern: String?) -> String { names("table_name", in: "tables", pattern) }
-  /// The names include the table, because an index name is unique only within its table.
+  /// Returns a query that lists indexes as `table.index`, because an index name is unique only within its table.
   func indexes(_ table: String?) -> String { names("CONCAT(table_name, '.', index_name)", in: "statistics", table) }
 
   private func names(_ name: String, in view: String, _ pattern: String?) -> String {
-    // A hexadecimal literal has the same meaning in every sql_mode.
+    // The pattern is sent as a hexadecimal literal, because the escaping in a quoted string depends on `sql_mode`.
     let digits = (pattern ?? "%").utf8.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     return """
       SELECT DISTINCT CAST(\(name) AS CHAR) FROM information_schema.\(view) WHERE table_schema = DATABASE()

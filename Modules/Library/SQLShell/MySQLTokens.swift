@@ -1,4 +1,6 @@
-/// The tokens of a MySQL statement, without space, comments and the markers of `/*! … */`.
+/// The tokens of a MySQL statement, without whitespace and comments.
+///
+/// MySQL executes the contents of a `/*! … */` comment, so only the delimiters of such a comment are skipped.
 struct MySQLTokens: Sequence, IteratorProtocol {
   struct Token {
     /// A word in lowercase, a punctuation character, or `'` for anything in quotes.
@@ -7,15 +9,15 @@ struct MySQLTokens: Sequence, IteratorProtocol {
   }
   private let bytes: [UInt8]
   private var at = 0
-  /// Whether a `/*! … */` comment has been passed.
+  /// Whether the text that has been read so far contains the start of a `/*! … */` comment.
   private(set) var hasCodeComment = false
 
   init(_ bytes: [UInt8]) { self.bytes = bytes }
 
   /// Returns the end of the `/*!12345` or `/*M!123456` at `start`, or nil if that is an ordinary comment.
   ///
-  /// A server of at least that version executes the comment's contents. The version 999999 counts as an ordinary
-  /// comment, because mariadb-dump uses it for a command that is meant only for the client.
+  /// The digits are the lowest server version that executes the comment's contents. A comment with the version 999999
+  /// counts as ordinary, because mariadb-dump uses that version for a command that is meant only for the client.
   static func codeMarker(in bytes: [UInt8], at start: Int) -> Int? {
     guard let marker = ["/*!", "/*M!"].first(where: { bytes[start...].starts(with: $0.utf8) }) else { return nil }
     let version = bytes[(start + marker.utf8.count)...].prefix { (48...57).contains($0) }

@@ -4,11 +4,11 @@ import BorealisSQLite
 public enum ResultFormat: String, CaseIterable, Sendable {
   /// An aligned table, with numbers aligned to the right.
   case table
-  /// Comma-separated values (RFC 4180); NULL is empty, an empty text `""`.
+  /// Comma-separated values (RFC 4180), in which NULL is an empty field and an empty string is `""`.
   case csv
   /// An array of objects.
   case json
-  /// A column on each line.
+  /// One line of the form `name = value` for each column, with an empty line between rows.
   case line
   /// Values with `|` between them, or another separator.
   case list

@@ -32,7 +32,7 @@ extension SQLShell {
   /// Returns the lines of a local file.
   public static func localFile(_ path: String) throws -> any ShellInput { try FileInput(path) }
 
-  /// Runs a line that begins with a dot.
+  /// Runs a shell command, which is a line that begins with a dot or a backslash.
   func run(command line: String) throws {
     let words = try SQLShell.words(line)
     let arguments = Array(words.dropFirst())
@@ -95,7 +95,7 @@ extension SQLShell {
 
   // MARK: The schema
 
-  /// Runs a command that differs on a database server, and returns false for all other commands.
+  /// Runs a command that works differently on a server engine than on SQLite, and returns false for any other command.
   private func runOther(_ word: String, _ catalog: any ServerCatalog, _ argument: () throws -> String?) throws -> Bool {
     switch word {
     case ".tables", "\\dt":

@@ -64,7 +64,7 @@ extension SQLShell {
       try executor.execute(ownsTransaction ? "COMMIT" : "RELEASE borealis_import")
       output("imported \(rows) row\(rows == 1 ? "" : "s") into \(table)\n")
     } catch {
-      // The error of the import is reported instead of that of the rollback.
+      // A failure of the rollback is ignored, so that the user sees why the import has failed.
       try? executor.execute(ownsTransaction ? "ROLLBACK" : "ROLLBACK TO borealis_import")
       if !ownsTransaction { try? executor.execute("RELEASE borealis_import") }
       throw error

@@ -29,7 +29,8 @@ extension SQLShell {
     let target: String
     switch DatabaseName(name) {
     case .file(let path, let options):
-      // `modeof` gives the new file the permissions of another file. /proc/self/mem always has the private mode 0600.
+      // `modeof` gives the new file the permissions of another file. /proc/self/mem always has mode 0600, so other
+      // users cannot read the backup.
       let privateMode = access("/proc/self/mem", F_OK) == 0 ? ["modeof=/proc/self/mem"] : []
       target = ([Self.address(of: path)] + options + privateMode).joined(separator: "&")
     case .ofChosenVFS: target = name

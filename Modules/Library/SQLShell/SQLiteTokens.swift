@@ -1,4 +1,4 @@
-/// The words, quoted pieces and symbols of a SQLite statement, without spaces and comments.
+/// The words, strings, quoted names and symbols of a SQLite statement, without spaces and comments.
 struct SQLiteTokens: Sequence, IteratorProtocol {
   private var rest: Substring.UTF8View
 
@@ -9,7 +9,7 @@ struct SQLiteTokens: Sequence, IteratorProtocol {
     let start = rest
     guard let first = rest.popFirst() else { return nil }
     if "'\"`[".utf8.contains(first) {
-      // A doubled quote ends one piece and begins the next.
+      // A doubled quote is not treated as an escape, so `'it''s'` becomes two adjacent quoted tokens.
       let end = first == UInt8(ascii: "[") ? UInt8(ascii: "]") : first
       rest = rest.drop { $0 != end }.dropFirst()
     } else if Self.isOfWord(first) {

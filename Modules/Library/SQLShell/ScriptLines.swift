@@ -1,7 +1,7 @@
-/// Splits a script that arrives in parts into lines, and examines each byte only once.
+/// Splits a script that arrives in parts into lines, without searching an incomplete line again for each part.
 ///
-/// The first line determines the line end. If that is CR LF, all lines are returned with LF. If the script has no LF at
-/// all, lines end with CR and keep it. Otherwise, CR is an ordinary character.
+/// If the first line ends with CR LF, every CR LF in the script is returned as LF. If the first line ends with a plain
+/// LF, CR is an ordinary character. If the script has no LF at all, it is split after each CR.
 public struct ScriptLines {
   private enum Ending { case unknown, feed, returnAndFeed, carriageReturn }
   private static let (feed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
@@ -50,7 +50,7 @@ public struct ScriptLines {
       find(ending == .carriageReturn ? Self.carriageReturn : Self.feed) != nil || isOver && start < bytes.count
     }
   }
-  /// Returns the next line with its line end, or nil if more input is needed.
+  /// Returns the next line with its line end, or nil if more input is needed or the script has ended.
   ///
   /// The last line of the script may lack a line end.
   public mutating func next() -> ArraySlice<UInt8>? {

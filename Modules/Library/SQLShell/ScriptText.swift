@@ -1,6 +1,6 @@
 import Foundation
 
-/// Converts the text of editors, spreadsheets and shells to UTF-8 as it is read.
+/// Converts text to UTF-8 as it is read, because editors, spreadsheets and shells may write other encodings.
 ///
 /// It removes a byte-order mark, and recognizes UTF-16 with or without one.
 public struct ScriptText {

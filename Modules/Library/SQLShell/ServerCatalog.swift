@@ -2,9 +2,9 @@
 protocol ServerCatalog {
   /// The name of the program that writes dumps.
   var dumpProgram: String { get }
-  /// The advice for a user who enters a backslash command: the client program that supports it, and how to start that.
+  /// The advice for a backslash command: which client program supports it, and how to run the program.
   var clientAdvice: String { get }
-  /// The engine's name, and what to use in place of `.import`.
+  /// The part of the error message for `.import` that names the engine and says what to use instead.
   var importAdvice: String { get }
   /// Returns the query for the names of the tables and views that match a LIKE pattern.
   func tables(_ pattern: String?) -> String

@@ -24,7 +24,10 @@ enum ShownText {
     default: return 1
     }
   }
-  /// Returns the text with each `quote` doubled, even if a combining accent follows it.
+  /// Returns the text with each `quote` doubled.
+  ///
+  /// It compares Unicode scalars, because a quote and a following combining accent form one `Character`, which does not
+  /// equal the quote.
   static func doubled(_ text: String, _ quote: Unicode.Scalar) -> String {
     if quote.isASCII, !text.utf8.contains(UInt8(ascii: quote)) { return text }
     var out = String.UnicodeScalarView()

@@ -55,13 +55,17 @@ final class AvailabilityRecorder: Sendable {
 
   private func sample() async {
     var (own, reported) = (await cluster.writerProgress, deployment.host?.reportedWriterEpoch)
-    // `reported` is nil if the host knows of no writer that reaches a write quorum. This overrides the state of the
-    // host's own writer, which notices the loss of its quorum only when its connections to the storage nodes time out.
+    // `own` describes the writer in this process, if any. In a multi-host cluster, `reported` is nil if this host knows
+    // of no writer that reaches a write quorum. The host's own writer then counts as unavailable even if it claims to
+    // be ready, because it notices the loss of its quorum only when its connections to the storage nodes time out.
     if deployment.host != nil, reported == nil { own?.isReady = false }
     if let global = deployment.region?.status {
+      // Commits that wait in order to meet the RPO count as an outage only while no secondary Region is following.
       let isHeldBack = global.areCommitsWaiting && !global.regions.contains { $0.state == .following }
       if global.primary != global.region {
-        // The writer endpoint of a secondary Region forwards to the primary.
+        // The writer endpoint of a secondary Region forwards to the primary, so it is available while the primary
+        // writes. The primary's writer is identified by `generation`, which increases with each change of the primary
+        // Region.
         let isWriting = global.regions.contains { $0.name == global.primary && $0.state == .writing }
         reported = isWriting ? UInt64(global.generation) << 32 : nil
       }

@@ -24,7 +24,9 @@ extension ClusterStatus {
       let addresses = (endpoint.addresses ?? [own]).compactMap { text in
         EngineAddress(reported: text).map { EngineAddress(host: FleetStatus.machine(at: text), port: $0.port) }
       }
-      // At the first format level, a host may run release 0.2.0, whose certificates lack the other machines' names.
+      // An endpoint may route to a server on another machine, so clients can verify the host name only if each server's
+      // certificate names all machines. Certificates of release 0.2.0 do not, and a host may still run that release at
+      // the first format level.
       let hasNames = endpoint.addresses != nil && formatLevel ?? FormatLevel.first > FormatLevel.first
       endpoints[index].connectionString = engine.adapter.connectionString(engine, addresses, hasMachineNames: hasNames)
     }

@@ -4,7 +4,7 @@ import BorealisSystem
 
 /// Keeps the current cluster definition in the backup of a running cluster.
 actor DefinitionBackup {
-  /// The time between two checks that the stored definition is still there, and before a retry, in milliseconds.
+  /// The milliseconds between checks that the stored definition still exists, and those from a failure to its retry.
   private static let (verifying, retrying): (UInt64, UInt64) = (30_000, 5000)
 
   private let store: DefinitionStore
@@ -19,7 +19,7 @@ actor DefinitionBackup {
   private var running: Task<Bool, any Error>?
   /// Whether this is a new directory on remote storage nodes, which may replace a lost directory.
   ///
-  /// The definition in the backup must then be adopted instead of overwritten.
+  /// The backup may then hold the lost directory's definition, which must be adopted instead of overwritten.
   private var mayInherit: Bool
 
   init(_ store: DefinitionStore, _ cluster: Cluster, _ fileWriter: ClusterFileWriter) {
@@ -33,8 +33,10 @@ actor DefinitionBackup {
 
   /// Stores the definition if it has changed or its object is gone.
   ///
-  /// - Parameter isLast: Whether the cluster is stopping, in which case the delay after an earlier failure is ignored.
-  /// - Returns: True if nothing remains to be stored, and false if the update was skipped or postponed.
+  /// - Parameter isLast: Whether the cluster is stopping. If so, the delay after an earlier failure is ignored, and the
+  ///   object of an unchanged definition is assumed to exist.
+  /// - Returns: True if this process has nothing to store at present. False if there is no backup, if a retry is not
+  ///   due yet, or if the call has adopted the backup's definition instead.
   func update(isLast: Bool = false) async throws -> Bool {
     while let running { _ = await running.result }
     guard let place, isLast || SystemClock.now >= nextRetry else { return false }
@@ -67,7 +69,8 @@ actor DefinitionBackup {
     let history = BackupHistory(number, in: place)
     nextCheck = SystemClock.now.advanced(byMilliseconds: Self.verifying)
     if isStored {
-      // A failed listing is repeated at the next check, and the backup's status reports an unreachable destination.
+      // A failed listing is ignored, because the next check repeats it, and the backup's status already reports an
+      // unreachable destination.
       guard let names = try? await BackupDefinition.names(in: history), names.last != stored?.name else { return true }
       stored = nil
     }

@@ -7,6 +7,7 @@ import BorealisSystem
 // The handlers of reboots and of the operations that only `borealis serve` uses.
 extension DefinitionService {
   func addManagedOperations(to hooks: inout ManagementService.Hooks, _ passwords: PasswordService?) {
+    // The first operation reboots an instance of this process. The second also looks for the instance on other hosts.
     hooks.operations[ManagedOperation.rebootName] = { arguments, cluster in
       try Self.check(arguments, has: ["instance"])
       try await cluster.reboot(InstanceIdentifier(arguments["instance"] ?? ""))

@@ -32,6 +32,8 @@ extension DefinitionService {
       }
       try Self.check(password: wanted)
       try await serialized { [cluster] in
+        // If a rotation schedule or an overlap was configured, `passwords` makes the change, so that it records the
+        // time of the rotation.
         guard let passwords, await passwords.rotation != nil, await cluster.writerState.writer != nil else {
           return try await engine.changePassword(to: wanted, in: cluster)
         }
@@ -46,6 +48,7 @@ extension DefinitionService {
       guard let step = arguments["step"], arguments.count == 1, ["start", "switch", "finish"].contains(step) else {
         throw ManagementError(.invalidArgument, "the step must be start, switch or finish")
       }
+      // This resumes a paused cluster, and waits for a failover to end.
       _ = try await cluster.writer.rows("select 1")
       guard await cluster.writerState.writer?.address != nil || deployment.host == nil && deployment.region == nil
       else {
@@ -74,7 +77,7 @@ extension DefinitionService {
     guard let engine else { throw ManagementError(.refused, "the cluster has no database server") }
     return engine
   }
-  /// Waits until the other hosts have copied the secrets, and returns those that have not.
+  /// Asks the other hosts to copy the secrets, and returns the names of those that have not done so within `time`.
   func distributeSecrets(within time: Duration) async -> [String] {
     await distribute()
     let deadline = ContinuousClock.now + time
@@ -88,7 +91,9 @@ extension DefinitionService {
     }
   }
 
-  /// Keeps the names of all machines in the servers' certificates, and warns before their authority expires.
+  /// Keeps the names of all machines in the servers' certificates, and warns before the certificate authority expires.
+  ///
+  /// Unless `isUrgent` is set, the call does nothing within three seconds of the previous review.
   func reviewCertificates(_ engine: ServerEngine, now isUrgent: Bool = false) async {
     let isDue = state.withLock { state in
       guard isUrgent || SystemClock.now >= state.nextCertificateCheck else { return false }

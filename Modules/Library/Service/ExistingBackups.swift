@@ -6,7 +6,8 @@ import BorealisSystem
 enum ExistingBackups {
   /// Prints the warning at a cluster's first start, unless the destination fails or is slow.
   static func warn(about file: ClusterFile, to backup: Backup, in directory: String) async {
-    // A host or a secondary Region joins a cluster that is expected to have a backup.
+    // `isBegun` is true until the first start is complete. A host or a secondary Region gets no warning, because it
+    // joins a cluster that is expected to have a backup.
     guard file.isBegun == true, file.host == nil, file.region?.follow == nil, backup.isOn else { return }
     let place = backup.place ?? .beside(directory)
     let all = await withTimeout(milliseconds: 10_000) { (try? await BackupHistory.all(in: place)) ?? [] } ?? []

@@ -6,7 +6,9 @@ import Foundation
 
 /// Acquires the `ClusterLease`, the lock file that lets only one process run a cluster directory.
 enum LeaseAcquisition {
-  /// How long to wait for another process to exit, which takes seconds after a kill if it has gigabytes of memory.
+  /// How long to wait for the holder of the lease to exit.
+  ///
+  /// Even a killed process takes seconds to exit if it has gigabytes of memory.
   private static let timeout = Duration.seconds(30)
 
   /// Takes the lease, after waiting for a process that is exiting.
@@ -17,6 +19,7 @@ enum LeaseAcquisition {
     var isReported = false
     while true {
       let found = try ClusterLease.take(directory)
+      // Even if the lease was free, it is returned only when no other process listens on the control socket.
       let presence = await onThread { ControlClient.presence(in: directory, seconds: 2) }
       if case .answers = presence {
         throw ControlError(
@@ -50,8 +53,9 @@ enum LeaseAcquisition {
     let home = file.serverFolder(in: directory)
     for instance in names(in: home) {
       for run in names(in: "\(home)/\(instance)") where Int(run) != nil {
-        // `data-mount` is the mount point of a running server's data directory. It is empty in a disk snapshot, so
-        // files in it prove that the directory was copied file by file while the volume was mounted.
+        // `data-mount` is the mount point of a running server's data directory. A disk snapshot does not include
+        // mounted file systems, so files in `data-mount` prove that the cluster directory was copied file by file while
+        // the server ran.
         guard !names(in: "\(home)/\(instance)/\(run)/data-mount").isEmpty else { continue }
         throw ControlError(
           "\(directory) was copied while the cluster was running, so its files are inconsistent. Remove it, and "

@@ -36,7 +36,7 @@ struct LoadRecorder: Sendable {
   func record(_ loads: AsyncStream<LoadTrace.Moment>) async {
     for await moment in loads {
       do { try await onThread(throwing: { () throws in try file.write(contentsOf: Data(moment.text.utf8)) }) } catch {
-        // The next start removes the incomplete line if this fails.
+        // The failed write may have left an incomplete line. If removing it fails too, the next start removes it.
         await onThread { try? dropUnfinishedLine() }
         return LineWriter.errors.add(
           "warning: stopped recording the load in \(path): \(error.localizedDescription)")

@@ -25,7 +25,8 @@ extension PostgreSQLAdapter {
     let connection = try await cluster.writer.connect()
     defer { connection.close() }
     func run(_ sql: String) async throws { _ = try await connection.execute(sql, parameters: [SQLValue]()) }
-    // `public` is left out of the search path, because the master user's functions there would run as the superuser.
+    // This connection is the superuser's. `public` is left out of its search path, because a function that the master
+    // user has created there could otherwise be called with superuser privileges.
     try await run("SET search_path = pg_catalog, pg_temp")
     try await run("SET default_transaction_read_only = off")
     let role = try await connection.rows(
@@ -54,7 +55,7 @@ extension PostgreSQLAdapter {
 }
 
 #if MySQL
-  // The engine creates the master user and its database at the first start.
+  // The MySQL engine creates the master user and its database at the first start, so only the password is set here.
   extension MySQLAdapter {
     func setUp(_ user: MasterUser, _ server: ServerEngine, in cluster: Cluster) async throws {
       let master = server.engine.options.superuser

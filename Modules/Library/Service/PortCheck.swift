@@ -28,7 +28,7 @@ enum PortCheck {
       ? "Ports below 1024 usually require root privileges. Run the cluster as root"
       : "Stop the process that uses the port (`ss -ltnup` shows it)"
   }
-  /// Returns why a port of this machine is not available, or nil if it is free.
+  /// Returns the errno with which listening on a port of 127.0.0.1 fails, or nil if it is free or cannot be tested.
   static func failure(_ port: UInt16, isDatagram: Bool = false) -> Int32? {
     #if canImport(Darwin)
       let (stream, datagram) = (SOCK_STREAM, SOCK_DGRAM)

@@ -39,7 +39,8 @@ struct PostgreSQLAdapter: ServerAdapter {
   }
 
   func connectionString(_ server: ServerEngine, _ addresses: [EngineAddress], hasMachineNames: Bool) -> String {
-    // If a machine stops responding, a connection attempt fails after 5 s, and an open connection after 15 s.
+    // In a multi-host cluster (`isOfHost`), clients must notice when a machine stops responding. With these options, a
+    // connection attempt fails after 5 s, and an open connection after 15 s.
     let timeouts = " connect_timeout=5 keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=15000"
     return server.libpqTarget(addresses, hasMachineNames: hasMachineNames) + (server.isOfHost ? timeouts : "")
   }
@@ -74,9 +75,9 @@ struct PostgreSQLAdapter: ServerAdapter {
   }
   func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async throws
   {
-    // This refuses limits that are too low for the existing replication slots and prepared transactions. If no writer
-    // answers, the check is skipped. That is safe, because a starting writer raises such limits to what its data
-    // requires.
+    // This refuses limits, such as `max_replication_slots`, that are too low for the existing replication slots and
+    // prepared transactions. If no writer answers, the check is skipped. That is safe, because a starting writer raises
+    // such limits to what its data requires.
     guard changed.contains(where: DataRequirements.names.contains), let row = await ask(DataRequirements.query)?.first
     else { return }
     try DataRequirements(slots: row.get(0), logicalSlots: row.get(1), preparedTransactions: row.get(2))

@@ -5,11 +5,15 @@ import BorealisDatabaseServer
 import BorealisPostgreSQL
 import BorealisSystem
 
-/// The outcome of a change of settings, in which a parameter has a name such as `parameters.work_mem`.
+/// The outcome of a change of a cluster's settings.
+///
+/// Its lists also contain changed parameters of the database server, under names such as `parameters.work_mem`.
 public struct SettingsChange: Sendable, Equatable {
   /// The changed settings that are already in effect.
   public private(set) var applied: [String] = []
-  /// The settings that apply when the process next starts, and the parameters that apply when the instances restart.
+  /// The changed settings that are not in effect yet.
+  ///
+  /// A setting takes effect when the cluster's process next starts, and a parameter when the instances restart.
   public private(set) var pendingRestart: [String] = []
 
   /// Changes the settings of a running or stopped cluster; blocks.
@@ -68,8 +72,8 @@ public struct SettingsChange: Sendable, Equatable {
     guard new != old else { return }
     try ClusterDirectory.prepare(directory)
     try new.checkChange(from: old, in: directory)
-    // New parameter values are tested by starting a temporary server. Removals are not, so that a user can always
-    // remove the values that keep the cluster from starting.
+    // New parameter values are tested by starting a temporary server. A change that only removes parameters is not
+    // tested, so that a user can always remove the values that keep the cluster from starting.
     if new.parameters?.contains(where: { old.parameters?[$0.key] != $0.value }) == true
       || new.localParameters?.contains(where: { old.localParameters?[$0.key] != $0.value }) == true
     {

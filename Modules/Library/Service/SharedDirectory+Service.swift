@@ -2,7 +2,8 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisSystem
 
-// The operations of a running cluster on shared storage, which block and therefore use threads of their own.
+// The operations of a running cluster on shared storage. The async functions make their blocking calls on separate
+// threads.
 extension SharedDirectory {
   /// Locks the shared storage of a directory's cluster, or returns nil if the cluster uses local files.
   ///
@@ -25,7 +26,7 @@ extension SharedDirectory {
     described.place = place
   }
 
-  /// Returns a function for the storage's free space, or nil if that is unknown; blocks.
+  /// Returns a function that reports the storage's total and free space, or nil if the space is unknown; blocks.
   func watchFreeSpace() -> (@Sendable () -> MountCapacity)? {
     guard let space = storage.watchFreeSpace() else { return nil }
     return {

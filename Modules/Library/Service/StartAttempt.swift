@@ -39,7 +39,8 @@ struct StartAttempt: Sendable {
         await stopping.wait()
         guard !once.isOver else { return }
         let end = Task { await start.giveUp() }
-        // The cancellation can hang on unavailable storage, so it gets only 500 ms unless there are instances to stop.
+        // The cancellation can hang on unavailable storage, so this task normally waits only 500 ms. If instances have
+        // begun to start, it waits until they have stopped, so that no database server or mount is left behind.
         try? await Task.sleep(for: .milliseconds(500))
         if start.hasInstances { await end.value }
         once.resume(.success(nil))
@@ -55,8 +56,8 @@ struct StartAttempt: Sendable {
     while true {
       do throws(ClusterError) { return try await attempt() } catch {
         guard case .storage(let failure) = error, failure.code == .locked, !start.isGivenUp else { throw error }
-        // The start is not retried if the locked storage is remote and so has no local path, because `attempt` has
-        // already waited for such a lock.
+        // The start is not retried for remote storage, because `attempt` has already waited for that lock. The error of
+        // remote storage is recognized by having `advice`, and a `detail` that is not a local path.
         guard failure.advice == nil || FileManager.default.fileExists(atPath: failure.detail) else { throw error }
         // For local storage, `detail` is the path of the locked directory.
         let who = ProcessTable.holder(ofLock: failure.detail + "/lock") ?? "another process"

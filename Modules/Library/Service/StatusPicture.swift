@@ -2,7 +2,7 @@ import Borealis
 import Foundation
 
 extension ClusterStatus {
-  /// Whether its instances are database servers.
+  /// Whether the cluster runs a server engine, whose instances and endpoints have network addresses.
   private var isServed: Bool { instances.contains { $0.address != nil } || endpoints.contains { $0.address != nil } }
   private var hasVersions: Bool { instances.contains { $0.engineVersion != nil } }
   /// The status as `borealis status` prints it.

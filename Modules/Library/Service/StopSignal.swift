@@ -10,7 +10,8 @@ package final class StopSignal: @unchecked Sendable {
 
   package init(catchingSignals: Bool = true) { if catchingSignals { catchSignals() } }
   func catchSignals() {
-    // In a pipeline such as `| tee log`, Ctrl-C also kills `tee`, and SIGPIPE would then interrupt the graceful stop.
+    // In a pipeline such as `| tee log`, Ctrl-C also kills `tee`, and SIGPIPE would then kill this process during its
+    // graceful stop.
     signal(SIGPIPE, SIG_IGN)
     // If SIGHUP is already ignored, as under `nohup`, it stays ignored.
     let outlasts = unsafeBitCast(signal(SIGHUP, SIG_IGN), to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)

@@ -5,7 +5,7 @@ import BorealisSystem
 final class StorageLimit: Sendable {
   private let isReached = Guarded(false)
 
-  /// Returns the free space that the servers see, which is none once the limit is reached.
+  /// Wraps the function that reports free space to the servers, so that it reports none while the limit is reached.
   func applied(to freeSpace: @escaping @Sendable () -> MountCapacity) -> @Sendable () -> MountCapacity {
     { [self] in
       let capacity = freeSpace()

@@ -10,7 +10,7 @@ import Foundation
 package struct TemporaryClone {
   package let directory: String
 
-  /// Calls `body` while the clone runs, and removes it afterwards.
+  /// Calls `body` while the clone runs, and removes the clone afterwards.
   package static func with<T>(
     _ source: BackupSource, at point: ArchivedPoint, readers: Int, program path: String = ToolProgram.path,
     adjusting adjust: (inout ClusterFile) throws -> Void = { _ in }, _ body: (TemporaryClone) throws -> T
@@ -24,7 +24,8 @@ package struct TemporaryClone {
     (file.engine, file.key) = (try source.manifest().engine, try source.inheritedKey())
     if let definition = try source.definition() { file.adoptServerSettings(of: definition) }
     try adjust(&file)
-    // The hold expires by itself, in case this process is killed or cannot release it.
+    // The clone places a hold on its commit in the source's backup. The hold expires after a day, in case this process
+    // is killed or cannot release it.
     let expires = SystemClock.wallClock + Duration.days(1).nanoseconds
     defer { Files.removeAll(directory) }
     let origin = try source.makeCluster(file, in: directory, at: point, isCopied: false, expires: expires).origin

@@ -8,7 +8,7 @@ import Synchronization
 
 /// Prints the slow steps and the problems of a start, then how to connect, and then the events of the cluster.
 final class TerminalReport: Sendable {
-  /// The milliseconds after which a step is printed, and after which it is printed again.
+  /// How long a step of the start must last to be printed, and the interval at which it is then repeated, in ms.
   private static let (firstDelay, laterDelay): (UInt64, UInt64) = (1500, 15_000)
 
   private let directory: String
@@ -20,7 +20,8 @@ final class TerminalReport: Sendable {
 
   /// Adjusts a process whose only job is to run the cluster.
   func prepareProcess() {
-    // Servers of another user must be able to enter the new directories; secrets have their own permissions.
+    // When this process is root, the database servers run as another user, who must be able to enter the directories
+    // that this process creates. Secrets stay private, because they are created with stricter permissions.
     if geteuid() == 0 { umask(0o022) }
     MemoryScore.protect()
     ResourceGroup.acceptDelegation()

@@ -2,7 +2,7 @@ import BorealisSystem
 
 /// Locates the `borealis` program, which is started for temporary clones and for commands from the web console.
 package enum ToolProgram {
-  /// Whether this process is that program, or a user's build of it.
+  /// Whether this process is the `borealis` program, which sets this value in its `main` function.
   package static let isThisProcess = Guarded(false)
 
   /// The path of this process's executable if `isThisProcess` is set, or else of the `borealis` beside it or in `PATH`.

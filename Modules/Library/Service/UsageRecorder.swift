@@ -15,7 +15,7 @@ final class UsageRecorder: Sendable {
 
   init(_ cluster: Cluster, directory: String) { (self.cluster, self.directory) = (cluster, directory) }
 
-  /// Saves until the task is canceled, and reports the first of consecutive failures.
+  /// Saves once a minute until the task is canceled; if several saves fail in a row, only the first prints a warning.
   func run() async {
     var isFailing = false
     while (try? await Task.sleep(for: .seconds(60))) != nil { isFailing = await !saveOrWarn(isQuiet: isFailing) }

@@ -9,7 +9,7 @@ package struct EngineFeatures: Sendable {
   package init() {}
 }
 
-/// What Parallel Query has saved.
+/// Counters of the data that Parallel Query has avoided transferring from the storage nodes.
 public struct ParallelQueryCounts: Hashable, Sendable, Codable {
   /// The SQL statement that returns these counts for the previous statement of its connection.
   package static let statusStatement = "PRAGMA parallel_query_status"

@@ -1,7 +1,7 @@
 import BorealisSystem
 import Synchronization
 
-/// Propagates the cancellation of a task to its job on a connection's thread.
+/// Propagates the cancellation of a Swift task to its job, the SQL work that it has queued on a connection's thread.
 ///
 /// If the job is still queued when its task is cancelled, it never starts. A running job is interrupted repeatedly
 /// until it ends, because an interrupt between two statements of a transaction has no effect.
@@ -27,7 +27,7 @@ package final class Interruption: Sendable {
     self.interrupt = interrupt
   }
 
-  /// Registers the handler for a cancellation before the job starts, or returns false if it is already cancelled.
+  /// Registers `refuse` to be called if the job is cancelled while queued, or returns false if it is already cancelled.
   func wait(refuse: @escaping @Sendable () -> Void) -> Bool {
     state.withLock { state in
       guard !state.isCancelled else { return false }

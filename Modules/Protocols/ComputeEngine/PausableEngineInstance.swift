@@ -1,6 +1,6 @@
 /// An instance whose shutdown can take long, and which therefore treats a pause differently from a stop.
 ///
-/// A pause shuts down an idle serverless instance until a client connects again. Unlike a stop, it can wait for a
+/// A pause shuts down an idle serverless instance until a client connects again. Unlike a stop, a pause can wait for a
 /// stalled shutdown for as long as nothing needs the instance.
 package protocol PausableEngineInstance: EngineInstance {
   /// Runs a checkpoint while clients can still connect, to shorten the shutdown, and returns whether it finished.

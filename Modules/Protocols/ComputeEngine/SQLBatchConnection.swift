@@ -1,4 +1,4 @@
-/// A connection that passes many statements to its thread at once.
+/// A connection that runs statements on a dedicated thread, and can pass many statements to that thread at once.
 ///
 /// One thread switch for each statement would dominate the time that it takes to load a SQL dump.
 package protocol SQLBatchConnection: SQLConnection {

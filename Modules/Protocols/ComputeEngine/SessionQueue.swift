@@ -3,7 +3,7 @@ import Synchronization
 
 /// A serial queue that runs the jobs of one engine connection on a dedicated thread.
 ///
-/// The session is confined to that thread.
+/// `Session` is the engine's state of the connection, which only that thread uses.
 package final class SessionQueue<Session>: Sendable {
   /// A job, which receives nil if the connection is closed.
   package typealias Job = @Sendable (Session?) -> Void
@@ -72,7 +72,7 @@ package final class SessionQueue<Session>: Sendable {
       interruption.cancel()
     }
   }
-  /// Whether another job is queued.
+  /// Whether any job is waiting in the queue, not counting the job that is running.
   var isAwaited: Bool { state.withLock { !$0.jobs.isEmpty } }
   /// Closes the connection after the queued jobs have run.
   package func close() {

@@ -40,7 +40,9 @@ package struct TransactionRecord: Sendable {
   package init() {}
   package var isEmpty: Bool { steps.isEmpty }
 
-  /// Adds a statement, or returns false if the record would become too large; a nil outcome is not compared.
+  /// Adds a statement, or returns false if the record would become too large.
+  ///
+  /// If `outcome` is nil, the writer replays the statement without comparing its result.
   package mutating func add(_ sql: String, _ parameters: [SQLValue], isQuery: Bool, _ outcome: Outcome?) -> Bool {
     let before = steps.count
     steps.append(isQuery ? 1 : 0)
@@ -52,6 +54,9 @@ package struct TransactionRecord: Sendable {
     return false
   }
   /// Encodes the record as the parameter of `statement`; if `commits` is false, the writer compares and rolls back.
+  ///
+  /// The writer stores `ticket` as part of the transaction, so that the client can find out after a failover whether
+  /// this attempt has committed.
   package func request(_ ticket: CommitTicket, commits: Bool) -> SQLValue {
     var bytes = [Self.version, commits ? 1 : 0]
     bytes.appendInteger(ticket.client)
@@ -101,7 +106,9 @@ extension TransactionRecord.Outcome {
         : .changes(try session.execute(sql, parameters: parameters))
     } catch { self = .failure(error) }
   }
-  /// Returns the statement's result, or throws its error; `changes` is 0 for a query, and `rows` is empty otherwise.
+  /// Returns the statement's result, or throws its error.
+  ///
+  /// For a query, `changes` is 0. For any other statement, `rows` is empty.
   package func get() throws(SQLError) -> (changes: Int, rows: [SQLRow]) {
     switch self {
     case .changes(let count): (count, [])

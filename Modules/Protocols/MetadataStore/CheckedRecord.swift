@@ -17,7 +17,7 @@ package struct CheckedRecord: Sendable {
 
   /// Reads a record that was found at `place`.
   ///
-  /// - Throws: `.corrupt` if the checksum does not match, or if this release does not support the format level.
+  /// - Throws: `.corrupt` if the checksum is missing or wrong, or if the format level is invalid or unsupported.
   package init(_ bytes: [UInt8], at place: String) throws(MetadataStoreError) {
     let marker = Array("crc32c ".utf8)
     guard let end = bytes.indices.last(where: { bytes[$0...].starts(with: marker) }) else {

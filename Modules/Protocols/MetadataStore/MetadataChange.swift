@@ -4,7 +4,12 @@ import BorealisCore
 ///
 /// The built-in metadata stores all compute the result with `applied(to:in:)`, and each stores it atomically.
 package enum MetadataChange: Sendable {
+  /// Records a new volume.
+  ///
+  /// It replaces a volume whose creation is unfinished, and then increments the epoch, so that the earlier creator's
+  /// `finish` fails.
   case create(VolumeMetadata)
+  /// Marks the volume's creation as finished, provided that the volume still has this epoch.
   case finish(VolumeEpoch)
   case advance(from: VolumeEpoch, atLeast: VolumeEpoch)
   case raise(formatLevel: Int)

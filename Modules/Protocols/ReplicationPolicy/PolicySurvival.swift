@@ -12,7 +12,9 @@ public struct PolicySurvival {
   private let rule: QuorumRule
   private let all: MemberSet
 
-  /// Prepares to analyze the rule that a policy has while no zone is lost; each analysis visits all subsets of copies.
+  /// Prepares to analyze a policy's normal quorum rule, in which all copies take part.
+  ///
+  /// Each access to `ofWrites` or `ofReads` visits all subsets of the copies.
   public init(_ policy: any ReplicationPolicy) {
     let members = policy.slots.enumerated().map { i, slot in
       SegmentMember(node: NodeID(UInt32(i)), zone: ZoneID(UInt8(slot.zone)), kind: slot.kind)

@@ -6,7 +6,7 @@ extension ReplicationPolicy {
   ///
   /// If there are more zones than the policy needs, successive groups also rotate through the zones.
   ///
-  /// - Throws: `.tooFewNodes` with the zone that lacks nodes, `.duplicateNode`.
+  /// - Throws: `.tooFewNodes` if there are too few zones or nodes, `.duplicateNode` or `.malformedSlots`.
   public func place(
     group: ProtectionGroupID, over nodes: [NodePlacement]
   ) throws(ReplicationPolicyError) -> [SegmentMember] {
@@ -85,7 +85,10 @@ extension ReplicationPolicy {
       geometry: geometry)
   }
 
-  /// Throws unless the slots use exactly the zone indexes `0..<zones`, and leave space for two replacement members.
+  /// Throws unless there is one slot for each copy, and the slots use exactly the zone indexes `0..<zones`.
+  ///
+  /// The number of slots must also be at least two below `GroupConfiguration.membersMax`. A configuration lists both
+  /// the old and the new members during a repair, so this margin allows two members to be replaced at once.
   func checkSlots() throws(ReplicationPolicyError) {
     guard slots.count >= 1, slots.count <= GroupConfiguration.membersMax - 2, copies == slots.count else {
       throw ReplicationPolicyError(.malformedSlots, detail: "\(slots.count) slots, \(copies) copies")

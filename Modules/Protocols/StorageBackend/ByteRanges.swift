@@ -1,7 +1,7 @@
 /// A set of offsets, stored as sorted ranges that neither overlap nor adjoin.
 ///
-/// Every write to a simulated disk uses it. The standard library's `RangeSet` is slower, because it is not specialized
-/// for the caller's types.
+/// It must be fast, because every write to a simulated disk uses it. The standard library's `RangeSet` is slower,
+/// because the compiler does not specialize its generic code for `UInt64`.
 package struct ByteRanges: Equatable, Sendable {
   /// The ranges, in order.
   package private(set) var ranges: [Range<UInt64>] = []

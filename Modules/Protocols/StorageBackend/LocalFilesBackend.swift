@@ -2,6 +2,6 @@
 package protocol LocalFilesBackend: StorageBackend {
   /// The disk space that the files take, without their holes; nil if it cannot be determined.
   var allocatedBytes: UInt64? { get }
-  /// Hints whether new log data will be read soon, and is therefore worth caching.
+  /// Tells the backend whether the storage node will soon read back the log that it writes, so that caching it helps.
   func expectLogReads(_ isExpected: Bool)
 }

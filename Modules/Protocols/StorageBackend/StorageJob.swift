@@ -14,7 +14,7 @@ public enum StorageOperation: Sendable, Hashable {
   case truncate(StorageFile, to: UInt64)
 }
 
-/// The two I/O queues of a storage node, each of which has at most one job in progress.
+/// The two queues for the writing jobs of a storage node, each of which has at most one job in progress.
 public enum StorageLane: UInt8, Sendable, Hashable, CaseIterable {
   /// Appends to the log: the commit path.
   case log = 0
@@ -54,7 +54,7 @@ extension StorageBackend {
     case .truncate(let file, let size): try truncate(file, to: ByteCount(size))
     }
   }
-  /// Performs a whole job; nil when all of it succeeded.
+  /// Performs a whole job, and returns the error that stopped it, or nil if all operations succeeded.
   public func perform(_ job: StorageJob) -> StorageBackendError? {
     for operation in job.operations {
       do throws(StorageBackendError) { try perform(operation) } catch { return error }

@@ -34,6 +34,7 @@
     ) async throws {
       try await self.init(directory, address, port, certificate) { request in
         var message = ForwardedHTTP(request)
+        // A one-time login link of the console is checked before forwarding, because it is stored on this machine.
         message.hasRedeemedLink = await ConsoleSite.redeemLink(of: request, in: directory)
         var attempts = 0
         while true {
@@ -93,6 +94,7 @@
             : "cannot read \(directory): \(Files.reason()); run this command as the user that runs the service")
       }
       defer { Files.closeLocked(lock) }
+      // A running service holds this lock, so obtaining it means that the service is not running.
       guard flock(lock, LOCK_SH | LOCK_NB) != 0,
         let endpoint = ClientConfiguration.endpoint(in: directory + "/aws-config")
       else {

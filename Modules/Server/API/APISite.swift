@@ -6,7 +6,7 @@
   import BorealisSystem
   import Foundation
 
-  /// Answers the requests for the AWS APIs, the console and the Prometheus metrics of a lifecycle service.
+  /// Answers the API service's HTTP requests for the AWS APIs, the web console and the Prometheus metrics.
   package struct APISite: Sendable {
     private let dispatcher: AWSDispatcher
     private let console: ConsoleSite
@@ -14,7 +14,9 @@
     private let tasks: [Task<Void, Never>]
     private let audit: AuditTrail
 
-    /// Writes the file `credentials` unless it exists; `report` receives a line about each internal error.
+    /// Starts the background tasks, and creates the access key file `credentials` unless it exists.
+    ///
+    /// `report` receives a line about each internal error.
     package init(_ service: LifecycleService, isSecure: Bool, report: @escaping @Sendable (String) -> Void) async throws
     {
       let credentials = try await onThread(throwing: { try Credentials(in: service.directory) })
@@ -34,6 +36,10 @@
       ]
     }
 
+    /// Answers a request.
+    ///
+    /// `hasRedeemedLink` means that the request contains a single-use login link for the console, which the agent that
+    /// forwarded the request has already verified and invalidated.
     func respond(to request: HTTPRequest, hasRedeemedLink: Bool = false) async -> HTTPResponse {
       if request.path.hasPrefix(ConsoleSite.root) {
         return await console.respond(to: request, hasRedeemedLink: hasRedeemedLink)

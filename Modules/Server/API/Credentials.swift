@@ -7,7 +7,7 @@
     let path: String
     private let keys: AccessKeys
 
-    /// Writes a file with a random key unless the directory has one; blocks.
+    /// Uses the file `credentials` in `directory`, and creates it with a random key if it is missing; blocks.
     init(in directory: String) throws {
       path = directory + "/credentials"
       keys = AccessKeys(path: path)
@@ -27,7 +27,7 @@
       try Files.writeOnce(text, to: path, mode: 0o600)
     }
 
-    /// Returns the secret key for an access key ID that may use the API; blocks.
+    /// Returns the secret key for an access key ID, or nil if the key is unknown or only for database logins; blocks.
     func secret(for accessKey: String) -> String? {
       keys.all[accessKey].flatMap { $0.databaseUsers == nil ? $0.secret : nil }
     }

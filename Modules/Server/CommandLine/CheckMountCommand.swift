@@ -4,7 +4,7 @@ import BorealisClusterDirectory
 import BorealisService
 import BorealisSystem
 
-/// `borealis check-mount`, with which the systemd units wait for the disk that held their data directory.
+/// `borealis check-mount`, with which the systemd units wait until the disk of their data directory is mounted.
 ///
 /// A unit creates its data directory if that is missing. If the disk were merely not mounted, the unit would therefore
 /// start an empty cluster, storage node or etcd member.

@@ -75,7 +75,7 @@ struct MountedDirectory {
     }
     copies = options.policy.copies
     // Without `cluster.json`, the number of spares follows from the folder `nodes`, which has one entry per storage
-    // node.
+    // node: one for each copy, and one for each spare.
     let spares = max(0, Files.names(in: directory + "/nodes").count - copies)
     var storage = try file?.volume(in: directory)
     storage?.replication = options.policy

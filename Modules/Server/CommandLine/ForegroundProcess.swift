@@ -18,7 +18,7 @@ struct ForegroundProcess {
   /// Blocks until the program has ended, and returns whether it has succeeded.
   func wait() -> Bool {
     Self.waitedFor = child.pid
-    // The terminal sends Ctrl-C to both processes, and the program decides what it means.
+    // The terminal sends Ctrl-C to both processes. This process ignores it, so that the child decides whether to exit.
     signal(SIGINT) { _ in }
     for end in [SIGTERM, SIGHUP] { signal(end) { kill(ForegroundProcess.waitedFor, $0) } }
     defer { for end in [SIGINT, SIGTERM, SIGHUP] { signal(end, SIG_DFL) } }

@@ -136,9 +136,11 @@ struct MountCommand: AsyncParsableCommand {
 }
 
 extension MountOptions {
-  /// Reports only the free space above a reserve, and stops large files from growing when only the reserve is left.
+  /// Reports only the free space above a reserve, and stops files from growing past 16 MiB when only the reserve is
+  /// left.
   ///
-  /// If the storage nodes' disks filled up, every write would block, including the deletions that would free space.
+  /// The reserve is disk space that is kept free for log records that the storage nodes have not coalesced yet. If
+  /// their disks filled up, every write would block, including the deletions that would free space.
   mutating func reserveSpace(of space: @escaping @Sendable () -> MountCapacity) {
     growingFreely = MountOptions.logSegment
     capacity = {
@@ -154,12 +156,11 @@ extension MountOptions {
   private static func reserve(in space: MountCapacity) -> ByteCount {
     min(reserveMax, ByteCount(space.total.value / reserveDivisor))
   }
-  /// The size up to which a file may grow even within the reserve.
+  /// The size up to which a file may grow even when only the reserve is left.
   ///
   /// PostgreSQL exits if it cannot fill a new 16 MiB WAL segment, and SQLite's WAL needs 4 MiB until its checkpoint.
   private static let logSegment = ByteCount.mebibytes(16)
-  /// The upper limit of the reserve, which is the free space that is kept for the storage nodes' logs until they are
-  /// coalesced.
+  /// The upper limit of the reserve.
   private static let reserveMax = ByteCount.gibibytes(1)
   /// The reserve is at most the total space divided by this number.
   private static let reserveDivisor: UInt64 = 16

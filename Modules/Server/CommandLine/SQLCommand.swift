@@ -63,7 +63,7 @@ struct SQLCommand: ParsableCommand {
       SessionExecutor(session), database: database, greeting: "\(database) on a volume", mode: mode, sql: sql)
   }
 
-  /// The seconds to wait for a cluster that is starting, and for a killed cluster to be restarted.
+  /// The seconds to wait for a cluster that is starting, and for another process to restart a killed cluster.
   private static let (startTimeout, restartTimeout) = (60, 15)
 
   private func onCluster(_ directory: String) throws -> Bool {

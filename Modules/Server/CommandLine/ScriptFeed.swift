@@ -30,8 +30,9 @@ struct MySQLFeed: ParsableCommand {
 
 /// Passes a script with any encoding and line endings to a client program such as psql.
 ///
-/// The feed runs as a separate process, while `borealis sql` waits for the client and forwards signals to it. If a
-/// signal ended the feed first, the client would run a truncated statement as if it were complete.
+/// `borealis sql` runs this code in a separate process, the feed, whose output is piped to the client. `borealis sql`
+/// forwards SIGTERM and SIGHUP to the client and not to the feed. If a signal ended the feed in the middle of a
+/// statement, the client would reach the end of its input and run the truncated statement as if it were complete.
 private enum ScriptFeed {
   /// Writes the translation of each line of standard input, and returns false if the client has exited first.
   static func copy(translating translate: (ArraySlice<UInt8>) -> [UInt8]) throws -> Bool {

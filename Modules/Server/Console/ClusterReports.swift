@@ -55,6 +55,8 @@
       }
     }
     /// Measures the resource usage of the machine and of the cluster's processes for half a second.
+    ///
+    /// The result is empty in a service on several machines, where those processes can run on other machines.
     func system() async -> JSON {
       guard !isOnMachines else { return [:] }
       let before = await onThread { SystemReading() }

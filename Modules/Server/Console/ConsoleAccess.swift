@@ -81,7 +81,10 @@
     var bearerToken: String? {
       header("authorization").flatMap { $0.hasPrefix("Bearer ") ? String($0.dropFirst(7)) : nil }
     }
-    /// Whether `Host` is a loopback address or `localhost`, which a page that uses DNS rebinding cannot send.
+    /// Whether the `Host` header is a loopback address or `localhost`.
+    ///
+    /// A foreign web page can make its own domain resolve to this machine (DNS rebinding), but the browser then sends
+    /// that domain in the header.
     var isForLoopback: Bool {
       let host = header("host") ?? ""
       let name = host.hasPrefix("[") ? host.dropFirst().prefix { $0 != "]" } : host.prefix { $0 != ":" }

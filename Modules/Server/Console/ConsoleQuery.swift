@@ -10,7 +10,9 @@
   import BorealisService
   import BorealisSystem
 
-  /// Runs the text of the query editor on a new connection, to the cluster or to a temporary clone of an earlier time.
+  /// Runs the SQL from the web console's query editor on a new connection.
+  ///
+  /// The connection goes to the cluster, or to a temporary clone if the request names a snapshot or an earlier time.
   struct ConsoleQuery: Sendable {
     /// The result of one statement.
     private struct Outcome: Encodable, Sendable {

@@ -17,6 +17,7 @@
       }
     }
 
+    /// The random code from a login link.
     var code: String?
     /// The `id` of a `MonitoredCluster`.
     var cluster: String?
@@ -47,7 +48,8 @@
     /// The new value of the setting `name`.
     var value: String?
 
-    /// Returns the time range and the period of a chart, or throws if it would have more than 1500 points.
+    /// Returns the time range and the period of a chart, or throws if they are invalid or would give more than 1500
+    /// points.
     func range() throws(ControlError) -> (times: Range<Int>, period: Int) {
       guard let start, let end, let period, start < end, period > 0, (end - start) / period <= 1500 else {
         throw ControlError("The time range must have a start, a later end, and at most 1500 periods.")

@@ -20,18 +20,20 @@
       })
 
     private let backend: any ConsoleBackend
-    /// The directory with the login links.
+    /// The directory of the cluster or service, which stores the one-time links with which users log in (`LoginLink`).
     private let directory: String
     /// Whether the server uses TLS, which prevents DNS rebinding, so that the `Host` header need not be checked.
     private let isSecure: Bool
     private let sessions = Guarded(ConsoleSessions())
 
-    /// Creates the console of a service; `dispatcher` carries out its actions.
+    /// Creates the console of an API service; `dispatcher` performs the actions that the console's users request.
     package init(_ service: LifecycleService, dispatcher: AWSDispatcher, isSecure: Bool) {
       (backend, directory) = (ServiceBackend(service: service, dispatcher: dispatcher), service.directory)
       self.isSecure = isSecure
     }
-    /// Creates the console of the cluster in a directory, which must be served on the loopback interface.
+    /// Creates the console of the cluster in a directory.
+    ///
+    /// This console has no TLS, so it must be served on the loopback interface.
     package init(clusterIn directory: String) {
       (backend, self.directory, isSecure) = (DirectoryBackend(directory), directory, false)
     }

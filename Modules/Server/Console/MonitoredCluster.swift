@@ -20,8 +20,9 @@
     /// The catalog's record and the state of the cluster, which are nil unless the API service manages it.
     var record: ClusterRecord?
     var state: ClusterState?
-    /// The `host:port` of each endpoint of a managed cluster, by `cluster`, `reader` or a custom endpoint's resource
-    /// ID.
+    /// The `host:port` of each endpoint of a managed cluster.
+    ///
+    /// The keys are `cluster` for the writer endpoint, `reader`, and the resource IDs of the custom endpoints.
     var addresses: [String: String]?
     /// The path of the CA certificate with which clients verify the servers of a managed cluster.
     var authority: String?
@@ -73,7 +74,9 @@
       case .failed(let finding): (nil, [finding])
       }
     }
-    /// Returns the latest metric samples, or none if the cluster does not respond or its release cannot report them.
+    /// Returns the latest metric samples.
+    ///
+    /// The result is empty if the cluster does not respond, or runs a release of Borealis that cannot report samples.
     func currentMetrics() async -> [MetricSample] {
       let text = await withTimeout(milliseconds: 2000) {
         await onThread { (try? ControlClient(directory: directory).perform(MetricSampler.operation))?["samples"] ?? "" }

@@ -5,7 +5,9 @@
   import BorealisLifecycle
   import BorealisSystem
 
-  /// The console of a service, whose actions are operations of the RDS API.
+  /// Supplies the web console of the API service with data, and translates its actions into operations of the RDS API.
+  ///
+  /// The actions that inject faults have no such operation, and go to the cluster directly.
   struct ServiceBackend: ConsoleBackend {
     private typealias Members = [(String, AWSValue)]
     private static let (defaultRegion, defaultClass) = ("eu-west-1", "db.t4g.medium")

@@ -7,7 +7,8 @@
 
   /// The web console of one cluster, on the loopback interface.
   ///
-  /// Its actions run the `borealis` program, which must be beside this program or in the search path.
+  /// The console performs a user's actions by running the `borealis` program, which must be in the directory of the
+  /// current executable or in `PATH`.
   public struct WebConsole: Sendable {
     private let directory: String
     private let server: HTTPServer
@@ -23,7 +24,7 @@
         throw ControlError("cannot listen on port \(port): \(error); choose another port")
       }
     }
-    /// Returns a URL that logs in one browser tab, once and within ten minutes.
+    /// Returns a URL that logs in one browser tab; it works only once, and expires after ten minutes.
     public func loginURL() async throws -> String { try await newLink().url }
     package func newLink() async throws -> LoginLink {
       try await onThread(throwing: { try LoginLink(to: "http://127.0.0.1:\(server.port)", in: directory) })

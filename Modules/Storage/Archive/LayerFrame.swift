@@ -1,16 +1,18 @@
 import BorealisCore
 import BorealisWire
 
-/// An independently compressed range of a layer's changes, which never splits the changes of one page.
+/// An independently compressed range of a layer's changes, which are its log records sorted by page.
+///
+/// All changes of one page are in the same frame.
 package struct LayerFrame: Sendable {
-  /// The uncompressed size in bytes after which a frame ends.
+  /// The uncompressed size in bytes after which a frame ends as soon as the current page's changes are complete.
   static let targetSize = 64 << 10
-  /// The maximum uncompressed size of a layer's changes; a frame table that exceeds it counts as corrupt.
+  /// The maximum uncompressed size of a layer's changes in bytes; a layer that declares more counts as corrupt.
   private static let contentsMax = 1 << 28
 
   /// The byte range in the uncompressed changes, which is what the offsets in the layer's index refer to.
   package let contents: Range<Int>
-  /// The byte range in the object; a frame that compression did not shorten is stored uncompressed.
+  /// The byte range in the backup object; a frame that compression did not shorten is stored uncompressed.
   package let stored: Range<Int>
 
   /// Returns the frame's uncompressed changes, given the bytes that the object has in the range `stored`.
@@ -23,7 +25,10 @@ package struct LayerFrame: Sendable {
     return changes
   }
 
-  /// Removes the frame table from the end of an index, and returns its frames, which must fill `storedSize` bytes.
+  /// Removes the frame table from the end of a layer's index, and returns the frames that it lists.
+  ///
+  /// The table has the ends of `contents` and `stored` for each frame, and then the number of frames, all as 32-bit
+  /// integers. The stored sizes of the frames must add up to `storedSize` bytes.
   static func takeTable(from index: inout [UInt8], storedSize: Int) throws(DecodeError) -> [LayerFrame] {
     let count = Int(try Array(index.suffix(4)).reading("layer.frames") { r throws(DecodeError) in try r.u32() })
     let invalid = DecodeError(.invalidField, "layer.frames")

@@ -26,6 +26,8 @@ package struct LayerLookup: Sendable {
     return at < groups.count && groups[at].first == Self.group(of: page) ? groups[at].layers : []
   }
   /// Returns a superset of the numbers of the layers that contain the first stored page at or after `page`.
+  ///
+  /// Two ranges are included, because all stored pages of the first range may precede `page`.
   package func layers(from page: PageID) -> [Int32] { groups[place(of: page)...].prefix(2).flatMap(\.layers) }
 
   private func place(of page: PageID) -> Int {

@@ -48,6 +48,7 @@ enum InodeRecord {
         let times = (try r.u64(), try r.u64(), try r.u64(), try r.u64())
         let staleEnd = try r.u64()
         let shadow = isUnsettled ? try decodeShadow(&r) : nil
+        // Object 1 holds the metadata tree, so no inode may refer to it.
         guard isUnsettled == (staleEnd != 0 || shadow != nil), !isUnsettled || (type == .file && object != 0),
           staleEnd <= VolumeFileSystem.fileSizeMax, mode <= 0o7777, size <= VolumeFileSystem.fileSizeMax, object != 1,
           (type == .directory) == (parent != 0), type != .directory || (size == 0 && object == 0)

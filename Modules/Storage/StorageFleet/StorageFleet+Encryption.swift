@@ -10,7 +10,9 @@ extension StorageFleet {
   /// The value is task-local so that it also reaches a fleet that an application's own `StorageLocation` creates.
   @TaskLocal static var openingWith: (any DataEncryption)?
 
-  /// Runs `open`, and encrypts the nodes of the fleet that it creates if `keys` has a key for writing; blocks.
+  /// Runs `open`, and encrypts the nodes of the fleet that it creates; blocks.
+  ///
+  /// Nothing is encrypted if `keys` is nil, or has no `keyName` because it serves only to read backups.
   package static func encrypted(
     with keys: (any DataEncryption)?, _ open: () throws(StorageBackendError) -> StorageFleet
   ) throws(StorageBackendError) -> StorageFleet {
@@ -33,6 +35,7 @@ extension StorageFleet {
     { placement throws(StorageBackendError) in
       let backend = try open(placement)
       do throws(StorageBackendError) {
+        // A journal that can be read without decryption shows that the node is not encrypted.
         if keys != nil, try NodeDisk.hasJournal(on: backend) {
           throw StorageBackendError(
             locked: "storage node \(placement.node) is not encrypted, and a key cannot be added to an existing volume",

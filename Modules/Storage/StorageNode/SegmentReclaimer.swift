@@ -5,6 +5,9 @@ import BorealisWire
 /// Frees the pages of segments that were removed from a node, a few in each job.
 struct SegmentReclaimer: Sendable {
   /// The groups of removed segments whose pages have yet to be freed.
+  ///
+  /// A group's versions ahead of read points are stored under a second group ID, `group.ahead`, which gets its own
+  /// entry. `ofAhead` converts either ID to that of the real group.
   private var dropping: [ProtectionGroupID] = []
   /// The last page of `dropping.first` whose removal has been staged.
   private var droppedThrough: PageID?
@@ -21,13 +24,15 @@ struct SegmentReclaimer: Sendable {
     if store.pages.pageCount(of: group.ahead) > 0 { dropping.append(group.ahead) }
   }
 
-  /// Keeps the remaining pages of a group whose segment has been created again.
+  /// Stops freeing the pages of a group whose segment has been created again, because the new segment can use them.
   mutating func cancel(_ group: ProtectionGroupID) {
     dropping.removeAll { $0 == group }
     droppedThrough = nil
   }
 
-  /// Stages the removal of the pages of dropped segments; their records are freed when their chunks are retired.
+  /// Stages the removal of the next pages of the first group in `dropping`.
+  ///
+  /// The group's log records are not removed here. They are freed when the chunks that hold them are retired.
   mutating func stageDropping(_ state: ProtocolState, _ store: inout NodeStore) {
     guard let group = dropping.first, state.index(of: group) == nil, !store.pages.hasStaged else { return }
     var listed: [PageID] = []

@@ -44,6 +44,9 @@ extension StorageNode {
   }
 
   /// Sends the SCL to the writer, immediately or as soon as the journal is durable.
+  ///
+  /// The wait ensures that an acknowledgement never depends on a fact, such as the promised epoch, that a crash could
+  /// erase.
   mutating func ack(_ i: Int, into out: inout [Outgoing]) {
     guard isJournalDurable else {
       state.segments[i].owesAck = true
@@ -55,8 +58,8 @@ extension StorageNode {
 
   private mutating func sendAck(_ i: Int, _ scl: LSN, into out: inout [Outgoing]) {
     state.segments[i].owesAck = false
-    // Only the writer of the promised epoch gets acknowledgements. An acknowledgement to an older writer could complete
-    // a write quorum that the recovery has not seen.
+    // Only the writer of the promised epoch gets acknowledgements. An acknowledgement to an older writer could let that
+    // writer confirm a commit that the new writer's recovery has not seen, and which is therefore lost.
     guard let writer = state.segments[i].writer,
       state.segments[i].writerEpoch == state.volumeEpoch || configuration.plantedBug == .acceptStaleEpoch
     else { return }

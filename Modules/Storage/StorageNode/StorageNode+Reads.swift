@@ -24,8 +24,9 @@ extension StorageNode {
       reject(header, request: request, .noSuchSegment, into: &out)
       return
     }
-    // The peer's read point is normally the LSN of a record of this group, so it is also the required SCL. A pinned
-    // read point need not be the LSN of a record, so the SCL may never reach it, and none is required.
+    // The peer's read point is normally the LSN of a record of this group, so this segment's SCL must have reached it.
+    // A pinned read point may lie above the group's last record, where the SCL would never reach it, so no minimum SCL
+    // is required for a pinned read point.
     let required = state.retention.pins.contains(readPoint) ? LSN.zero : readPoint
     // The peer may need the page at an LSN below PGMRPL, which advances with the whole volume and can pass the group's
     // last record. The request is therefore checked against the GC point instead of PGMRPL.

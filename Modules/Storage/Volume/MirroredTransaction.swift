@@ -8,8 +8,10 @@ package struct MirroredTransaction: Sendable {
     package let page: PageID
     /// The kind of change, or nil if the record frees the page's extent after earlier records have discarded its pages.
     package let kind: RecordKind?
-    /// The range of the payload in `contents`; the record's creator must validate the payload, because the writer does
-    /// not.
+    /// The range of the payload in `contents`.
+    ///
+    /// The code that creates the record must ensure that the payload is well formed, because the volume's writer does
+    /// not check it.
     package let payload: Range<Int>
 
     package init(lsn: LSN, page: PageID, kind: RecordKind?, payload: Range<Int>) {

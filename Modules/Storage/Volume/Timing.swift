@@ -20,8 +20,8 @@ package struct Timing: Hashable, Sendable {
 extension VolumeWriter {
   /// The total time from sending batches to their acknowledgement, for each member of each group.
   ///
-  /// A node appears once per group. Its entry disappears when it leaves the group, so sums over the entries can
-  /// decrease.
+  /// The times are samples, because only one batch at a time is timed for each member. A node appears once per group.
+  /// Its entry disappears when it leaves the group, so sums over the entries can decrease.
   package var acknowledgementTimes: [(node: NodeID, timing: Timing)] {
     groups.flatMap { group in zip(group.configuration.members, group.members).map { ($0.node, $1.timing) } }
   }

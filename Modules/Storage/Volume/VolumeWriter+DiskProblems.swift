@@ -10,11 +10,13 @@ struct DiskProblem: Sendable {
   var hasProgressed = false
 }
 
-// A disk problem produces one event when it starts and one when it ends, regardless of the number of rejections.
+// A disk problem produces one event when it starts and one when it ends, regardless of the number of rejections. If a
+// node's reason for rejecting changes, a new problem replaces the old one, whose end is not reported.
 extension VolumeWriter {
   /// The time without a rejection, in nanoseconds, before a problem counts as resolved.
   ///
-  /// Progress alone is not enough, because a nearly full disk accepts writes intermittently.
+  /// The node must also have made records durable since its last rejection. That alone would not be enough, because a
+  /// nearly full disk accepts writes intermittently.
   private static let resolvedAfter: UInt64 = 5_000_000_000
 
   mutating func noteDiskProblem(_ reason: RejectReason, of node: NodeID, now: Instant, into e: inout VolumeEffects) {

@@ -41,6 +41,9 @@ extension VolumeWriter {
       if group.pgcl > group.lastIssued { problems.append("\(name): PGCL \(group.pgcl) above the last LSN issued") }
       var set = MemberSet()
       for i in group.scls.indices where group.scls[i] >= group.pgcl { set.insert(MemberSet(member: i)) }
+      // The PGCL never falls, but a membership change alters the members and the rule that define a write quorum. The
+      // check therefore skips a group that is in a transition. It also skips a PGCL at or below `tail.current`, the
+      // group's last record at or below the VDL, because earlier members may have made those records durable.
       if group.pgcl > .zero, group.tail.current < group.pgcl, !group.quorum.isWriteQuorum(set),
         group.configuration.pending == nil
       {
@@ -68,6 +71,7 @@ extension VolumeWriter {
       let record = outstanding[i]
       bytes += record.size
       if record.lsn <= previous { problems.append("queue: LSN \(record.lsn) after \(previous)") }
+      // LSNs are consecutive, unless this writer leaves LSN gaps or mirrors the LSNs of a primary Region.
       if i > 0, record.lsn.value != previous.value + 1, configuration.gap == 0, !isMirroring {
         problems.append("queue: LSN \(record.lsn) after \(previous)")
       }

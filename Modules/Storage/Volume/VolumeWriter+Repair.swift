@@ -1,9 +1,12 @@
 import BorealisCore
 import BorealisWire
 
-// The writer sends the health requests of `VolumeRepair`, and starts the membership changes that it plans.
+// `VolumeRepair` prepares health requests for the storage nodes, and plans membership changes. The writer sends those
+// requests and starts those changes.
 extension VolumeWriter {
-  /// Runs the health check, repair and rebalancing if a check is due.
+  /// Sends the health requests if they are due, and starts the repairs that are needed.
+  ///
+  /// If a review of the groups yields no repair, segments may be moved to drain machines or to balance their disks.
   mutating func tickRepair(now: Instant, into e: inout VolumeEffects) {
     guard repair?.isCheckDue(now: now) == true else { return }
     for (message, group, node) in repair?.requests(about: groups, memberNodes) ?? [] {
@@ -31,7 +34,9 @@ extension VolumeWriter {
     }
   }
 
-  /// Sends a node the current configuration of each group that removed it, so that it drops those segments.
+  /// Sends a node the current configuration of each group in its inventory of which it is no longer a member.
+  ///
+  /// The node then drops its segments of those groups.
   mutating func receiveInventory(_ held: [GroupConfiguration], from node: NodeID, into e: inout VolumeEffects) {
     for old in held {
       let number = Int(old.group.value)

@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// The callers that wait for the VDL, sorted by LSN so that each can be woken in constant time.
+/// The callers that wait for the VDL to reach an LSN, sorted by that LSN so that each can be woken in constant time.
 struct WaiterQueue: Sendable {
   struct Waiter: Sendable {
     var lsn: LSN
@@ -10,7 +10,7 @@ struct WaiterQueue: Sendable {
 
   var count: Int { queue.count }
   var isEmpty: Bool { queue.isEmpty }
-  /// Inserts a waiter by searching from the end, because it almost always has the highest LSN.
+  /// Inserts a waiter by searching from the end, because a new waiter almost always has the highest LSN.
   mutating func insert(_ lsn: LSN, id: WaiterID) {
     queue.append(Waiter(lsn: lsn, id: id))
     var at = queue.count - 1

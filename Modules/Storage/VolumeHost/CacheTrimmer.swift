@@ -9,7 +9,8 @@ final class CacheTrimmer: Sendable {
 
   /// Calls `step` in the background until it returns `.done`.
   ///
-  /// If a thread is already running, it continues with the closure of the earlier call, and `step` is not used.
+  /// If a thread is already running, it continues with the closure of the earlier call, and `step` is not used. All
+  /// calls on one trimmer must therefore pass closures that do the same work.
   func run(_ step: @escaping @Sendable () -> CacheTrim) {
     let isFirst = requests.withLock { requests in
       requests += 1
@@ -20,10 +21,12 @@ final class CacheTrimmer: Sendable {
       var seen = 1
       while true {
         switch step() {
-        // The lock is unfair, so without a pause this thread would reacquire it before a waiting commit wakes up.
+        // The cache's lock is unfair, so without a pause this thread would reacquire it before a waiting commit wakes
+        // up.
         case .continues, .released: usleep(100)
         case .blocked: usleep(5000)
         case .done:
+          // If `run` was called in the meantime, the cache may need to shrink further, so the loop continues.
           let isOver = requests.withLock { requests in
             if requests == seen { requests = 0 }
             seen = requests

@@ -6,7 +6,8 @@ import BorealisVolume
 /// Passes one page write of a secondary Region to the replication thread, which commits it in the next LSN gap.
 ///
 /// While the volume stores the primary Region's records with their original LSNs, the LSNs of such a gap are the only
-/// ones that the Region's own writes can use.
+/// ones that the secondary's own writes can use. Only the secondary's archiver writes through this class, and always to
+/// the page that identifies the volume's backup history, so a newer write can replace a pending one.
 final class PendingGapWrite: Sendable {
   /// The time for which a local write waits for an LSN gap, in milliseconds.
   private static let gapTimeout: UInt64 = 2000

@@ -30,7 +30,9 @@ final class PendingReads: Sendable {
     return try result.get()
   }
 
-  /// Blocks until all of the `count` reads that `begin` starts have completed; those that have failed are nil.
+  /// Blocks until all of the `count` reads that `begin` starts have completed, and returns their pages.
+  ///
+  /// A failed read yields nil. No read is registered after `close`, so there can be fewer than `count` IDs and results.
   func wait(count: Int, _ begin: ([ReadID]) -> Void) -> [PageImage?] {
     let callers = (0..<count).compactMap { _ in
       let blocked = Blocked()

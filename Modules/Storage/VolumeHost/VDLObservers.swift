@@ -1,7 +1,9 @@
 import BorealisCore
 import Synchronization
 
-/// The functions to call once when the VDL has passed an LSN, at most one for each named owner.
+/// Holds callbacks, each of which is called one time, when the VDL has passed its LSN.
+///
+/// A new callback replaces a waiting one that was added with the same `owner` name.
 final class VDLObservers: Sendable {
   private let observers: Mutex<[String: (lsn: LSN, body: @Sendable () -> Void)]> = Mutex([:])
 

@@ -5,7 +5,8 @@ import BorealisTransport
 /// A transport retains its receivers. Without this wrapper, it would keep a volume open after the caller has released
 /// its last reference to that volume.
 ///
-/// Only `receive` is forwarded, so the receiver must not rely on `MessageReceiver.endOfBurst`.
+/// Only `receive` is forwarded. The wrapped receiver gets no call of `MessageReceiver.endOfBurst`, with which a
+/// transport signals that it has delivered all messages that were sent together.
 final class WeakReceiver: MessageReceiver {
   private let receiver: @Sendable () -> (any MessageReceiver)?
 

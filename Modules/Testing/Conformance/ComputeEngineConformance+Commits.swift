@@ -18,7 +18,7 @@ extension ComputeEngineConformance {
       _ = try await reader.instance.connect().ids()
     },
     Check(name: "1 a writer that cannot start has closed its storage") { trial in
-      // The volume is fenced before the engine can initialize it.
+      // Opening the volume a second time fences `taken`, so the engine cannot create its database there.
       let taken = try await trial.openVolume()
       _ = try await trial.openVolume()
       let error = try await trial.failure(of: "a start on a volume that was taken") {

@@ -94,7 +94,9 @@ final class EngineTrial: Sendable {
 
   // MARK: Waiting
 
-  /// Waits until `condition` holds, retrying after engine errors.
+  /// Waits until `condition` holds, and fails the check if the timeout expires first.
+  ///
+  /// If `condition` throws a `Finding`, the check fails immediately. After any other error, `condition` is tried again.
   func eventually(_ what: String, _ condition: () async throws -> Bool) async throws {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeout)
     var last = ""

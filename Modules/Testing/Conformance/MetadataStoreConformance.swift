@@ -11,12 +11,14 @@ import Synchronization
 ///
 /// The checks block, and cannot simulate a power loss.
 public enum MetadataStoreConformance {
-  /// Opens the same initially empty store on each call, as another process would.
+  /// Opens the store under test, which is empty when a check begins.
+  ///
+  /// Every call within one check must open the same stored data again, as another process would.
   public typealias Open = @Sendable () throws -> any MetadataStore
 
   /// One named check.
   public struct Check: Sendable, CustomStringConvertible {
-    /// The name, beginning with the number in the contract where it has one.
+    /// The name, which begins with a requirement's number if the check tests a numbered requirement of the contract.
     public let name: String
     let body: @Sendable (@escaping Open) throws -> Void
 

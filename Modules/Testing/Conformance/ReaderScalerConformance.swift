@@ -81,7 +81,7 @@ private func outOfRangeLoads(_ scaler: any ReaderScaler) throws {
     let answer = scaler.readers(for: cluster, now: now)
     try demand(bounds.contains(answer), "returned \(answer), outside \(bounds), for \(cluster)")
   }
-  // This cluster has more readers than the limit allows.
+  // This cluster has far more than the 15 readers that a real cluster can have.
   let crowd = (0..<1000).map { InstanceLoad(instance: "i\($0)", role: .reader, capacity: InstanceCapacity(acu: 1)) }
   let answer = scaler.readers(for: ClusterLoad(instances: crowd), now: Instant(nanoseconds: .max))
   try demand(bounds.contains(answer), "returned \(answer), outside \(bounds), for a thousand readers")

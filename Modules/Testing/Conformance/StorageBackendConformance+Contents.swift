@@ -40,7 +40,9 @@ private func readsReturnLastWrite(_ trial: StorageTrial) throws {
   try trial.expect(backend, .pages, at: 0, is: model, "after all writes")
 }
 
-/// Checks that the nonblocking `readIfReady` returns the same bytes as `read`; a backend may always decline it.
+/// Checks that the nonblocking `readIfReady` returns the same bytes as `read`.
+///
+/// A backend may always answer that the bytes are not ready, so such reads are skipped.
 private func readyReads(_ trial: StorageTrial) throws {
   let backend = try trial.place.open()
   var generator = DeterministicGenerator(seed: 19)

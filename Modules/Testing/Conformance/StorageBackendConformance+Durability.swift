@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 
 extension StorageBackendConformance {
-  /// Checks items 2 to 4 of the contract: the contents after a power loss or a failed sync.
+  /// Checks items 2 to 4 of the `StorageBackend` contract: the contents after a power loss or a failed sync.
   static let durability: [Check] = [
     Check(name: "2 synced writes survive loss of power", needs: [.losePower], body: syncedWritesSurvive),
     Check(name: "2 synced sizes, releases and truncations survive", needs: [.losePower], body: syncedShapesSurvive),
@@ -180,7 +180,8 @@ private func rewrittenAfterFailedSync(_ trial: StorageTrial) throws {
     } catch {}
     try trial.place.setSyncsFail(false, of: .log)
     try trial.expect(!succeeded, "a sync that failed returned")
-    // Either the repeated write succeeds and is durable, or the backend reports that it must be reopened.
+    // Either the repeated write succeeds and is durable, or the backend throws `.inputOutput`, with which the contract
+    // allows it to reject changes until it is reopened.
     var isDurable = false
     do throws(StorageBackendError) {
       try backend.put(.log, at: 0, new)

@@ -3,7 +3,7 @@ import BorealisStorageBackend
 import Synchronization
 
 extension StorageBackendConformance {
-  /// Checks item 10 of the contract: asynchronous jobs of the log lane.
+  /// Checks item 10 of the contract of `StorageBackend`: asynchronous jobs of the log lane.
   ///
   /// A backend may decline to queue any job, which the caller then performs synchronously. A backend that declines all
   /// jobs passes these checks.
@@ -18,6 +18,7 @@ private final class TrialLane: LogLane {
   struct Ended: Sendable {
     var id: UInt64
     var error: StorageBackendError?
+    /// Whether the backend accepted the job but then handed it back, so that the caller must perform it.
     var isReturned: Bool
   }
   private let all = Mutex<[Ended]>([])

@@ -1,7 +1,7 @@
 import BorealisSystem
 import Foundation
 
-/// This same executable, run as a child that will be killed.
+/// A child process that runs this same executable, and that the parent can read from, wait for or kill.
 final class ChildOfTool {
   private let process: ChildProcess
   private let output = Pipe()

@@ -9,7 +9,9 @@ struct ArchiveChecker {
     var time: UInt64
   }
 
-  /// Checks that a new log file has exactly the durable records of its LSN range that are not void (I23).
+  /// Checks that a new log file ends at or below the VDL, and has exactly the non-void records of its LSN range (I23).
+  ///
+  /// Records of the catalog are not checked.
   func cut(_ name: LogLayer, _ layer: WholeLayer, durable: LSN, ledger: RecordLedger, _ verdicts: inout ViolationLog) {
     let (after, through) = (name.after.lsn, name.through.lsn)
     verdicts.require(through <= durable, .i23, "a log file ends at \(through), but VDL is \(durable)")
@@ -40,12 +42,13 @@ struct ArchiveChecker {
 
   /// Checks that a restore target resolved to the correct commit (I13).
   ///
-  /// The target is `time`, which is at or just after `offer`, or the LSN of `offer` if `time` is nil.
+  /// If `time` is nil, the target is the LSN of `offer`. Otherwise the target is `time`, which is at or just after the
+  /// time of `offer`. `found` is the result of the search for that target.
   func resolved(
     _ time: UInt64?, near offer: Offer, to found: [ArchivedCommit], among offers: [Offer],
     _ verdicts: inout ViolationLog
   ) {
-    // The search may find nothing for a time after the last commit before a backup gap or the end of the backup.
+    // A time after `offer` can lie in a backup gap or beyond the end of the backup, so an empty result is accepted.
     if let time, time > offer.time, found.isEmpty { return }
     let right = time.map { time in offers.filter { $0.time <= time }.map(\.position.lsn).max() } ?? offer.position.lsn
     verdicts.require(

@@ -16,9 +16,9 @@ struct DurabilityChecker {
 
   /// Checks a VDL that a writer announces.
   ///
-  /// `configurations` are those that the writer uses. A write quorum of each group's current quorum rule must already
-  /// hold the group's records up to `vdl`, because a recovery forms its read quorum under that rule. `QuorumChecker`
-  /// requires the same of the pending rule when it takes effect.
+  /// `configurations` are the group configurations that the writer uses. A write quorum of each group's current quorum
+  /// rule must already hold the group's records up to `vdl`, because a recovery forms its read quorum under that rule.
+  /// `QuorumChecker` requires the same of the pending rule when it takes effect.
   mutating func advanced(
     epoch: VolumeEpoch, to vdl: LSN, configurations: [GroupConfiguration], ledger: RecordLedger, fleet: FleetHistory,
     _ verdicts: inout ViolationLog

@@ -4,7 +4,7 @@ import BorealisWire
 
 /// I6: once a read quorum has promised a volume epoch, no append of an older epoch reaches a write quorum.
 struct FencingChecker {
-  /// Checks an append that a node has queued for its log or acknowledged, after it promised the epoch `promised`.
+  /// Checks that an append that a node has accepted is not of an older epoch than the node had promised.
   func took(_ epoch: VolumeEpoch, promised: VolumeEpoch, by node: NodeID, _ verdicts: inout ViolationLog) {
     verdicts.require(
       epoch >= promised, .i6, "\(node) promised epoch \(promised) but accepted an append of epoch \(epoch)")

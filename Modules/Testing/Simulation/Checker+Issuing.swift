@@ -3,8 +3,8 @@ import BorealisWire
 
 /// I5: no LSN above VDL + LAL is issued.
 ///
-/// A writer's first LSN follows the truncation range of its recovery, and so is above the VDL. Until the VDL has
-/// passed that range, the limit is therefore the end of the range plus LAL.
+/// There is one exception. A writer's first LSN follows the truncation range of its recovery, and so can already be
+/// above VDL + LAL. Until the VDL has passed that range, the limit is therefore the end of the range plus LAL.
 struct AllocationLimitChecker {
   let allocationLimit: UInt64
 

@@ -10,6 +10,7 @@ struct MonotonyChecker {
   }
   private var writers: [Writer] = []
 
+  /// Checks a writer's VDL and VCL against their previous values; `base` is the VDL at the end of its recovery.
   mutating func writer(
     epoch: VolumeEpoch, vdl: LSN, vcl: LSN, base: LSN, ledger: RecordLedger, _ verdicts: inout ViolationLog
   ) {
@@ -42,8 +43,9 @@ struct MonotonyChecker {
       // A segment counts as new if the node had none, or if its SCL has fallen after the node was removed from the
       // group. The history of the previous segment then no longer applies.
       if !segment.exists || (hasSameList && status.scl < segment.scl && wasReleased()) {
-        // On a node with bit rot, the SCL may have fallen although the segment is still the same. Its earlier
-        // acknowledgements (`highest`) are therefore kept, and still count toward quorums.
+        // If the simulator has flipped bits in the files of the node (`hasRot`), the SCL may have fallen although the
+        // segment is still the same. Its earlier acknowledgements (`highest`) are therefore kept, and still count
+        // toward quorums.
         let (ever, acknowledged) = (segment.highestEver, segment.exists && hasRot ? segment.highest : .zero)
         segment = SegmentHistory()
         (segment.highestEver, segment.highest) = (ever, acknowledged)
@@ -78,7 +80,7 @@ struct MonotonyChecker {
     verdicts.require(
       segment.reportedSCL == .zero || wasReleased(), .i2,
       "\(node) has dropped its segment of \(group), of which it is a member")
-    // Earlier acknowledgements continue to count until the node creates a new segment.
+    // Earlier acknowledgements continue to count toward quorums until the node creates a new segment.
     fleet.update(node, group) { $0.exists = false }
   }
 
@@ -105,7 +107,7 @@ struct MonotonyChecker {
     }
   }
 
-  /// Checks that a restarted node still has all state that it reported as durable.
+  /// Checks that a restarted node still has all state that it reported as durable, unless its files were corrupted.
   func restarted(
     _ node: NodeID, _ group: ProtectionGroupID, _ status: SegmentStatus, fleet: FleetHistory,
     _ verdicts: inout ViolationLog

@@ -8,8 +8,9 @@ import BorealisCore
 struct PrefixChecker {
   /// Checks a snapshot, and returns its last transaction, or nil if it is inconsistent.
   ///
-  /// The snapshot must contain the transaction `floor`, which was acknowledged or seen by the same reader before the
-  /// snapshot began. `shown` is the transaction that this method returned for an earlier read of the same snapshot.
+  /// The snapshot must contain the transaction `floor`, because `instance` had already acknowledged or seen that
+  /// transaction when the snapshot began. If the same snapshot was read before, `shown` is the result of that earlier
+  /// check, and the result must not change.
   func completed(
     _ pages: [[UInt8]], at point: LSN, by instance: PeerID, floor: Int, shown: Int?, durable: LSN, model: DatabaseModel,
     oracle: Oracle, _ verdicts: inout ViolationLog
@@ -35,7 +36,7 @@ struct PrefixChecker {
     return number
   }
 
-  /// Checks that a page read at the start of a transaction shows the state after the transaction `head`.
+  /// Checks that a page that the writer has read shows the state after `head`, the writer's latest transaction.
   func readsHead(
     _ page: Int, _ bytes: [UInt8], by instance: PeerID, head: Int, model: DatabaseModel, _ verdicts: inout ViolationLog
   ) {
@@ -45,8 +46,9 @@ struct PrefixChecker {
 
   /// Checks that a recovery kept every transaction that was acknowledged or read.
   ///
-  /// Only transactions of epochs below `epoch` count. A writer can finish its recovery after a successor has fenced it,
-  /// and need not see the successor's transactions.
+  /// `epoch` is the recovery's volume epoch, and `head` is the last transaction that it kept. Only transactions of
+  /// lower epochs count, because a writer can finish its recovery after a successor has fenced it, and need not see the
+  /// successor's transactions.
   func opened(
     by instance: PeerID, epoch: VolumeEpoch, head: Int, model: DatabaseModel, oracle: Oracle,
     _ verdicts: inout ViolationLog

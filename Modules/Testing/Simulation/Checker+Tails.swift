@@ -5,12 +5,12 @@ import BorealisWire
 /// I1: a tail segment discards only records that two full members have held durably.
 ///
 /// Only groups in their first membership epoch are checked. After a membership change, a former member may have been
-/// one of the two.
+/// one of the two, and this checker counts only current members.
 struct TailChecker {
   private let tails: [(group: GroupConfiguration, gcPoint: LSN)]
   private let copies: UInt64
 
-  /// Records the GC points of a node's tail segments before a background job completes.
+  /// Records the GC points of a node's tail segments just before a background job completes, which may raise them.
   init(_ node: borrowing StorageNode) {
     var tails: [(group: GroupConfiguration, gcPoint: LSN)] = []
     for group in node.configurations where group.epoch.value == 1 {

@@ -19,11 +19,12 @@ struct DatabaseTask {
   let point: LSN?
   /// The last transaction that was acknowledged or seen on this instance before the snapshot began.
   ///
-  /// The snapshot must contain that transaction.
+  /// The snapshot must contain that transaction. The value is 0 if this task is not a snapshot.
   let floor: Int
   /// The pages to read, in ascending order; `images` has their contents at the same indexes.
   let pages: [Int]
   var images: [[UInt8]?]
+  /// The number of pages that have not been read yet.
   var left: Int
   /// Whether a page read failed, so that the result cannot be checked.
   var isBroken = false

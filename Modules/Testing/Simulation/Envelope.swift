@@ -2,8 +2,8 @@ import BorealisCore
 
 /// The header fields that the simulator inspects without decoding the whole message.
 ///
-/// The offsets follow `Modules/Storage/Formats.md`. Nothing is validated, so the message must be as its sender
-/// encoded it, without corruption by the network.
+/// The offsets follow `Modules/Storage/Formats.md`. Nothing is validated, so the fields can be wrong if the simulated
+/// network has corrupted the message.
 struct Envelope {
   var kind: UInt8
   var checksum: UInt32

@@ -6,6 +6,7 @@ import Synchronization
 /// The in-memory volume of a `LargeCommitSimulation`, with injectable read points and out-of-space errors.
 final class SimulatedPageSpace: SharedPageSpace {
   struct Circumstances {
+    /// The LSN that the volume reports as its oldest read point; `LSN.max` means that no reader needs older pages.
     var oldestReadPoint = LSN.max
     /// The number of mini-transactions that succeed before one fails, or nil if none fails.
     var commitsLeft: Int?

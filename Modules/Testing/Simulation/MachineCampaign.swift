@@ -7,7 +7,7 @@ package struct MachineCampaign {
   /// The number of runs, including failed ones.
   package private(set) var runs: UInt64 = 0
   package private(set) var failed = 0
-  /// Hash over the digests of all runs, in order.
+  /// Hash over the trace digests of all runs, in order.
   package private(set) var digest: UInt64 = 0
   /// The number of runs in which writers used both version 1 and version 2 of the message format.
   package private(set) var mixedRuns = 0
@@ -41,6 +41,8 @@ package struct MachineCampaign {
   }
 
   /// Returns the seed's options, changed to use three zones, to commit rarely, and to inject only network faults.
+  ///
+  /// `MachineWorld` injects the faults of machines and of the cluster store separately.
   private static func options(seed: UInt64) -> SimulationOptions {
     var options = SimulationOptions(seed: seed)
     if options.policy.zones != 3 { options.policy = AuroraPolicy() }

@@ -1,7 +1,8 @@
 import BorealisCore
 import BorealisLeadership
 
-// Injects faults of machines, processes, network links and the cluster store. Each ends after `time` milliseconds.
+// Injects faults of machines, processes, network links and the cluster store. A fault lasts for `time` milliseconds,
+// except that reverting the store to an earlier state is never undone.
 extension MachineWorld {
   /// Counts a fault as active for `time` milliseconds, and then calls `undo` to end it.
   func fault(_ text: String, for time: UInt64, undo: @escaping () -> Void = {}) {
@@ -106,7 +107,9 @@ extension MachineWorld {
     simulation.metadata.forget(epoch.value - min(epoch.value, state.epoch.value))
   }
 
-  /// Injects a random fault, at least half of the time on the machine that has the writer assignment.
+  /// Injects a random fault, or starts a planned failover.
+  ///
+  /// If a machine has the writer assignment, it is the target of at least half of the faults that affect one machine.
   func injectFault() {
     let any = machines[chance.index(machines.count)]
     let machine = chance.chance(1, in: 2) ? machines.first { $0.name == stored?.host } ?? any : any

@@ -67,7 +67,7 @@ extension MachineWorld {
     case .demote(let isGraceful):
       host.drainedAt = isGraceful ? now.advanced(byMilliseconds: chance.within(10...600)) : nil
       reconcileWriter(of: host)
-    // A recovery cannot be cancelled, so it runs to completion first.
+    // `.cancel` is ignored, because a recovery that has begun cannot be cancelled.
     case .open, .cancel, nil: break
     }
     state.duty = host.role.duty
@@ -147,6 +147,7 @@ extension MachineWorld {
       guard let read else { return simulation.end(writer) }
       askStore(from: host, {}) { [self] answer in
         guard answer == nil else { return simulation.metadataAnswers(writer.peer, read: read) }
+        // The compare-and-swap may have taken effect although the request has failed.
         if chance.chance(1, in: 2) { _ = simulation.metadata.advance(from: read, atLeast: writer.lowestEpoch) }
         simulation.end(writer)
       }

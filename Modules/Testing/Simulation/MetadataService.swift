@@ -2,7 +2,7 @@ import BorealisCore
 
 /// A simulated metadata store that issues volume epochs by compare-and-swap.
 ///
-/// It can be unavailable, and can revert to an older state.
+/// The simulator injects two faults: it makes the store unavailable, and it reverts the store to an older epoch.
 struct MetadataService {
   private(set) var epoch = VolumeEpoch.zero
   /// The highest epoch that was ever given out.

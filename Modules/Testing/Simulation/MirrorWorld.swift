@@ -3,11 +3,12 @@ import BorealisGlobal
 import BorealisVolume
 import BorealisWire
 
-/// Simulates a secondary Region that crashes repeatedly while it mirrors a primary's log to production storage nodes.
+/// Simulates a secondary Region that crashes repeatedly while it mirrors a primary's log.
 ///
-/// `RegionWorld` tests the Regions' state machines on a model of a volume. The model assumes that a secondary's
-/// recovery need not void any LSNs, because the primary sends the same records with the same LSNs again. This type
-/// tests that assumption on the real volume.
+/// `RegionWorld` tests the Regions' state machines on a model of a volume. An ordinary recovery voids the LSNs above
+/// the VDL. The model assumes that the recovery of a mirroring secondary need not do so, because the primary sends the
+/// same records with the same LSNs again. This type tests that assumption with the production code of the volume and
+/// its storage nodes.
 final class MirrorWorld {
   /// A record without its epoch.
   private struct Sent: Equatable {
@@ -28,7 +29,7 @@ final class MirrorWorld {
   private var secondary: RegionMachine<SteppedRegionVolume>?
   private var toPrimary: [RegionMessage] = []
   private var sent: [LSN: (epoch: VolumeEpoch, sent: Sent)] = [:]
-  /// The last position that the secondary reported.
+  /// The LSN up to which the secondary has last reported that it has the primary's log.
   private var reached: UInt64 = 0
 
   init(seed: UInt64, bug: GlobalBug?) {
@@ -51,8 +52,9 @@ final class MirrorWorld {
           primary = nil
           source.recover()
         }
-        // Few crashes are injected before mirroring begins. The secondary is then still in its page comparison, and
-        // `RegionWorld` already tests interrupted page comparisons.
+        // Setting `lifetime` schedules a crash of the secondary. Crashes are made rare until mirroring begins, because
+        // until then the secondary is in its page comparison, and `RegionWorld` already tests interrupted page
+        // comparisons.
         if volume.lifetime == nil, chance.chance(1, in: secondary != nil && volume.isMirroring ? 2 : 20) {
           (volume.lifetime, volume.unreached) = (chance.below(4 << chance.below(5)), chance.next() | chance.next())
         }
@@ -64,7 +66,8 @@ final class MirrorWorld {
         return fail("no progress: the logs end at different LSNs")
       }
       try checkPages()
-      // The mirrored data must survive an ordinary recovery, which voids everything above the VDL.
+      // Once the secondary is promoted, opening its volume runs an ordinary recovery, which voids everything above the
+      // VDL. The mirrored data must survive that recovery.
       try secondary?.promote()
       try volume.open()
       if try volume.pages(SimulatedRegionVolume.sharedPages) != source.head.pages {
@@ -98,6 +101,7 @@ final class MirrorWorld {
       secondary = try RegionMachine("b", on: volume, limits: limits, seed: chance.next())
       try checkPages()
       if volume.isMirroring {
+        // This simulates a write of the secondary's own archiver, which has to wait for an LSN gap.
         volume.waitingWrite = PageWrite(SimulatedRegionVolume.lineage, [UInt8(chance.below(256))])
       }
     }

@@ -32,7 +32,7 @@ package final class MoveSimulation {
   /// The highest LSN of each group that the writer has counted as durable.
   private var durable = [LSN](repeating: .zero, count: groups)
 
-  /// Runs the seed and the planted bug of `options`, whose other settings do not apply.
+  /// Runs one simulation with the seed and the planted bug of `options`, and ignores the other options.
   package static func run(_ options: SimulationOptions) -> SimulationReport {
     var report = SimulationReport(seed: options.seed, options: options)
     var simulation: MoveSimulation?
@@ -59,7 +59,7 @@ package final class MoveSimulation {
   }
 
   private func play() throws {
-    // The last group stays empty, so that the volume need not grow.
+    // The writer adds a group when its last group is nearly full. An extra group that stays empty prevents that.
     try world.create(groups: Self.groups + 1, nodes: 6)
     try run(until: "the volume is open", commits: false) { world.writer?.machine.isOpen == true }
     for page in values.indices {
@@ -116,7 +116,9 @@ package final class MoveSimulation {
     let end = world.now.advanced(byMilliseconds: milliseconds)
     try run(until: "the time has passed") { world.now >= end }
   }
-  /// Commits every 50 ms until `isReached` returns true, and checks that commits never stall for longer than `waitMax`.
+  /// Runs until `isReached` returns true, and checks that commits never stall for longer than `waitMax`.
+  ///
+  /// If `commits` is true, it issues a commit every 50 ms.
   private func run(until goal: String, commits: Bool = true, _ isReached: () -> Bool) throws {
     for step in 0..<600_000 {
       if isReached() { return }
@@ -141,6 +143,7 @@ package final class MoveSimulation {
     for (number, group) in configurations.prefix(Self.groups).enumerated() {
       let complete = world.writer?.machine.completeLSN(of: group.group) ?? .zero
       durable[number] = max(durable[number], complete <= vdl ? complete : .zero)
+      // The target `.max` marks a handover, in which a write quorum of the new rule must hold all durable records.
       guard group.hydrationTarget == .max else { continue }
       // A stopped node cannot be queried, so it is assumed to hold the records.
       let holders = MemberSet.first(group.members.count).filter(group.members) { member in

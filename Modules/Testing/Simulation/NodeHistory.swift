@@ -9,7 +9,7 @@ struct SegmentHistory {
   ///
   /// The simulator's quorum checks use this value even while the node is down.
   var highest = LSN.zero
-  /// The highest durable SCL of any segment of this group on the node, including dropped ones.
+  /// The highest durable SCL of this segment and of the group's earlier segments that the node has since deleted.
   var highestEver = LSN.zero
   /// The SCL at the last check, which is valid for the truncation list of `truncationEpoch`.
   var scl = LSN.zero

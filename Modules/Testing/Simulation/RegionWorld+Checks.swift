@@ -4,12 +4,13 @@ import BorealisLeadership
 import BorealisVolume
 import BorealisWire
 
-// The checkers, which rely on the contents of the volumes and on the acknowledgements sent to clients.
+// The checks of a simulated global database, which compare the Regions' volumes with each other and with the commits
+// that were acknowledged to clients.
 extension RegionWorld {
   /// The observed history of one primary's term.
   struct TermHistory {
     let term: Term
-    /// The primary's volume, which retains the pages at each position.
+    /// The primary's volume, which keeps its pages as of every commit for comparison with the secondaries.
     let volume: SimulatedRegionVolume
     /// The acknowledged commits in order; `isBounded` is true if an RPO was set at the time.
     var acknowledged: [(lsn: UInt64, at: Instant, isBounded: Bool)] = []
@@ -121,6 +122,7 @@ extension RegionWorld {
       if lost > 0 { fail("lost in a switchover: \(region.name) lacks \(lost) acknowledged commits") }
     } else {
       counts.failovers += 1
+      // The RPO limits the loss only if the most up-to-date secondary is promoted.
       guard position.lsn >= terms[i].replicated else { return }
       if lost > 0, terms[i].acknowledged.last?.isBounded == true { counts.boundedLosses += 1 }
       checkLoss(in: terms[i], above: position.lsn)

@@ -59,7 +59,8 @@ extension RegionWorld {
         machine.isPrimary ? machine.state?.record.term : nil
       )
     }
-    // Secondaries must also recover without the notice that the primary has reopened, so it is sometimes omitted.
+    // The notice `.reopened` makes secondaries restart replication at once. It is sometimes omitted, to test that
+    // replication also resumes when the notice is lost.
     if machine.isPrimary, chance.chance(1, in: 2) { broadcast(.reopened, from: region) }
     return machine
   }
@@ -102,7 +103,8 @@ extension RegionWorld {
       return
     }
     try machine.adopt(record, wallClock: now.nanoseconds)
-    // A real Region performs one change of its role at a time, so a switchover never continues in a later term.
+    // A Region that is no longer the primary drops its unfinished switchover, which would otherwise resume if it became
+    // the primary again. Production never resumes a switchover, because it performs one role change at a time.
     if !machine.isPrimary { region.switchover = nil }
   }
   private func lead(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
@@ -115,6 +117,7 @@ extension RegionWorld {
         }
       }
     }
+    // In the state `.holding`, the volume is open for replication but no engine runs on it.
     guard region.holder?.role.state == .holding else { return runEngine(region, machine) }
     guard let (target, end, deadline) = region.switchover else { return }
     let lsn = end ?? region.volume.vdl

@@ -31,7 +31,7 @@ final class SimulatedDisk {
   /// earlier writes. The others take effect at completion, so a crash before then leaves everything unsynced.
   func beginSync(_ file: StorageFile) -> Bool {
     guard file == .log, chance.chance(1, in: 4) else { return false }
-    // After a failure, the caller repeats the sync at its completion, and passes any error to the node.
+    // If this sync fails, returning false makes the caller sync again at completion, and pass any error to the node.
     do throws(StorageBackendError) { try backend.sync(file) } catch { return false }
     return true
   }

@@ -13,6 +13,7 @@ final class SimulatedNode {
   /// The progress of the current job in one I/O lane.
   struct Lane {
     var job: StorageJob?
+    /// The index of the job's next disk operation.
     var next = 0
     /// Whether the latency of the next operation has elapsed.
     var isDue = false
@@ -25,7 +26,7 @@ final class SimulatedNode {
   let id: NodeID
   let zone: ZoneID
   let disk: SimulatedDisk
-  /// Nil while it is down.
+  /// The running process, or nil while the node is down.
   var process: NodeProcess?
   /// A counter that increases with every start and crash, so that events of an earlier process are ignored.
   var incarnation: UInt32 = 0
@@ -36,7 +37,7 @@ final class SimulatedNode {
   var isLost = false
   /// Whether the node must stay down until its maintenance or its machine's outage ends.
   var isHeldDown = false
-  /// Whether the node stays down while the liveness phase tests the volume on a minimal set of nodes.
+  /// Whether the node stays down while the liveness phase tests the volume with as few nodes as it needs.
   var isKeptDown = false
   /// The number of failed starts.
   var startFailures = 0

@@ -41,8 +41,9 @@ final class SimulatedPast {
       return found.count == names.count ? found : nil
     }
     if let found = files.flatMap(layers) { return found }
-    // A garbage collection may announce objects for deletion and then keep them. Production waits for that decision,
-    // whereas the simulator falls back to all objects that still exist.
+    // A backup collection may announce objects for deletion and then keep them. If the restore needs such an object,
+    // production code waits until the collection has decided. The simulator instead plans again with all objects that
+    // still exist, including the announced ones.
     let plan = sink.map.plan(to: position) ?? sink.all.plan(to: position)
     files = plan.map { plan in plan.steps.map { ($0.layer.name, $0.upTo) } + [(plan.base.partName(0), .max)] }
     if let found = files.flatMap(layers) { return found }

@@ -18,7 +18,9 @@ final class SimulatedReader {
     /// Applied VDL when the read began.
     var from: LSN
     var begun: Instant
-    /// The ID of the simulated database's transaction or snapshot (`DatabaseTask`) that requested the page, if any.
+    /// The ID of the `DatabaseTask` that requested the page, if any.
+    ///
+    /// Such a task is a transaction of the simulated database, or a read of that whole database at one read point.
     var task: Int?
   }
   let peer: PeerID
@@ -32,7 +34,7 @@ final class SimulatedReader {
   /// `isLive` is true while the writer includes the read point in PGMRPL, which keeps its page versions available.
   var points: [(lsn: LSN, isLive: Bool)] = []
   var applied = LSN.zero
-  /// The number of the latest `DatabaseModel` transaction that a client has seen on this reader.
+  /// The number of the simulated database's latest transaction that a client has seen on this reader.
   var seen = 0
   var isDead = false
 

@@ -1,9 +1,11 @@
 import BorealisCore
 import BorealisWire
 
-// What an engine writes to a primary's volume.
+// The random workload that simulates an engine's writes to the primary Region's volume.
 extension SimulatedRegionVolume {
-  /// Issues a random mini-transaction, and returns its LSN if a client waits for it.
+  /// Issues a random mini-transaction, and returns its LSN if it represents a client's commit.
+  ///
+  /// The result is nil for a backtrack, and for a mini-transaction that only releases or allocates an extent.
   func issueAtRandom() -> LSN? {
     switch chance.below(400) {
     case 0: issueBacktrack()
@@ -16,7 +18,7 @@ extension SimulatedRegionVolume {
   private func drawChange() -> Change {
     let pages = Self.sharedPages
     var change = Change(page: pages[chance.index(pages.count)], kind: .discard)
-    // With few distinct byte values, pages often return to earlier contents.
+    // Only four byte values are used, so that the simulation often covers pages that return to earlier contents.
     func bytes(_ count: Int) -> [UInt8] { Array(repeating: UInt8(chance.below(4)), count: count) }
     switch chance.below(10) {
     case 0: break

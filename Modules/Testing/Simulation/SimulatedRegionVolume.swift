@@ -19,7 +19,7 @@ final class SimulatedRegionVolume: RegionVolume {
     var pages: [[UInt8]]
     /// Whether each extent is allocated.
     var isMapped: [Bool]
-    /// The pages of the Region's own objects.
+    /// The pages that belong to this Region alone and are not replicated.
     var ownPages: [PageID: [UInt8]] = [:]
     /// Whether the Region was mirroring when it issued this point, regardless of when the point became durable.
     var isMirrored = false
@@ -39,8 +39,8 @@ final class SimulatedRegionVolume: RegionVolume {
   }
   /// Event counters.
   struct Counts {
-    /// Extents that the Region's state machine released, and mini-transactions that it issued again because a recovery
-    /// had left them in `leftovers`.
+    /// Extents that the Region's state machine released, and mini-transactions that it wrote a second time after a
+    /// recovery, as described at `leftovers`.
     var (releases, repeats) = (0, 0)
     /// Recoveries that ended inside an LSN gap.
     var openingsInGaps = 0
@@ -87,13 +87,19 @@ final class SimulatedRegionVolume: RegionVolume {
   var chance: DeterministicGenerator
   var records: [Record] = []
   var points: [Point]
+  /// The index in `points` of the last durable point.
   var durablePlace = 0
   var nextLSN = LSN(1)
   /// The end of the last truncation range.
   var voidThrough = LSN.zero
-  /// Mini-transactions from before a recovery that are neither durable nor void, and remain on some nodes.
+  /// Mini-transactions above the last recovery's VDL that the recovery did not void, and that remain on some nodes.
+  ///
+  /// Unlike other recoveries, that of a mirroring secondary may leave the LSNs above its VDL valid, because the
+  /// secondary must still store the primary's records under those LSNs. The secondary then writes these
+  /// mini-transactions again, and `append(_:at:showing:)` checks that their records are the same as before.
   var leftovers: [(point: Point, records: [Record])] = []
   var isMirroring = false
+  /// A secondary's write to one of its own pages, which waits for an LSN gap.
   var waitingWrite: PageWrite?
   /// Whether each extent has been written since it was last released and since the last `resetGaps`.
   ///
@@ -188,7 +194,9 @@ final class SimulatedRegionVolume: RegionVolume {
   }
   /// Makes some more mini-transactions durable, or none.
   func flushSome() { durablePlace += chance.index(points.count - durablePlace) }
-  /// Trims the log to its last `kept` durable records; `holdLog` can raise that number up to `held`.
+  /// Trims the log to its last `kept` durable records.
+  ///
+  /// Older records that `holdLog` asked for are kept too, if they are among the last `held` durable records.
   func trimLog(kept: Int, held: Int) {
     let end = durable.records
     if let hold, hold < end - held { counts.breaks += 1 }

@@ -24,7 +24,7 @@ extension Simulation {
     if travel.depth > 0 { counts.clonesOfClones += 1 }
   }
 
-  /// Runs the clones up to `time`, and adopts the violations and the child clones of each one that has ended.
+  /// Runs the clones up to `time`, and adopts the violations and the child clones of each one that has ended or failed.
   func runClones(until time: Instant) {
     for clone in travel.clones {
       clone.loop(until: time)

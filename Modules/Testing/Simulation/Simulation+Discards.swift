@@ -4,8 +4,11 @@ import BorealisWire
 
 // The writer deletes an object by discarding its extents, each in a separate mini-transaction.
 //
-// The writer chooses the order, so the oracle learns the affected pages only when the records are sent. This delay
-// matters only for the writer's own reads, because other instances see a change only once it is durable.
+// The writer chooses which extent is next, so the oracle learns the affected pages only when the records are sent. This
+// delay matters only for the writer's own reads, because other instances see a change only once it is durable.
+//
+// There are two oracles: `oracle` has the pages that the storage nodes store, and `shown` has the pages that clients
+// must see, including inherited ones. The argument `showing` lists the writes that a commit adds to `shown`.
 extension Simulation {
   /// Deletes a random object, possibly stopping partway as an interrupted deletion would.
   func deleteObject(on writer: SimulatedWriter) {
@@ -14,11 +17,12 @@ extension Simulation {
   }
   /// Performs at most `steps` steps of deleting an object, in the order of `VolumeWriterHost.discard`.
   ///
-  /// It discards the object's extents, marks the object as inheriting no pages, so that reads no longer find them in
-  /// the backup, and then discards any extents that were allocated between those two steps. The object's contents are
-  /// undefined until the last step.
+  /// It first discards the object's extents. If the object inherits pages, it then marks the object as inheriting none,
+  /// so that reads no longer find them in the backup, and discards any extents that were allocated in the meantime. The
+  /// object's contents are undefined until the last step. Nothing is deleted while a clone or a backtrack is pending.
   func delete(_ object: ObjectID, steps: Int, on writer: SimulatedWriter) {
     guard writer.destination == nil else { return }
+    // `shown` has one additional page for each object, whose first byte is 1 while that object is being deleted.
     let mark = Oracle.Write(page: shown.pageCount + Int(object.value) - 1, offset: 0, bytes: [1])
     for _ in 0..<steps {
       switch discardExtent(of: object, showing: [mark], on: writer) {
@@ -27,7 +31,7 @@ extension Simulation {
       case .noneLeft: guard options.isBackedUp else { return }
       }
       guard let inheritedState = writer.activeInheritedState, !inheritedState.owned.contains(object) else {
-        // This write models a file system recording that the object is deleted.
+        // The last step commits a small write, which stands for a file system's record that the object is deleted.
         let pages = shown.indices.filter { shown.page($0).object == object }
         let note = drawWrite(pages[0], bytes: 16)
         guard let raw = owning([note], on: writer) else { return }

@@ -44,8 +44,8 @@ extension Simulation {
   }
   /// Replaces the hold on `origin` with one that expires after the retention period.
   ///
-  /// The volume no longer inherits from `origin`, but a restore to an earlier commit within that period still needs the
-  /// inherited pages.
+  /// It is called when the volume stops inheriting from `origin`. Commits from before that moment stay restorable for
+  /// the retention period, and restoring them still needs the inherited pages.
   func retire(_ origin: VolumeOrigin) {
     beginHold(on: origin, for: .succeeding(origin.hold), expires: wallClock + Self.window)
   }
@@ -56,6 +56,9 @@ extension Simulation {
     travel.pendingHolds.append(
       PendingHold(name: name, purpose: purpose, origin: origin, expires: expires, current: origin, steps: stepsOfHold))
   }
+  /// The steps of a hold: store it, read which objects are announced for deletion, and plan a restore without them.
+  ///
+  /// The hold is stored first, because a collection could otherwise delete objects between the plan and the write.
   private var stepsOfHold: ArraySlice<PendingHold.Step> {
     options.plantedBug == .holdAfterPlan ? [.readAnnouncements, .plan, .write] : [.write, .readAnnouncements, .plan]
   }

@@ -102,7 +102,7 @@ extension Simulation {
   func repair() {
     guard let writer = newestWriter else { return }
     for group in configurations(of: writer) {
-      // During a transition only the pending rule can be changed, and it must not include a lost member.
+      // During a transition, a replacement changes only the pending rule, so lost members are looked for in that rule.
       let target = group.pending ?? group.rule
       let named = target.write.joined().reduce(into: MemberSet()) { $0.formUnion($1.members) }
       let lost = group.members.indices.first {

@@ -63,6 +63,7 @@ extension Simulation {
   private func inspect(_ bytes: [UInt8], _ envelope: Envelope, fromInstance from: PeerID, to: PeerID) {
     switch envelope.kind {
     case MessageKind.append, MessageKind.stream:
+      // The records follow the 48-byte header and the message's fixed fields.
       let start = envelope.kind == MessageKind.append ? 64 : 56
       guard bytes.count > start else { break }
       single.sent(by: from, epoch: envelope.volumeEpoch, &verdicts)

@@ -5,13 +5,16 @@ import BorealisCore
 // reported restorable window.
 extension Simulation {
   private static let verificationInterval: UInt64 = 60_000_000
-  /// The nanoseconds after a loss during which the reported restorable window may still include the lost times.
+  /// The nanoseconds after a loss during which the reported restorable window may still include unrestorable times.
   private static let detectionPeriod: UInt64 = 100_000_000
 
-  /// Whether the sink loses objects; such a run makes no snapshots, clones or backtracks, which a loss would break.
+  /// Whether the sink loses objects; such a simulation makes no snapshots, clones or backtracks, which a loss would
+  /// break.
   var losesObjects: Bool { options.losesBackupObjects && travel.depth == 0 }
 
-  /// Now and then loses one object, the newest log file, all parts of base backups or everything, perhaps temporarily.
+  /// Occasionally makes the sink lose objects, either permanently or for a while.
+  ///
+  /// A loss affects one random object, the newest log file, all parts of base backups, or all objects.
   func loseObjects() {
     sink.returnObjects(dueAt: now)
     let names = sink.all.names.filter { !$0.hasPrefix(ArchiveName.trash) }
@@ -31,7 +34,8 @@ extension Simulation {
 
   /// Takes one step of a periodic verification: either begins to list the sink, or checks the finished listing.
   func verify(_ archiver: SimulatedArchiver) {
-    // Verification is skipped if another component has a planted bug, so that the intended checker finds that bug.
+    // Verification is skipped if a bug is planted outside the verifier. The checks here might otherwise report that bug
+    // before the checker that it is meant to test.
     guard options.plantedBug == nil else { return }
     if let (head, begin) = archiver.listing.take() {
       for name in archiver.verifier.unknownBases(in: sink.all) {
@@ -42,6 +46,8 @@ extension Simulation {
       archiver.verified = (report, head, begin)
       verdicts.require(report.lost.isEmpty || losesObjects, .i20, "\(report.lost) are reported lost, but nothing was")
       if losesObjects {
+        // If a loss has made the head unrestorable, the archiver must make another commit of its own, so that a new log
+        // file is written even if no client writes.
         if archiver.isRestorable, report.plan == nil { archiver.hasInitialCommit = false }
         archiver.isRestorable = report.plan != nil
       }

@@ -12,7 +12,7 @@ public enum SimulationCampaign {
     public var counts = SimulationReport.Counts()
     /// Virtual time of all runs, in nanoseconds.
     public var virtualNanoseconds: UInt64 = 0
-    /// Hash over the digests of all runs, in order.
+    /// Hash over the trace digests of all runs, in order.
     public var digest: UInt64 = 0
 
     /// Makes an empty summary.

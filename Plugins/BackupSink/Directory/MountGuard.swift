@@ -2,8 +2,8 @@ import BorealisSystem
 
 /// Records the mount point of a directory's file system, and detects when that file system is unmounted.
 ///
-/// The directory's contents alone do not distinguish an unmounted disk from an emptied or replaced one. All calls
-/// block.
+/// An empty or missing directory does not prove that its disk is unmounted, because the disk may have been emptied or
+/// replaced instead. `problem()` blocks while it accesses the disk, and `warning` waits for such a call.
 package final class MountGuard: Sendable {
   private struct State {
     var mountPoint: String?
@@ -34,6 +34,9 @@ package final class MountGuard: Sendable {
     state.withLock { state -> String? in
       guard let current = Self.mountPoint(of: directory) else { return nil }
       let recorded = recordedMountPoint
+      // After an unmount, the directory's path leads to a file system that is mounted above the expected mount point.
+      // `state.mountPoint` is used only if no record was written, because an operator who removes the record wants the
+      // current file system to be accepted.
       if let expected = recorded ?? (state.isRecorded ? nil : state.mountPoint), expected != current,
         expected.hasPrefix(current == "/" ? "/" : current + "/"), Self.mountPoint(of: expected) != expected
       {

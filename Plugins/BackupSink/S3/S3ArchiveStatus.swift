@@ -5,10 +5,11 @@
 
   /// Determines which listed objects are in an S3 archive storage class, where they cannot be read until restored.
   final class S3ArchiveStatus: Sendable {
-    /// The age in seconds below which an object is not checked, because Intelligent-Tiering archives an object only
-    /// after 90 days without access.
+    /// The age in seconds below which an Intelligent-Tiering object is assumed not to be archived.
+    ///
+    /// S3 archives such an object only after at least 90 days without access. This value leaves a margin of one day.
     private static let youngestArchived: TimeInterval = 89 * 86_400
-    /// How long the result of a HEAD request is used.
+    /// How long `isInArchiveTier` caches its result for an object.
     private static let validity = Duration.seconds(3600)
 
     private struct State {
@@ -27,7 +28,8 @@
     var listingHeaders: [String: String] {
       state.withLock { $0.hasSeenGlacier } ? ["x-amz-optional-object-attributes": "RestoreStatus"] : [:]
     }
-    /// Returns whether a listing contains Glacier objects, and must therefore be repeated with their restore status.
+    /// Returns whether a listing that was requested without the restore status has Glacier objects, and must be
+    /// repeated.
     ///
     /// If so, `listingHeaders` requests that status from now on.
     func needsRestoreStatus(_ entries: [XMLText]) -> Bool {
@@ -40,6 +42,7 @@
     }
 
     func isArchived(_ name: String, listedAs entry: XMLText, _ client: S3Client) async throws(BackupSinkError) -> Bool {
+      // `IsRestoreInProgress` is "false" once a restore has finished, and is absent if none was requested.
       var isArchived = Self.isGlacier(entry) && entry["IsRestoreInProgress"] != "false"
       if entry["StorageClass"] == "INTELLIGENT_TIERING", let written = entry["LastModified"].flatMap(Date.init(aws:)),
         -written.timeIntervalSinceNow > Self.youngestArchived

@@ -5,9 +5,9 @@
   extension S3BackupSink.Options {
     /// Creates options for `s3://BUCKET/PREFIX` from the standard AWS environment variables and configuration files.
     ///
-    /// The address can also name the store, as `s3+https://HOST/BUCKET/PREFIX?region=REGION` or
-    /// `s3+aws://BUCKET/PREFIX?region=REGION`. The store and the Region in the address then take precedence over the
-    /// environment.
+    /// The address can also name the object store: `s3+https://HOST/BUCKET/PREFIX?region=REGION` selects an
+    /// S3-compatible server, and `s3+aws://BUCKET/PREFIX?region=REGION` selects Amazon S3. The store and the AWS Region
+    /// in the address then take precedence over the environment.
     ///
     /// Credentials come from the same sources as those of the AWS CLI, in the same order: variables, an assumed role,
     /// web identity, SSO, the files in `~/.aws`, `credential_process`, the container, and the EC2 instance. The call

@@ -96,7 +96,7 @@
         guard let connection = idle.withLock({ $0.popLast() }) ?? HTTPConnection(bodyBytesMax: BackupObject.sizeMax)
         else { throw BackupSinkError(.unavailable, name, "could not initialize libcurl") }
         let result = await withTaskCancellationHandler {
-          // Signing hashes the whole body, so it also runs outside the cooperative thread pool.
+          // The transfer blocks, and signing hashes the whole body, so both run outside the cooperative thread pool.
           await onThread { connection.perform(self.signed(request, keys), self.options.http) }
         } onCancel: {
           connection.cancel()

@@ -17,7 +17,8 @@
     /// The store's error code, or an empty string if it has sent none.
     private let errorCode: String
 
-    /// Returns nil for a response that the caller has to interpret.
+    /// Returns nil for a success, and for two failures that the caller interprets: 416 to a ranged GET, and 404 to
+    /// HEAD.
     init?(_ response: HTTPResponse, to request: S3Client.Request) {
       let isSuccess = [200, 201, 204, 206].contains(response.status)
       if request.method == "GET", isSuccess || response.status == 416 && request.range != nil { return nil }

@@ -38,7 +38,7 @@ final class ConnectionActivity: Sendable {
   }
 }
 
-/// Collects the slow and the failed statements of an instance between two samples.
+/// Collects the slow and the failed statements of an instance between two samples of Performance Insights.
 final class StatementLog: Sendable {
   private static let entriesMax = 100
 

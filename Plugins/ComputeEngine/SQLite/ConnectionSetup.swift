@@ -6,9 +6,9 @@ enum ConnectionSetup {
   /// Sets up a connection that was just opened, if its main database is on a volume.
   static func opened(_ connection: OpaquePointer) {
     guard handle(of: "main", connection) != nil else { return }
-    // Debian's library zeroes every freed page, so DROP TABLE would rewrite the whole table. The zeroing protects
-    // nothing, because the volume's earlier log records still contain the data. Attached databases inherit this
-    // setting.
+    // A SQLite library that is built with SECURE_DELETE, such as Debian's, zeroes every freed page, so DROP TABLE would
+    // rewrite the whole table. The zeroing protects nothing, because the volume's earlier log records still contain the
+    // data. With FAST, which attached databases inherit, SQLite zeroes data only if that causes no additional I/O.
     if sqlite3_compileoption_used("SECURE_DELETE") != 0 {
       sqlite3_exec(connection, "PRAGMA secure_delete = FAST", nil, nil, nil)
     }
@@ -20,8 +20,9 @@ enum ConnectionSetup {
 
   /// Makes SQLite write the rollback journals of a connection's databases to a `JournalFile`, which can spill to disk.
   ///
-  /// SQLite's in-memory journal would hold every page that a transaction changes. A database that is being written
-  /// keeps its journal mode until this is called again.
+  /// SQLite's in-memory journal would hold every page that a transaction changes. A database on which the connection
+  /// holds the write lock is skipped, because its journal mode cannot change during a write. `SQLiteSession` calls this
+  /// again between transactions if a database still needs the change.
   static func boundJournals(_ connection: OpaquePointer) {
     var number: Int32 = 0
     while let name = borealis_sqlite_database_name(connection, number).map({ String(cString: $0) }) {

@@ -5,7 +5,7 @@ import BorealisVolume
 ///
 /// SQLite ignores the contents of leaf pages, so the volume can discard them.
 struct Freelist {
-  /// Reads bytes of the file, and returns the highest LSN of their pages.
+  /// Reads bytes of the file, and returns the highest LSN of the volume pages that hold them.
   typealias Read = (_ offset: UInt64, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
   /// The header of a trunk page.
   struct Link {

@@ -1,16 +1,19 @@
 import BorealisVolume
 import CBorealisSQLite
 
-/// A private rollback or statement journal, which spills from memory to a temporary file.
+/// A connection's SQLite rollback journal or statement journal, which spills from memory to a temporary file.
 ///
-/// It serves only ROLLBACK and savepoints. Crash recovery does not need it, because commits reach the volume
+/// The journal serves only ROLLBACK and savepoints. Crash recovery does not need it, because commits reach the volume
 /// atomically.
+///
+/// A process that must encrypt its temporary files also uses this type for sorts and temporary tables, because SQLite's
+/// own temporary files cannot be encrypted.
 final class JournalFile {
   /// Bytes of memory that a journal may take.
   ///
   /// The rollback journals of a connection share 4 MiB. A statement journal has a fixed limit of 512 KiB instead,
   /// because SQLite does not say to which connection the journal belongs. That limit is small because a connection can
-  /// have a statement journal for each of its up to eleven databases.
+  /// have a statement journal for its main database and for each of up to ten attached databases.
   private var memoryMax: Int { scope.map { (4 << 20) / max(1, $0.handles.count) } ?? 512 << 10 }
 
   /// The part of the journal that is in memory, which begins at the offset `spilled`.

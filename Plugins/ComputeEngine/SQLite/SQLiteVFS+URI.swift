@@ -22,10 +22,12 @@ extension SQLiteVFS {
 
   /// Whether this process's SQLite library accepts URIs without `SQLITE_OPEN_URI`.
   ///
-  /// Debian's library does. Others do if a `SQLiteVFS` is created before anything else uses SQLite.
+  /// Debian's library does. Creating a `SQLiteVFS` enables URIs in other libraries too, but only if nothing in the
+  /// process has used SQLite before.
   public static let readsURIs: Bool = {
     var handle: OpaquePointer?
-    // Without URI support, this names a nonexistent local file, which is not created.
+    // With URI support, this opens a database in memory. Without it, the text is the path of a file that does not
+    // exist, so the call fails.
     let code = sqlite3_open_v2("file:/borealis.probe/none?mode=memory", &handle, SQLITE_OPEN_READWRITE, nil)
     sqlite3_close_v2(handle)
     return code == SQLITE_OK

@@ -1,7 +1,9 @@
 import BorealisCore
 import Synchronization
 
-/// Lets the connections of a reader share one `Snapshot`, an open read point, while it is in use and still current.
+/// Lets the connections of a reader share one `Snapshot`, which is an open read point.
+///
+/// A snapshot is reused as long as some connection still holds it and the reader has not advanced to a later LSN.
 final class SharedSnapshot: Sendable {
   private struct Last: Sendable {
     weak var snapshot: Snapshot?

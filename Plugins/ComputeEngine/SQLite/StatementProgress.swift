@@ -3,11 +3,11 @@ import BorealisSystem
 
 /// Reports the progress of a long statement, based on the pages that SQLite reads and writes.
 struct StatementProgress {
-  /// The number of bytes between two readings of the clock.
+  /// The number of bytes that SQLite reads or writes between two checks of whether a message is due.
   private static let checkBytes: UInt64 = 1 << 20
   private static let intervalMilliseconds: UInt64 = 1000
 
-  /// Receives a progress message once per second, on the statement's thread.
+  /// Receives a progress message at most once per second, on the statement's thread.
   var report: ((String) -> Void)?
   private var (read, written): (UInt64, UInt64) = (0, 0)
   private var due: Instant?
@@ -28,6 +28,7 @@ struct StatementProgress {
     let now = SystemClock.now
     guard due.map({ now >= $0 }) ?? true else { return false }
     defer { due = now.advanced(byMilliseconds: Self.intervalMilliseconds) }
+    // The first check only starts the interval, so that a short statement reports nothing.
     return due != nil
   }
 }

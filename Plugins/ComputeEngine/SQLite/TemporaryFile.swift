@@ -10,6 +10,7 @@ final class TemporaryFile {
   private static let partBytes = 1 << 16
 
   private let file: UnsafeMutablePointer<sqlite3_file>
+  /// The cipher for the file's contents, or nil if this process runs nothing that is encrypted.
   private let cipher = ProcessKeys.temporaryCipher()
 
   init() throws(VolumeError) {

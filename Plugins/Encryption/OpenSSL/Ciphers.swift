@@ -47,8 +47,8 @@ final class XTSCipher: SectorCipher {
 
 /// AES-256-SIV (RFC 5297); a sealed message is the tag followed by the ciphertext of a flag byte and the message.
 ///
-/// `EncryptedBackupSink` uses the flag to mark the last piece of an object. The flag byte also ensures that OpenSSL
-/// never receives an empty message, which it would not authenticate.
+/// `EncryptedBackupSink` seals an object in several pieces, and uses the flag to mark the last piece. The flag byte
+/// also ensures that OpenSSL never receives an empty message, which it would not authenticate.
 struct SIVCipher: MessageCipher {
   static let overhead = 17
   nonisolated(unsafe) private static let algorithm = Crypto.isReady ? EVP_CIPHER_fetch(nil, "AES-256-SIV", nil) : nil
@@ -80,7 +80,7 @@ struct SIVCipher: MessageCipher {
       borealis_siv(
         Self.algorithm, key, encrypts ? 1 : 0, data, Int32(data.count), &tag, $0.baseAddress, &output, Int32($0.count))
     }
-    // A failure of the library must not look like damaged data.
+    // A negative result is a failure of OpenSSL itself. Returning nil for it would make callers report damaged data.
     Crypto.require(result >= 0, "AES-SIV")
     return result == 1 ? output : nil
   }

@@ -2,14 +2,15 @@ import BorealisCrypto
 
 /// A wrapped (encrypted) data key and a salt, from which the key of one node, backup or folder of secrets is derived.
 ///
-/// The encoding is the version (1 byte), the salt (32), the check value (16), the length of the key's name (2, little
-/// endian), the name, the wrapped key, and the first 8 bytes of the SHA-256 of all that.
+/// The encoding is the version (1 byte), the salt (32), the check value (16), the length of `keyName` (2, little
+/// endian), `keyName`, the wrapped key, and the first 8 bytes of the SHA-256 of all preceding bytes.
 struct KeyEnvelope: Hashable, Sendable {
   private static let version: UInt8 = 1
 
   let salt: [UInt8]
   /// A value that identifies the derived key, and stays the same when a key rotation wraps the data key again.
   let check: [UInt8]
+  /// The name of the user's key with which the data key is wrapped.
   var keyName: String
   var wrappedKey: [UInt8]
 

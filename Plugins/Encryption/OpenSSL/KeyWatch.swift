@@ -2,10 +2,11 @@ import BorealisCore
 import BorealisKeyProvider
 import BorealisSystem
 
-/// Checks regularly that the keys of a running process would still open its data after a restart.
+/// Checks regularly that the user's keys would still decrypt the data of a running process after a restart.
 ///
-/// A process keeps its data keys in memory, so it continues while a key is unavailable or missing. Only a key that its
-/// provider keeps denying ends the process, because that is how an operator revokes access to the data.
+/// A process keeps its data keys in memory, so it continues while a user's key is unavailable or missing. The process
+/// is stopped only if the key provider keeps denying the use of a key, because that is how an operator revokes access
+/// to the data.
 package final class KeyWatch: Sendable {
   /// The outcome of the checks.
   package struct Report: Sendable {

@@ -24,7 +24,10 @@ package enum SealedText {
       key: Crypto.derive(from: Crypto.pbkdf2(password, salt: salt, iterations: 600_000), purpose: "sealed text"))
   }
 
-  /// Decrypts the earlier format: Base64 text that `openssl enc -aes-256-cbc -pbkdf2 -iter 100000 -a` has encrypted.
+  /// Decrypts the earlier format, which has no `prefix`.
+  ///
+  /// In that format, the text was encoded in Base64, and then passed through
+  /// `openssl enc -aes-256-cbc -pbkdf2 -iter 100000 -a`, whose output is Base64 too.
   private static func openVersion1(_ sealed: String, password: String) -> [UInt8]? {
     guard let bytes = Crypto.bytes(base64: sealed.filter { !$0.isNewline }[...]), bytes.count > 16 else { return nil }
     let key = Crypto.pbkdf2(password, salt: Array(bytes[8..<16]), iterations: 100_000, count: 48)

@@ -2,10 +2,11 @@ import BorealisBackupSink
 import BorealisKeyProvider
 import BorealisSystem
 
-/// The data keys of an encrypted sink, each of which is an object whose name is derived from its envelope.
+/// The data keys of an encrypted sink, whose envelopes are stored as objects in that sink.
 ///
-/// There is one key, unless two processes have made the first write at the same time. A rotation stores the new
-/// envelope before it deletes the old one.
+/// The first write to the sink creates a data key, so there is only one unless several processes began writing at the
+/// same time. A rotation of the user's key stores a data key's new envelope before it deletes the old envelope. Both
+/// have the same `check` value, which identifies the data key.
 final class SinkKeys: EnvelopeHolder {
   struct Key: Sendable {
     var envelope: KeyEnvelope
@@ -23,7 +24,9 @@ final class SinkKeys: EnvelopeHolder {
     keyring.add(self)
   }
   var storedEnvelope: KeyEnvelope? { writing.withLock { $0?.envelope } }
-  /// Does nothing, because a sink can only be written asynchronously; a key rotation calls `maintain(isForced:)`.
+  /// Does nothing, because this method is synchronous and a sink can only be written asynchronously.
+  ///
+  /// A key rotation rewraps the envelopes with `maintain(isForced:)` instead.
   func rewrapEnvelope() {}
   var cached: [SIVCipher] { known.withLock { $0.map(\.cipher) } }
 
@@ -107,6 +110,9 @@ final class SinkKeys: EnvelopeHolder {
   }
 
   /// Stores every known data key wrapped with the user's current key, and returns whether any data key exists.
+  ///
+  /// With `isForced`, a data key is wrapped again even if its envelope already names the current key, which may have a
+  /// newer version under the same name.
   func maintain(isForced: Bool) async throws(BackupSinkError) -> Bool {
     try await exclusively { () async throws(BackupSinkError) in
       let (stored, failure) = try await load()
@@ -123,7 +129,7 @@ final class SinkKeys: EnvelopeHolder {
         }
         // Other sinks of this process, such as the archiver's, may use the same data key. They get the new envelope,
         // because `Keyring.check` tests the access to the user's keys by unwrapping every envelope in use. With the old
-        // envelope, it would still need the user's former key.
+        // envelope, that test would still need the user's former key.
         for case let sink as SinkKeys in keyring.users.holders {
           sink.writing.withLock { if $0?.envelope.check == new.check { $0?.envelope = new } }
         }

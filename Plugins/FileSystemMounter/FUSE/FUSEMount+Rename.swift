@@ -58,7 +58,9 @@ extension FUSEMount {
   /// Returns an errno if local files prevent the rename.
   ///
   /// A local file can move only to a path that is configured for local files (`ScratchFiles`), because programs expect
-  /// all other files to survive a restart. Other moves fail with `EXDEV`, which makes `mv` copy the file instead.
+  /// all other files to survive a restart. A rename that would move a local file elsewhere, alone or with its
+  /// directory, fails with `EXDEV`, which makes `mv` copy instead. Replacing a directory that contains local files
+  /// fails with `ENOTEMPTY`.
   private func refusal(_ old: NamedEntry, _ new: NamedEntry, _ mode: RenameMode) -> Int32? {
     guard let localFiles else { return nil }
     if let replaced = new.stored, mode == .replace, replaced.inode != old.stored?.inode,

@@ -3,13 +3,16 @@ import BorealisFileSystem
 /// An open file of a mount.
 struct FileHandle: Sendable {
   let file: OpenFile
-  /// Reassembles block writes that the kernel has split; nil unless `MountOptions.wholeBlocks` selects the file.
+  /// Reassembles the write of a database block that the kernel has split, so that a crash cannot tear the block.
+  ///
+  /// It is nil unless `MountOptions.wholeBlocks` selects the file.
   let blocks: BlockAssembler?
 }
 
 /// The open files of a mount, by the number that the kernel has for each.
 ///
-/// Handles are indexes instead of pointers, so that the table can list the files left open when the connection ends.
+/// The kernel is given positions in this table instead of pointers, so that the mount has a list of the files that are
+/// still open when its FUSE connection ends.
 struct HandleTable: Sendable {
   private var files: [FileHandle?] = []
   private var free: [Int] = []

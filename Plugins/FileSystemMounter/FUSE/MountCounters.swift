@@ -43,8 +43,8 @@ final class MountCounters: Sendable {
 
 /// Tracks removed inodes that the kernel still references, such as a working directory or a file about to be opened.
 ///
-/// It keeps their attributes and holds files open until the kernel *forgets* them, that is, sends FUSE's FORGET
-/// request. It therefore never holds more inodes than the kernel does.
+/// It keeps the attributes of each inode, and holds the inode open if it is a file, until the kernel drops its last
+/// reference with FUSE's FORGET request. The kernel's inode cache therefore limits the number of entries.
 final class RemovedInodes: Sendable {
   private struct Gone: Sendable {
     var attributes: FileAttributes

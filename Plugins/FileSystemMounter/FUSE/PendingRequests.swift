@@ -44,7 +44,7 @@ final class PendingRequests: Sendable {
   }
   /// Makes `waitUntilEmpty` also wait for a reply to a request that was never passed to `add`.
   ///
-  /// The caller must then call `endAnswer`.
+  /// Call `endAnswer` after that reply has been sent.
   func beginAnswer() { state.withLock { $0.answering += 1 } }
   func endAnswer() {
     let isLast = state.withLock { state in
@@ -53,7 +53,9 @@ final class PendingRequests: Sendable {
     }
     if isLast { isEmpty.raise() }
   }
-  /// Interrupts the requests of killed callers that have been pending for the given number of checks.
+  /// Replies early to each request that has been pending for `checks` calls and whose process is being killed.
+  ///
+  /// The kernel does not end a process that waits for a FUSE reply, even on SIGKILL.
   ///
   /// A sync fails with EINTR. A synchronous write has already been applied, so it reports success. If it reported an
   /// error, the kernel would keep the old file size although the file may have grown.

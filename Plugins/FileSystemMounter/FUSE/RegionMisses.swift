@@ -3,10 +3,10 @@ import BorealisFileSystem
 
 /// Counts the misses of the kernel's cache in each region of a file, and decides which regions to read as a whole.
 ///
-/// A region here is an aligned range of `regionBytes`, and reading it costs about as much as 80 single misses. The
-/// first read happens after only `firstMisses` misses, because nearly all of the region is still uncached, so the read
-/// prevents many more. Reading the region again gains less, so each later read requires `laterMisses` misses, which
-/// together cost more than reading the region.
+/// A region here is an aligned range of `regionBytes`, and reading it costs about as much as 80 single misses. A region
+/// is first read after only `firstMisses` misses, because nearly all of it is still uncached, so the read prevents many
+/// future misses. Reading it again gains less, so each later read requires `laterMisses` misses, which together cost
+/// more than that read.
 struct RegionMisses: Sendable {
   struct Region: Hashable, Sendable {
     var inode: InodeNumber
@@ -34,7 +34,10 @@ struct RegionMisses: Sendable {
   /// Reaching that number shows that the regions in use cannot all be cached.
   init(memoryBytes: UInt64) { regionsMax = Int(clamping: memoryBytes / Self.regionBytes) + 1 }
 
-  /// Counts a miss, and returns whether a region is waiting for `next`.
+  /// Counts a miss, and returns whether any region is waiting for `next`.
+  ///
+  /// If the miss is in a new region and `regionsMax` regions are already tracked, it is ignored and the result is
+  /// false.
   mutating func note(_ inode: InodeNumber, at offset: UInt64, now: Instant) -> Bool {
     if now >= nextAging { age(now) }
     let region = Region(inode: inode, number: offset / Self.regionBytes)

@@ -1,7 +1,7 @@
 import BorealisSystem
 import Synchronization
 
-/// Lets the thread that polls a mount for blocked requests sleep while the mount is idle.
+/// Lets a mount's watcher thread, which periodically checks for blocked requests, sleep while the mount is idle.
 final class RequestWatch: Sendable {
   let signal = ThreadSignal()
   private let isAsleep = Atomic(false)

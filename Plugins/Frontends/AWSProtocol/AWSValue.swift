@@ -45,7 +45,9 @@ import BorealisParsing
     package var object: [String: AWSValue]? { if case .object(let value) = self { value } else { nil } }
     /// The value as JSON text.
     package var json: String { JSONCodec.json(of: self).text }
-    /// A timestamp in nanoseconds since the Unix epoch, rounded to microseconds and clamped to 0 to 9 billion seconds.
+    /// A timestamp in nanoseconds since the Unix epoch, rounded to microseconds.
+    ///
+    /// To prevent an overflow, the time is first clamped to between 0 and 9 billion seconds.
     package var nanoseconds: UInt64? {
       guard case .timestamp(let seconds) = self, seconds.isFinite else { return nil }
       return UInt64((min(max(0, seconds), 9e9) * 1e6).rounded()) * 1000

@@ -13,7 +13,8 @@
       case wait
       /// The client is refused with an error in its database protocol.
       ///
-      /// The closure returns the dialogue that sends the error, or nil to disconnect the client at once. It may block.
+      /// The closure may block. It returns the exchange of messages that delivers the error, or nil to disconnect the
+      /// client at once.
       case refuse(@Sendable () -> (any RefusalDialogue)?)
     }
     /// A client, with the address to which it has connected.
@@ -25,6 +26,7 @@
       package fileprivate(set) var server: EngineAddress?
       fileprivate var channels: [any Channel]
     }
+    /// The inactivity timeout of a connection whose server has finished sending, or of which one side is closed.
     private static let linger = TimeAmount.seconds(30)
 
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: min(8, SystemInfo.processors))
@@ -59,7 +61,7 @@
         return problems.sorted()
       }
     }
-    /// Closes the connections of some clients.
+    /// Closes the connections of the clients for which `isIncluded` returns true.
     package func disconnect(where isIncluded: (Client) -> Bool) {
       for channel in clients.filter(isIncluded).flatMap(\.channels) { channel.close(promise: nil) }
     }

@@ -10,7 +10,7 @@
   enum OpenFiles {
     /// The number of descriptors reserved for the cluster; at most an eighth of the process's limit is reserved.
     private static let reserve = 200
-    /// The number of clients that are waiting for an instance, each of which will need a second descriptor.
+    /// The number of accepted clients that wait for an instance, and will each need a descriptor to connect to it.
     static let waiting = Atomic<Int>(0)
 
     /// Whether a descriptor is available for a connection to an instance.

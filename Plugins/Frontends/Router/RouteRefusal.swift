@@ -4,6 +4,8 @@
   /// The router calls it on one event loop, so it must not block.
   package protocol RefusalDialogue: AnyObject, Sendable {
     /// Consumes bytes from the client, and returns the reply and whether the connection is to be closed after it.
+    ///
+    /// The first call has the bytes that the client has sent so far, which may be none.
     func answer(_ bytes: [UInt8]) -> (reply: [UInt8], isOver: Bool)
   }
 

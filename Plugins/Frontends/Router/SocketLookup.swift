@@ -28,7 +28,8 @@
 
     /// Forwards an address's new connections to `servers` in round-robin order.
     ///
-    /// If `servers` is empty, they go to the socket that listens on the address itself.
+    /// Each server is the `number` under which `add` has registered its socket. If `servers` is empty, the connections
+    /// go to the socket that listens on the address itself.
     func forward(_ address: IPv4Address, counter: UInt32, to servers: [UInt32]) throws(RouterError) {
       var lookup = lookup
       let count = UInt32(servers.count)
@@ -39,7 +40,8 @@
     }
     /// Registers a listening socket under `number`.
     ///
-    /// After the socket is closed, its share of new clients goes to the listener of the address that they connect to.
+    /// After the socket is closed, the connections that it would have received are not forwarded. They go to the socket
+    /// that listens on their destination address.
     func add(_ number: UInt32, _ socket: Int32) throws(RouterError) {
       var lookup = lookup
       guard borealis_lookup_add(&lookup, number, socket) == 0 else {
@@ -63,7 +65,7 @@
     static func cannot(_ detail: String) -> RouterError { RouterError(.cannotForward, "socket lookup", detail) }
   }
 
-  /// An IPv4 address and port, with the host in network byte order and 0 as the wildcard.
+  /// An IPv4 address and port; `host` is in network byte order, and is 0 for the wildcard address.
   struct IPv4Address: Hashable {
     var host: UInt32
     var port: UInt16

@@ -42,7 +42,8 @@ extension Date: SQLConvertible {
 enum CivilDate {
   /// Returns the date that is `days` days after 1970-01-01.
   static func of(days: Int64) -> (year: Int64, month: Int64, day: Int64) {
-    // Years begin in March here, so that the leap day is the last one, and four centuries have 146,097 days.
+    // Years begin in March here, so that a leap day is the last day of its year. An era is 400 years, or 146,097 days,
+    // and 1970-01-01 is 719,468 days after 0000-03-01.
     let (era, dayOfEra) = (days + 719_468).quotientAndRemainderFloored(by: 146_097)
     let yearOfEra = (dayOfEra - dayOfEra / 1460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365
     let dayOfYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)

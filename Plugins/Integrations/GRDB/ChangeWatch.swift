@@ -46,7 +46,8 @@
       guard state.withLock({ $0.generation == generation && $0.observations > 0 }) else { return }
       queue.asyncWriteWithoutTransaction { [weak self] db in
         guard let self else { return }
-        // A failed poll is retried at the next interval. A lasting error also fails the application's own reads.
+        // An error is ignored, because the next poll tries again. If the error persists, the application learns of it
+        // through its own reads.
         try? notify(db)
         let later = DispatchTime.now() + .milliseconds(VolumeDatabasePool.observationIntervalMilliseconds)
         DispatchQueue.global().asyncAfter(deadline: later) { [weak self] in self?.poll(generation) }
@@ -55,6 +56,7 @@
     private func notify(_ db: Database) throws {
       let version = try Int.fetchOne(db, sql: "PRAGMA data_version")
       guard dataVersion.value.withLock({ $0 }) != version else { return }
+      // The commit may have changed the schema, which this query makes SQLite reload.
       _ = try Row.fetchOne(db, sql: "SELECT 1 FROM sqlite_master LIMIT 1")
       db.clearSchemaCache()
       // GRDB notifies observers at the end of a transaction, even an empty one.

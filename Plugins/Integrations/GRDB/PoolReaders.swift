@@ -15,7 +15,7 @@
     }
     /// Clears GRDB's schema cache if another connection has changed the schema.
     ///
-    /// As the first read of a transaction, it also fixes the state of the database that the transaction sees.
+    /// As the first read of a transaction, this call also determines which state of the database the transaction sees.
     func refresh(_ db: Database) throws {
       let version = try Int.fetchOne(db, sql: "PRAGMA schema_version") ?? 0
       guard schemaVersion.load(ordering: .relaxed) != version else { return }

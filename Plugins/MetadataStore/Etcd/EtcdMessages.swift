@@ -13,12 +13,17 @@
       EtcdRequest(path: "/v3/kv/range", body: #"{"key":"\#(encoded(key))"}"#)
     }
 
-    /// A read without the value, which an etcd member answers only while it is part of a majority with a leader.
+    /// A linearizable read that omits the value, and so only tests an etcd member.
+    ///
+    /// The member answers only while it is part of a majority with a leader.
     static func probe(_ key: String) -> EtcdRequest {
       EtcdRequest(path: "/v3/kv/range", body: #"{"key":"\#(encoded(key))","count_only":true}"#)
     }
 
-    /// A compare-and-swap on the value rather than the revision, because etcd reuses revisions after it loses its data.
+    /// A compare-and-swap, in which nil for `old` requires that the key does not exist.
+    ///
+    /// It compares the key's value and not its etcd revision. If etcd loses its data, it reuses revision numbers, so an
+    /// equal revision would not prove that the value is unchanged.
     static func swap(_ key: String, from old: String?, to new: String) -> EtcdRequest {
       let key = #""key":"\#(encoded(key))""#
       let target = old.map { #""target":"VALUE","value":"\#(encoded($0))""# } ?? #""target":"VERSION","version":"0""#

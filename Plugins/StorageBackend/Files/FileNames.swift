@@ -52,7 +52,7 @@ struct FileNames: Sendable {
 
   /// Recreates and locks the lock file under the old descriptor number.
   ///
-  /// The next check retries after a failure.
+  /// If that fails, the next call of `findLoss` tries again.
   private func remake(_ lock: Descriptor) {
     guard let new = try? Descriptor.open("\(directory)/lock", flags: O_RDWR | O_CREAT, mode: 0o600) else { return }
     defer { new.close() }

@@ -1,7 +1,7 @@
 import BorealisSystem
 import Synchronization
 
-/// Admits concurrent calls until `end`, which waits for them to finish.
+/// Lets concurrent calls use a resource until `end` is called, which waits for the calls in progress to finish.
 ///
 /// The owner of a file descriptor closes it in `end`, so that its number cannot be reused while a call still refers to
 /// it. A call may enter and leave on different threads.
@@ -10,9 +10,9 @@ final class UseLock: Sendable {
   private let isEnded = Atomic(false)
   private let isEmpty = ThreadSignal()
 
-  /// Returns false after `end`.
+  /// Begins a use of the resource, or returns false if `end` has been called.
   ///
-  /// Otherwise the caller must call `leave`.
+  /// If the result is true, the caller must call `leave`.
   func enter() -> Bool {
     // Sequential consistency ensures that either this call sees the flag or `end` sees the count.
     count.wrappingAdd(1, ordering: .sequentiallyConsistent)

@@ -11,15 +11,15 @@
   final class NodeHeader: Sendable {
     private let objects: RADOSObjects
     private let name: String
-    /// The last indexes by file number.
+    /// The index of each file's last object, by the raw value of `StorageFile`.
     ///
-    /// The lock is held while the header is written.
+    /// This property's mutex is held while the header is written, so that concurrent updates cannot undo each other.
     private let lasts: Guarded<[UInt64]>
 
     /// The name of the header object, on which the node's `RADOSLock` is also taken.
     static func name(of node: String) -> String { node + ".header" }
 
-    /// Reads the header of a node whose lock is held, or writes the first one.
+    /// Reads a node's header, or writes the initial header of a new node; the caller must hold the node's `RADOSLock`.
     init(of node: String, in objects: RADOSObjects) throws(StorageBackendError) {
       let name = Self.name(of: node)
       (self.objects, self.name) = (objects, name)

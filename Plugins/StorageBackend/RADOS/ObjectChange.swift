@@ -3,7 +3,8 @@
 
   /// A sequence of operations that Ceph applies to one object atomically and in order.
   ///
-  /// Each method copies the bytes that it is given, so the caller need not keep them. A change is performed only once.
+  /// Each method copies the bytes that it is given, so the caller need not keep them. The caller must not perform a
+  /// change more than once.
   final class ObjectChange: @unchecked Sendable {
     // @unchecked: a change is either transferred to another thread or protected by a lock.
     let operation: rados_write_op_t = rados_create_write_op()
@@ -19,7 +20,7 @@
       rados_write_op_write(operation, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), bytes.count, offset)
       return self
     }
-    /// Makes `text` all that the object holds.
+    /// Replaces the object's entire contents with `text`.
     func replace(with text: String) -> ObjectChange {
       rados_write_op_write_full(operation, text, text.utf8.count)
       return self

@@ -5,7 +5,7 @@
 
   /// Caches the total and free space of Ceph's pools, as reported by `ceph df`.
   ///
-  /// The values are unavailable if the cluster has no Ceph manager.
+  /// The values are unavailable if Ceph runs no manager daemon (`ceph-mgr`), which collects these statistics.
   final class PoolSpace: Sendable {
     /// The usable space, which excludes the overhead of Ceph's replication or erasure coding.
     typealias Space = (total: ByteCount, free: ByteCount)
@@ -32,7 +32,7 @@
       }
     }
 
-    /// Queries the monitors synchronously, and keeps the previous values on failure.
+    /// Queries Ceph's monitors synchronously, and keeps the previous values on failure.
     func refresh() {
       let found = (try? connection.ask("df", ["detail": "detail"])).map(Self.spaces)
       state.withLock { state in

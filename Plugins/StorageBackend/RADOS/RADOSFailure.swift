@@ -11,7 +11,7 @@
     /// The object, pool or command that the failed request concerned, as it is named in messages.
     let subject: String
 
-    /// The error that Ceph returns to a blocklisted client.
+    /// The error that Ceph returns to a client that was blocklisted because another process took over the volume.
     static let blocklisted = ESHUTDOWN
 
     var isFull: Bool { number == ENOSPC || number == EDQUOT }
@@ -57,7 +57,7 @@
     static func refusal(_ detail: String, _ advice: String) -> StorageBackendError {
       StorageBackendError(.cannotOpen, operation: "open", file: nil, detail: detail, advice: advice)
     }
-    /// Returns a `.cannotOpen` error for a required record that cannot be read.
+    /// Returns a `.cannotOpen` error for stored metadata, such as the volume's layout, that cannot be decoded.
     static func unreadable(_ error: MetadataStoreError) -> StorageBackendError {
       refusal(error.detail, "use the version of Borealis that wrote it, or restore the volume from its backup")
     }

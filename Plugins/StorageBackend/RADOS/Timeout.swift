@@ -5,7 +5,8 @@
   /// Runs `body` on a new thread, and waits at most `limit` for its result.
   ///
   /// Calls of librados cannot be cancelled, and block indefinitely while an object's OSDs are unavailable. On a
-  /// timeout, this throws the given error and passes any later result to `late` for cleanup.
+  /// timeout, this function throws `timeoutError` and leaves `body` running. If `body` succeeds afterwards, its result
+  /// is passed to `late` for cleanup.
   func within<T: Sendable, Failure>(
     _ limit: Duration, or timeoutError: Failure, late: @escaping @Sendable (T) -> Void = { _ in },
     _ body: @escaping @Sendable () throws(Failure) -> T

@@ -37,7 +37,8 @@
       }
     }
 
-    /// Refuses a new volume if Ceph would replicate each of its copies again, or if one disk could damage all of them.
+    /// Refuses a new volume if Ceph would replicate each of its several copies again, or if the loss of one disk could
+    /// damage all of those copies.
     static func check(
       _ policy: any ReplicationPolicy, zonePools: [String], on connection: RADOSConnection
     ) throws(StorageBackendError) {
@@ -46,7 +47,7 @@
         "use the policy 'single' and let Ceph replicate the data, or give each of the \(policy.zones) zones "
         + "a pool of size 1 on separate disks (zonePools, --zone-pools)"
       for pool in zonePools.isEmpty ? [options.pool] : zonePools {
-        // Opening the pool reports whether it is missing or unusable.
+        // The pool is opened only as a check, which throws if the pool is missing or unusable.
         _ = try RADOSObjects(connection, pool: pool)
         guard copies > 1 else { continue }
         let facts = try opening { () throws(RADOSFailure) in

@@ -14,6 +14,8 @@ package struct ScramVerifier: Equatable, Sendable {
     (self.iterations, self.salt, self.storedKey, self.serverKey) = (iterations, salt, storedKey, serverKey)
   }
   /// Creates a verifier that matches no password.
+  ///
+  /// It lets the login of an unknown role fail in the same way as a login with a wrong password.
   package init(unmatchedWith salt: [UInt8]) {
     (iterations, self.salt, storedKey, serverKey) = (4096, salt, Crypto.random(32), Crypto.random(32))
   }

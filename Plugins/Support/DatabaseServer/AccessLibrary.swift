@@ -1,9 +1,10 @@
 import BorealisSystem
 
-/// Locates the shared library that gives MySQL an IP allow-list and IAM database authentication.
+/// Locates the shared library that adds access checks to the database servers.
 ///
-/// In a managed cluster, the library also provides the Aurora-specific SQL objects that AWS's drivers query. Its source
-/// is in Plugins/AccessLibrary.
+/// The library gives MySQL an IP allow-list and IAM database authentication. In a managed cluster, it also provides the
+/// Aurora-specific SQL objects that AWS's drivers query, and lets PostgreSQL's master user run certain statements that
+/// normally need a superuser. Its source is in Plugins/AccessLibrary.
 package enum AccessLibrary {
   package static let name = "borealis_access.so"
   /// The line that the library writes to the server's log once it is loaded.

@@ -6,7 +6,10 @@ import BorealisVolume
 /// The servers do not time their commits. Each commit is therefore charged the mean time in which the recent writes to
 /// the volume reached their quorum.
 package struct CommitCounter: Sendable {
-  /// The server's MVCC snapshot (PostgreSQL) or commit count (MySQL) at its last health check, or nil before that.
+  /// The point up to which commits have been counted, or nil before the server's first health check.
+  ///
+  /// Each health check counts the commits since this point and advances it. The point is an MVCC snapshot for
+  /// PostgreSQL, and the sequence number of a GTID for MySQL.
   package private(set) var position: String?
   private var commits: UInt64 = 0
   private var nanoseconds: UInt64 = 0

@@ -11,7 +11,8 @@ public enum MemoryScore {
 
   /// Makes the system kill other processes before this one, if this one runs as root.
   ///
-  /// Child processes inherit the score, and PostgreSQL resets it for each connection.
+  /// Child processes inherit this protection. `environmentOfServers` and `expose` remove it from the processes that run
+  /// queries.
   public static func protect() {
     guard geteuid() == 0, (own ?? protected) > protected else { return }
     let descriptor = open(file, O_WRONLY | O_CLOEXEC)
@@ -26,7 +27,7 @@ public enum MemoryScore {
   package static var environmentOfServers: [String] {
     (own ?? 0) < 0 ? ["PG_OOM_ADJUST_FILE=\(file)", "PG_OOM_ADJUST_VALUE=0"] : []
   }
-  /// Removes the inherited protection from a server that runs its queries in a single process.
+  /// Removes the inherited protection from a server, such as MySQL, that runs all its queries in one process.
   package static func expose(_ server: pid_t) {
     guard (own ?? 0) < 0 else { return }
     let descriptor = open("/proc/\(server)/oom_score_adj", O_WRONLY | O_CLOEXEC)

@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// Linux divides the CPU among process sessions (setsid(2)) first, if `sched_autogroup` is on, and each PostgreSQL
 /// process has its own session. With 32 clients, this process would get one share in 33, although it serves the I/O of
-/// all of them. A negative nice value for its session increases the share.
+/// all 32 backends. A negative nice value for the session of this process increases the share.
 ///
 /// However, with a negative nice value, Linux 6.18 can delay threads for up to a second if other programs are busy in
 /// the same session. The nice value is therefore reset to 0 when a server's health check times out.
@@ -42,7 +42,7 @@ package final class ProcessorShare: Sendable {
       setNice(nice)
     }
   }
-  /// Resets the share for a while, because a server does not answer.
+  /// Resets a negative nice value to 0 for ten minutes; it is called when a server's health check times out.
   package func reset(now: Instant = SystemClock.now) {
     state.withLock { state in
       guard let nice = state.nice, nice < 0 else { return }

@@ -12,7 +12,8 @@ package protocol ServerInstanceState: Sendable {
 
 /// A SQL connection from this process to a database server.
 ///
-/// The extensions of `InstanceConnection` count its statements and transactions.
+/// The methods `begin` and `settle`, which come from `InstanceConnection`, count this connection's statements and
+/// transactions.
 package final class ServerConnection<
   Attachment: EngineAttachment, Own: ServerInstanceState, Session: ServerSession & SendableMetatype
 >: InstanceConnection {
@@ -24,7 +25,7 @@ package final class ServerConnection<
   package typealias Opener = @Sendable (Attachment, @escaping @Sendable () -> Void) async throws(SQLError) -> Thread
 
   package static var keepsClosedThread: Bool { false }
-  /// How long a connection waits for an instance whose storage is being replaced, in milliseconds.
+  /// How long a connection waits for an instance to finish replacing its attachment, in milliseconds.
   private static var changeMilliseconds: UInt64 { 30_000 }
 
   package let state = ConnectionState<Thread>()
@@ -54,6 +55,7 @@ package final class ServerConnection<
   package func makeThread(on attachment: Attachment) async throws(SQLError) -> Thread {
     do throws(SQLError) {
       return try await opener(attachment) { [owner, instanceState] in
+        // `isArmed` means that the injected fault `terminateDuringNextCommit` is pending.
         if instanceState.withLock({ exchange(&$0.isArmed, with: false) }) { owner.terminate() }
       }
     } catch {

@@ -2,8 +2,9 @@ import BorealisComputeEngine
 import BorealisSystem
 
 // The marker file `ServerSecrets.unsetMark` makes the next writer set passwords before it admits clients. If the file
-// is empty, the writer sets the superuser's stored password. A backtrack would revert passwords along with the data, so
-// before a backtrack, the file is filled with a header and the SQL statements that restore the current password hashes.
+// is empty, the writer gives the superuser the password that is stored in the cluster's secrets. A backtrack would
+// revert passwords along with the data, so before a backtrack, the file is filled with a header and the SQL statements
+// that restore the current password hashes.
 extension ServerDirectories {
   private static let keptLoginsHeader = "borealis-logins 1\n"
 

@@ -29,7 +29,7 @@ extension ChildProcess {
 }
 
 extension ServiceUser {
-  /// Returns the user that runs a server if this process runs as root, and nil otherwise.
+  /// Returns the unprivileged user `name`, as whom a server must run, or nil if this process does not run as root.
   package static func needed(_ name: String) throws(ServerError) -> ServiceUser? {
     guard geteuid() == 0 else { return nil }
     guard let found = named(name) else {

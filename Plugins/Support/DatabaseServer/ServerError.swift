@@ -30,6 +30,6 @@ public struct ServerError: Error, Hashable, Sendable, CustomStringConvertible {
     self.subject = subject
     self.detail = detail
   }
-  /// A one-line message, followed by the last lines of the server log if there are any.
+  /// The subject and the detail, which take one line unless `detail` ends with the last lines of the server log.
   public var description: String { "\(subject): \(detail)" }
 }

@@ -7,7 +7,7 @@ package struct ServerMeter: Sendable {
   /// The minimum interval between measurements of memory, which are costly because they read a file for every process.
   private static let memoryMilliseconds: UInt64 = 5000
 
-  /// Whether each process of the machine belongs to the server; only new processes are examined.
+  /// Whether each process of the machine is a child of the server, cached so that its parent is looked up only once.
   private var isOwn: [pid_t: Bool] = [:]
   private var usage = EngineUsage()
   private var nextMemory = Instant.zero
@@ -27,6 +27,8 @@ package struct ServerMeter: Sendable {
   }
 
   /// Measures memory use, and the CPU time of the server's running and exited processes and of its mount's threads.
+  ///
+  /// `sharedBytes` is the size of the server's shared memory, which is added to the private memory of its processes.
   package mutating func measure(_ server: pid_t, mountThreads: [Int32], sharedBytes: UInt64) -> EngineUsage {
     // When a child exits, its CPU time moves to the server's total for exited children. That total is read first, so a
     // child that exits during this measurement may be left out of the result, but is never counted twice.

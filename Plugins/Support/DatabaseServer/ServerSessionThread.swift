@@ -60,7 +60,7 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
         return sink.handOverBatch()
       }
     } finished: { [self] session, error in
-      // The connection lasts as long as its rows are read.
+      // Capturing `self` keeps `deinit` from closing the connection while rows are still being read.
       withExtendedLifetime(self) { finished(session?.isInTransaction ?? false, error) }
     }
   }

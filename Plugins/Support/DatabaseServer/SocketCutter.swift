@@ -4,7 +4,9 @@ import Synchronization
 /// Lets any thread shut down a database connection's socket, so that a call that is blocked on it fails at once.
 package final class SocketCutter: Sendable {
   private struct State: Sendable {
-    /// A duplicate of the client library's descriptor, whose own number could be closed and reused at any time.
+    /// A duplicate of the client library's descriptor, or -1 if there is none.
+    ///
+    /// The library can close its own descriptor at any time, after which that number could refer to another socket.
     var socket: Int32 = -1
     var isCut = false
   }
@@ -13,6 +15,7 @@ package final class SocketCutter: Sendable {
   package init() {}
   deinit { forget() }
 
+  /// Makes `socket` the one that `cut` shuts down, and shuts it down at once if `cut` was already called.
   package func follow(_ socket: Int32) {
     state.withLock { state in
       if state.socket >= 0 { Self.end(state.socket) }

@@ -1,6 +1,8 @@
 import BorealisSystem
 
-/// An open directory, which has a path that is short enough for a Unix socket for as long as this object lives.
+/// Gives a directory a short path, because the path of a Unix socket is limited to about 100 bytes.
+///
+/// The short path is valid only in this process, and only for as long as this object lives.
 package final class SocketDirectory: Sendable {
   private let descriptor: Int32
   package var path: String { "/proc/self/fd/\(descriptor)" }

@@ -1,7 +1,7 @@
 import BorealisSystem
 import CBorealisTCP
 
-/// The identity and the dates of an X.509 certificate.
+/// The identity and the expiry date of an X.509 certificate.
 package struct Certificate: Hashable, Sendable {
   /// The number of days before a certificate expires at which warnings begin.
   package static let warningDays = 90
@@ -30,7 +30,9 @@ package struct Certificate: Hashable, Sendable {
   /// Returns the number of certificates in the first revocation list of a PEM text.
   package static func revokedCount(in text: String) -> Int { Int(borealis_tls_revoked_count(text)) }
 
-  /// Returns "has expired" or "expires within N days" if a time in seconds since 1970 is near enough to be reported.
+  /// Returns "has expired" or "expires within N days", or nil if more than `warningDays` days remain.
+  ///
+  /// `expiry` is in seconds since 1970.
   package static func warning(about expiry: Int64) -> String? {
     let days = ((Double(expiry) - Double(SystemClock.wallClock) / 1e9) / 86_400).rounded(.up)
     guard days <= Double(warningDays) else { return nil }

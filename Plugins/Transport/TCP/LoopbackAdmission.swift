@@ -24,8 +24,9 @@ enum LoopbackAdmission {
             + "\(name(of: client)); run both as the same user, or give both a certificate bundle (--bundle)")
       }
       switch Int32(-result) {
-      // EAGAIN means that the other end is not accepted yet, or is already closed. If `poll` has reported no event,
-      // assume that it is not accepted yet, and wait. After an event, the next case treats it as closed.
+      // EAGAIN means that the other end is not accepted yet, or is already closed. A close makes `poll` report an
+      // event, so without an event, the loop waits for the connection to be accepted. After an event, the next case
+      // treats the connection as closed.
       case EAGAIN where wait.revents == 0: poll(&wait, 1, Int32(pollMilliseconds))
       case EAGAIN, ENOTCONN: return "the peer closed the connection"
       case EMFILE, ENFILE, ENOMEM, ENOBUFS: return Files.reason(Int32(-result))

@@ -2,9 +2,12 @@ import BorealisCore
 
 /// The peer IDs that an application must not use, because they would let it impersonate another process.
 ///
-/// An ID stays reserved after its process has disconnected, because other processes may still send replies to it.
+/// An ID stays reserved for some time after its process has disconnected, because other processes may still send
+/// replies to it.
 struct ReservedPeers: Sendable {
-  /// The size at which `current` replaces `previous`, which bounds memory by forgetting long-disconnected peers.
+  /// The size at which `current` replaces `previous`.
+  ///
+  /// This bounds memory: the IDs that were only in `previous` are no longer reserved, unless they are still connected.
   private static let generationSize = 1 << 16
   private var current: Set<PeerID> = []
   private var previous: Set<PeerID> = []

@@ -1,7 +1,7 @@
 import Borealis
 import BorealisTCP
 
-/// The storage nodes on other machines, as a `StorageFleet` (the set of a volume's nodes) uses them.
+/// Gives a `StorageFleet`, the set of a volume's storage nodes, access to nodes that run on other machines.
 ///
 /// All state comes from the reports that `link` has received from the storage machines.
 struct LinkedNodes: RemoteNodes, ProcessReporting {

@@ -2,7 +2,9 @@ import Borealis
 import BorealisEncryption
 import BorealisSystem
 
-/// Applies the key rotations that the roster lists to one machine's storage nodes; all calls block.
+/// Applies key rotations to one machine's storage nodes; all calls block.
+///
+/// The roster of an encrypted volume also lists the user's keys, of which the last is the current one.
 final class NodeKeys: Sendable {
   typealias Resolver = @Sendable (_ name: String) -> (any KeyProvider)?
   private struct State: Sendable {

@@ -9,14 +9,17 @@ struct AuditChainCheck {
   private(set) var problems: [String] = []
   private(set) var count = 0
   private var first: UInt64?
+  /// The number of the first record that must exist.
+  ///
+  /// When old records expire and are deleted, a record with this number in its `keptFrom` is added to the chain.
   private var keptFrom: UInt64 = 1
   private var last: (number: UInt64, hash: String?)?
   private let head: AuditHead?
 
   /// Begins a check.
   ///
-  /// `head` has the number and hash of the chain's last record, which only the directory that writes the chain knows.
-  /// Without it, records that are missing at the end cannot be detected.
+  /// `head` has the number and hash of the chain's last record, which are saved only in the cluster directory that the
+  /// chain belongs to. Without `head`, records that are missing at the end cannot be detected.
   init(head: AuditHead?) { self.head = head }
 
   private static func range(_ first: UInt64, _ last: UInt64) -> String {
@@ -54,12 +57,12 @@ extension AuditTrail {
   /// The result of a verification.
   package struct Verification: Sendable {
     package var records = 0
-    /// The number of chains of other directories, whose ends this directory does not know.
+    /// The number of chains of other cluster directories, for which missing records at the end cannot be detected.
     package var otherChains = 0
     package var problems: [String] = []
   }
 
-  /// Opens the trail of a cluster in a backup destination, without a directory.
+  /// Opens the trail of a cluster in a backup destination, for a caller that has no cluster directory.
   package static func stored(in place: BackupDestination, cluster: String, keys: [String]) throws(ControlError)
     -> AuditTrail
   {
@@ -75,7 +78,7 @@ extension AuditTrail {
   }
   private static func folders(in sink: any BackupSink) async throws -> [String] {
     var names: [String] = []
-    // "0" is the character after "/", so each listing skips a whole folder.
+    // "0" is the character after "/", so a listing that starts after "NAME0" skips all objects in the folder "NAME/".
     while true {
       let page: [BackupObject] = try await sink.list("", after: names.last.map { $0 + "0" }, limit: 1)
       guard let name = page.first?.name else { return names }
@@ -94,6 +97,7 @@ extension AuditTrail {
     var records: [AuditRecord] = []
     for chain in try await chains(in: place) {
       let sink = self.sink(of: chain, in: place)
+      // An object's name ends with the time of its last record, in hexadecimal.
       for object in try await sink.listAll("") where UInt64(object.name.suffix(16), radix: 16) ?? .max >= time {
         do throws(BackupSinkError) {
           records += try await sink.read(object.name, nil).split(separator: 10).compactMap {

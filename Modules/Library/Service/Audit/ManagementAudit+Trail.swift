@@ -17,8 +17,8 @@ extension ManagementAudit {
     let lastDetachment = Guarded<String?>(nil)
     begin = { subject, caller in
       guard let text = Self.text(of: subject) else { return nil }
-      // `borealis detach` polls for progress by repeating its request, so consecutive repetitions by the same caller
-      // are not recorded.
+      // `borealis detach` polls for progress by repeating its request. A detach request is therefore not recorded if
+      // the previous detach request came from the same caller.
       if text == CloneDetachment.operation.name, lastDetachment.withLock({ exchange(&$0, with: caller) }) == caller {
         return nil
       }
@@ -40,6 +40,7 @@ extension ManagementAudit {
         return nil
       }
       let arguments = operation.arguments.sorted { $0.key < $1.key }.map { argument in
+        // The argument `key` is only the name of an encryption key, so it is no secret.
         let isSecret = argument.key != "key" && BackupDefinition.mayHoldCredentials(argument)
         return " \(argument.key)=\(isSecret ? "(not shown)" : argument.value)"
       }
@@ -55,6 +56,7 @@ extension PostgreSQLAdapter {
     let sessions = Guarded<[String: String]>([:])
     let continued = Guarded<[InstanceIdentifier: String]>([:])
     return { instance, line in
+      // A line that begins with a tab continues the previous message, and is recorded if that message was recorded.
       guard !line.hasPrefix("\t") else {
         return continued.withLock { $0[instance] }.map { AuditRecord("sql", caller: $0, line) }
       }

@@ -7,9 +7,9 @@ import BorealisSystem
 /// Runs in each cluster of a blue/green deployment, to report stalled replication and to refuse backtracks.
 final class BlueGreenWatch: Sendable {
   private struct State: Sendable {
-    /// When the replication was last seen to work.
+    /// When the replication was last seen to work, or a check was last skipped for lack of a writer or a deployment.
     var confirmedAt = ContinuousClock.now
-    /// The WAL position that production had at that time, which the standby has to reach next.
+    /// The WAL position that production had at the last successful check, which the standby has to reach next.
     var target = 0
     var problem: String?
   }
@@ -50,6 +50,8 @@ final class BlueGreenWatch: Sendable {
     if let setListeners = hooks.operations[BlueGreen.Listeners.operationName] {
       hooks.operations[BlueGreen.Listeners.operationName] = { [self] arguments, cluster in
         let results = try await setListeners(arguments, cluster)
+        // A switch calls this operation without arguments to close the cluster's ports, and later with arguments to
+        // open the new ports.
         if !arguments.isEmpty { await discardClosedConnections() }
         return results
       }
@@ -79,7 +81,7 @@ final class BlueGreenWatch: Sendable {
   private func review() async {
     guard let record = await onThread({ [directory] in try? BlueGreen.Record.load(from: directory) }), record.isReady
     else { return state.withLock { $0 = State() } }
-    // A paused cluster has no address, so the check is skipped instead of resuming the cluster.
+    // The writer of a paused cluster has no address. The check is then skipped, so that it does not resume the cluster.
     let address = await cluster.writerState.writer?.address
     if record.unfinished == nil {
       guard let address else { return state.withLock { $0.confirmedAt = .now } }

@@ -3,14 +3,18 @@ import BorealisClusterDirectory
 import BorealisSystem
 
 extension Directory {
-  /// Restores a backup with its settings into this empty directory, as `borealis restore` does, without starting it.
+  /// Restores a backup with its settings into this empty directory, as `borealis restore` does.
+  ///
+  /// The new cluster is not started.
   ///
   /// - Parameters:
   ///   - source: A cluster directory, or the address of a backup destination.
   ///   - point: The point in time or the snapshot.
-  ///   - name: The name of the new cluster, or nil to replace the stopped original with its name, ports and passwords.
+  ///   - name: The name of the new cluster, or nil if it replaces the original, which must be stopped. A replacement
+  ///     takes over the original's name, ports and passwords.
   ///   - password: The original's superuser password, which decrypts the secrets in its backup.
-  ///   - keys: The keys of an encrypted backup, unless `source` is a cluster directory; the last one encrypts the copy.
+  ///   - keys: The keys of an encrypted backup, which are not needed if `source` is a cluster directory. The last key
+  ///     also encrypts the new cluster.
   ///   - edit: Changes the settings of the new cluster.
   /// - Returns: A sentence for each difference from the original.
   @discardableResult

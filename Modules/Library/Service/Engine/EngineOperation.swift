@@ -3,10 +3,14 @@ import Borealis
 /// The operations behind `borealis patch` and `borealis upgrade --engine-version`.
 package enum EngineOperation {
   static let (patchName, upgradeName) = ("patch", "upgrade-engine")
-  /// The internal operations with which the coordinating process runs a step on another host or in another Region.
+  /// The internal operations with which the process that coordinates a patch or an upgrade runs a step on another host
+  /// or in another Region.
   static let (hostStepName, regionStepName) = ("engine-host-step", "engine-region-step")
 
-  /// Restarts the instances that have an older version or pending parameters, or all of them if `isForced`.
+  /// Restarts the instances that run an older minor version than the installed one, or whose parameter changes wait for
+  /// a restart.
+  ///
+  /// With `isForced`, all instances are restarted.
   ///
   /// The result `done` has one line for each step, and is empty if nothing had to be done.
   package static func patch(isForced: Bool = false, transactionWaitSeconds: Int = 60) -> ManagementOperation {

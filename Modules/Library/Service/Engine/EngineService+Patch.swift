@@ -9,7 +9,8 @@ extension EngineService {
   /// The time that the readers may take to start.
   private static let readerTimeout = Duration.seconds(600)
 
-  /// Tests the patch with a temporary reader on each host, then restarts the instances, and returns what was done.
+  /// Tests the patch with a temporary reader on each host that needs it, then restarts the instances, and returns what
+  /// was done.
   func patch(_ step: Step) async throws -> [String] {
     var done: [String] = []
     do { try await performInAllRegions(step.with(.trial)) { done += $0 } } catch {

@@ -3,7 +3,8 @@ import BorealisClusterDirectory
 import BorealisPostgreSQL
 import BorealisSystem
 
-// Upgrades PostgreSQL to another major version in the writer's process; `EngineUpgrade` first tests that on a clone.
+// Upgrades PostgreSQL to another major version in the writer's process. The test of the upgrade on a clone, which comes
+// first, is in `EngineUpgrade`.
 extension EngineService {
   func upgrade(_ arguments: [String: String]) async throws -> [String: String] {
     try definition.require(.majorUpgrade)
@@ -53,7 +54,8 @@ extension EngineService {
 
   /// Returns the current major version, or throws if the cluster cannot be upgraded.
   private func checkUpgrade(to version: Int, _ postgreSQL: PostgreSQLEngine) async throws -> Int {
-    // A blue/green deployment that is not ready yet is allowed, because its creation upgrades the green cluster.
+    // A cluster in a blue/green deployment may be upgraded only while the deployment is being created (`isReady` is
+    // false), because upgrading the green cluster is a step of that creation.
     let directory = definition.store.directory
     if try await onThread(throwing: { try BlueGreen.Record.load(from: directory) })?.isReady == true {
       throw ManagementError(

@@ -18,7 +18,7 @@ package struct EngineUpgrade {
   private let directory: String
   private let version: Int
   private let onProgress: (String) -> Void
-  /// The program that runs the clone.
+  /// The path of the `borealis` executable that runs the clone for the rehearsal.
   package var program = ToolProgram.path
 
   package init(_ directory: String, to version: Int, onProgress: @escaping (String) -> Void) {

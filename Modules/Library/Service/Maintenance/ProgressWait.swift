@@ -2,7 +2,9 @@ import Borealis
 import BorealisClusterDirectory
 import Foundation
 
-/// Waits for conditions until a common deadline, and prints what it is waiting for on standard error.
+/// Waits for conditions, and prints what it is waiting for on standard error.
+///
+/// All calls of `until` share one deadline, which is set when this value is created.
 package struct ProgressWait {
   private let deadline: ContinuousClock.Instant
 

@@ -3,11 +3,12 @@ import BorealisClusterDirectory
 import BorealisMachines
 import BorealisSystem
 
-// Restarts a Region that runs in one process with the installed release.
+// Upgrades a single-process Region by restarting it, so that it runs the installed release of Borealis.
 //
-// Regions share no etcd in which they could take a maintenance lock, so they upgrade in a fixed order: the primary
-// waits until every secondary runs the installed release. It then switches over, restarts and switches back. The Region
-// that takes over has already been upgraded, so it does not restart while it is the primary.
+// Each Region performs its own upgrade. The Regions share no etcd, so they cannot take turns through a lock, and follow
+// a fixed order instead: the primary waits until every secondary runs the new release. It then switches over, restarts
+// and switches back. The Region that takes over has already been upgraded, so it does not restart while it is the
+// primary.
 extension RollingUpgrade {
   /// The file that records that this Region has switched over only for its restart.
   ///
@@ -56,7 +57,9 @@ extension RollingUpgrade {
     return ["the new primary Region is being checked"]
   }
 
-  /// Takes the role as the primary back once this Region has caught up, or returns what is still missing.
+  /// Returns the reasons to keep waiting after the restart.
+  ///
+  /// If this Region has switched over only for its restart, the call switches back once the Region has caught up.
   private func resume(_ check: MaintenanceCheck, _ name: String) throws(ControlError) -> [String] {
     guard let global = check.global, let state = global.regions.first(where: { $0.name == name })?.state,
       state == .following || state == .writing

@@ -38,7 +38,7 @@ struct SystemdServices {
     }
     return found
   }
-  /// Makes systemd reload the unit files, because installing the package of release 0.2.0 does not.
+  /// Makes systemd reload the unit files, because the package of release 0.2.0 does not do so when it is installed.
   func reload() throws(ControlError) { _ = try Self.run(["systemctl", "daemon-reload"]) }
   /// Queues the restarts, which systemd completes even if this process ends, in the order that the unit files specify.
   func restart(_ units: [String]) throws(ControlError) {
@@ -57,7 +57,8 @@ struct SystemdServices {
   }
   private static func run(_ words: [String]) throws(ControlError) -> String {
     do {
-      // systemctl prints warnings, for example about changed units, before its result.
+      // systemctl prints warnings, for example about changed units, before its result, so only the last line is
+      // returned.
       let program = Program.inheriting("/usr/bin/env", words)
       return try ChildProcess.run(program, milliseconds: 120_000, failing: SystemError.self).last ?? ""
     } catch { throw ControlError("`\(words.joined(separator: " "))` failed: \(error.detail)") }

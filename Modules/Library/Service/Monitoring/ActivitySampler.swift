@@ -7,7 +7,8 @@ import BorealisVolume
 
 /// Samples the active sessions and commit timings of a cluster's instances, and logs slow or failed SQLite statements.
 ///
-/// Each instance has at most one sample in progress, so one that does not respond delays no other.
+/// The instances are sampled in separate tasks, so an unresponsive instance does not delay the others. An instance is
+/// skipped while its previous sample is still in progress.
 final class ActivitySampler: Sendable {
   private struct State {
     var history: ActivityHistory
@@ -109,8 +110,8 @@ final class ActivitySampler: Sendable {
           from: state.totals?.run == instance.run ? state.totals?.timings ?? [:] : [:], to: totals)
         state.totals = (instance.run, totals)
       }
-      // A server does not report the duration of its commits. Samples are a second apart, so each session that is seen
-      // committing counts as one second of commit time.
+      // A server engine does not report the duration of its commits, so the duration is estimated. Samples are a second
+      // apart, so each session that is seen committing counts as one second of commit time.
       if let committing = activity.committingSessions, committing > 0 || !timings.isEmpty {
         let commits = timings[CommitBreakdown.Name.commit]?.count ?? 0
         let writing = sessions.count { $0.wait.lowercased() == "io:walwrite" }
@@ -135,7 +136,9 @@ final class ActivitySampler: Sendable {
     return increments
   }
 
-  /// Writes entries in the style of PostgreSQL, in which a tab begins every line that continues an entry.
+  /// Appends the slow and failed statements to the instance's log file.
+  ///
+  /// As in PostgreSQL's log, each continuation line of an entry begins with a tab.
   private func writeLog(_ activity: EngineActivity, of instance: String) {
     guard let last = activity.log.last else { return }
     var lines = activity.log.map { entry in

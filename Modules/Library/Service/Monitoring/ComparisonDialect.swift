@@ -1,4 +1,7 @@
 /// The engine-specific SQL with which `ReaderComparison` checks that a reader has the same rows as the writer.
+///
+/// To rule out concurrent writes as the cause of a difference, the comparison locks the table on the writer, waits
+/// until the reader has reached the writer's position, and takes a transaction snapshot on both instances.
 struct ComparisonDialect {
   /// Runs a statement, and returns its values as texts.
   typealias Query = (String) throws -> [[String]]
@@ -16,7 +19,7 @@ struct ComparisonDialect {
   let hasReached: (String, Query) throws -> Bool
   /// Returns the statements that keep other sessions from changing a table until the session ends.
   let lock: (String) -> [String]
-  /// Returns the statements that take a snapshot in which a table can be read later.
+  /// Returns the statements that take a transaction snapshot in which a table can be read later.
   let snapshot: (String) -> [String]
   /// Returns a query for a table's rows or their checksum, whose results are compared regardless of order.
   let contents: (String, Query) throws -> String
@@ -35,7 +38,7 @@ struct ComparisonDialect {
   }
 
   static var postgreSQL: ComparisonDialect {
-    // Readers do not have unlogged tables.
+    // Unlogged tables are left out, because their rows are not replicated to readers.
     let tables = """
       SELECT oid::regclass::text FROM pg_class \
       WHERE relkind IN ('r', 'm') AND relpersistence = 'p' AND relispopulated AND oid >= 16384 ORDER BY 1

@@ -22,7 +22,7 @@ package struct HealthProbe: Sendable {
     self.timeout = min(timeout, .days(1))
   }
 
-  /// Blocks for at most the timeout and one second, even if the directory's file system hangs.
+  /// Returns the status, and blocks for at most the timeout plus one second, even if the directory's file system hangs.
   package func observe() -> Outcome {
     let (outcome, done) = (Guarded<Outcome?>(nil), ThreadSignal())
     _ = WorkerThread("health probe") {
@@ -30,7 +30,7 @@ package struct HealthProbe: Sendable {
       outcome.withLock { $0 = found }
       done.raise()
     }
-    // The extra second lets the client's own timeout, which can name the cause, come first.
+    // The extra second lets `ControlClient` time out first, because its error can name the cause.
     _ = done.wait(milliseconds: UInt64(timeout / .milliseconds(1)) + 1000)
     let silence = "the cluster in \(directory) did not answer within \(duration(timeout / .seconds(1)))"
     return outcome.withLock { $0 } ?? .failed(HealthCheck.notResponding.finding(silence))
@@ -62,7 +62,10 @@ package struct HealthProbe: Sendable {
     }
   }
 
-  /// Whether the status has one of the states that last for a moment after each start, pause, resumption and failover.
+  /// Whether an instance is changing, or the status still lacks facts about the backup, the redundancy or a node's
+  /// disk.
+  ///
+  /// Such states last for a moment after each start, pause, resumption and failover.
   private static func isInTransition(_ status: ClusterStatus) -> Bool {
     guard let backup = status.backup, status.redundancy != nil else { return true }
     return status.instances.contains { $0.state == "changing" }

@@ -27,10 +27,13 @@ package struct MetricSampler: Sendable {
   private var instances: [String: InstanceState] = [:]
   private var volumeRises = CounterRises<Counter>()
   private var totalIOs: (reads: UInt64, writes: UInt64) = (0, 0)
-  /// The time of the current sample in seconds since the Unix epoch, and the seconds that its increments cover.
+  /// The time of the current sample in seconds since the Unix epoch, and the seconds by which the counters' increases
+  /// are divided to get rates.
   private var (time, seconds) = (0, 1.0)
 
-  /// Registers `operation`, and returns a task that samples until it is canceled and need not be awaited.
+  /// Registers `operation`, and returns a task that samples until it is canceled.
+  ///
+  /// The caller need not await the task after canceling it.
   static func start(
     _ cluster: Cluster, _ deployment: Deployment, _ activity: ActivitySampler, directory: String,
     with hooks: inout ManagementService.Hooks
@@ -144,8 +147,8 @@ package struct MetricSampler: Sendable {
   }
   /// Records the Parallel Query metrics as sums for the cluster.
   ///
-  /// They cannot be recorded for each instance, because the other metrics already reach the limit per instance that the
-  /// file format of `MetricHistory` allows.
+  /// They cannot be recorded for each instance, because the file format of `MetricHistory` limits the number of metrics
+  /// per instance, and the other metrics already reach that limit.
   private mutating func sampleParallelQuery(_ reading: ClusterReading) {
     var (pages, bytes) = ([Double?](), [Double?]())
     for instance in reading.instances where !instance.isPaused {

@@ -126,7 +126,7 @@ package struct ProfileFile {
     }
   }
 
-  /// Changes or removes a setting of the default profile, and of each profile that has the same value.
+  /// Changes or removes a setting of the default profile, and of each profile that shared its former value.
   package mutating func set(_ name: String, to value: String?) {
     if !lines.contains(where: { $0.hasPrefix("[default]") }) { lines.append("[default]") }
     let start = (lines.firstIndex { $0.hasPrefix("[default]") } ?? 0) + 1

@@ -17,9 +17,10 @@ struct BacktrackPasswordGuard: Sendable {
     definition.cluster.backtrackPreparation.current = { await prepare() }
     hooks.operations[SecurityOperation.keepLoginsName] = { arguments, _ in
       try DefinitionService.check(arguments, has: [])
-      // The writer's host has stored the hashes in a marker file among its secrets. A host that has a password but no
-      // marker of its own leaves out that file when it copies the secrets, so this host first creates an empty marker.
-      // The copy then fills the marker, and a later copy removes it once the writer has set the passwords.
+      // This runs on each other host. The writer's host has stored the hashes among its secrets, in a marker file which
+      // means that the passwords still have to be set. When this host copies the secrets, it normally keeps its own
+      // password file and skips the marker. It takes both files if it has a marker itself, so an empty one is created
+      // first. A later copy removes the marker, once the writer has set the passwords.
       try await onThread(throwing: { try engine.engine.directories.keepLogins(nil, of: engine.cluster) })
       await definition.deployment.host?.copySecretsNow()
       return [:]
@@ -41,6 +42,7 @@ struct BacktrackPasswordGuard: Sendable {
   }
   private func keep(_ statements: String?, unlessChangedFrom stored: String?) async throws {
     try await onThread(throwing: {
+      // If the password has changed since `prepare` read the hashes, they may be outdated and are not kept.
       let isCurrent = (try? engine.password()) == stored
       try engine.engine.directories.keepLogins(isCurrent ? statements : nil, of: engine.cluster)
     })

@@ -6,15 +6,15 @@ import BorealisSystem
 
 /// Checks and rotates the key that wraps the data keys of a running encrypted cluster.
 ///
-/// A rotation first saves the names of both keys in `cluster.json`, so that the next start can rewrap any data key that
-/// a crash has left under the old key. With storage machines, the roster names the current key, and every host switches
-/// to that key.
+/// A rotation saves the names of the old and the new key in `cluster.json` before this process rewraps its data keys.
+/// After a crash, the next start can therefore still unwrap the data keys that were left under the old key. In a
+/// cluster with storage machines, the roster names the current key, and every host switches to that key.
 actor KeyService {
   private let definition: DefinitionService
   private let keyring: Keyring
   private let audit: AuditTrail
   nonisolated let watch: KeyWatch
-  /// The last key of the storage machines that this process has applied.
+  /// The key to which this process has last switched, which `isBehind` compares with the roster's current key.
   private var applied: VolumeKey?
   private var nextRetry = Instant.zero
   private var rotationProblem: String?
@@ -39,7 +39,7 @@ actor KeyService {
   private var machines: MachineKeys? { definition.cluster.fleet.machineKeys }
   var problems: [String] { [rotationProblem].compactMap(\.self) + (machines?.problems ?? []) }
 
-  /// Checks the current key at once, or a key that is about to replace it.
+  /// Checks that this process can use `key`, the target of a rotation, or the current key if `key` is nil.
   func check(_ key: VolumeKey?) async throws {
     try await onThread(throwing: { [watch, directory = definition.store.directory] in
       guard let key else { return try watch.check().problem.map { throw $0 } ?? () }
@@ -48,7 +48,10 @@ actor KeyService {
     })
   }
 
-  /// Rotates to a key, or to the newest version of the current one, and returns the results of the operation.
+  /// Rotates to the key `wanted`, or to the newest version of the current key if `wanted` is nil.
+  ///
+  /// The results name the new and the previous key, the parts of the cluster that have not switched yet (`behind`), and
+  /// the owners of the backup's holds (`holds`). Those owners, such as clones, read the backup and so need the new key.
   func rotate(to wanted: String?) async throws -> [String: String] {
     let (old, machines) = (keyring.keyName ?? "", machines)
     let name = wanted ?? old
@@ -72,8 +75,7 @@ actor KeyService {
       throw ManagementError(.refused, "host \(host): \(error). The key was not changed")
     }
     var behind = try await onThread(throwing: { try machines?.rotate(to: key) ?? [] })
-    // The owners of holds, such as clones, read this backup and so need the new key. One cluster can appear both as
-    // "NAME" and, for a hold that lasts for its retention period, as "the window of NAME". It is listed only once.
+    // One cluster can own holds both as "NAME" and as "the window of NAME", so the prefix is removed to list it once.
     let holds = Set(try await adopt(name).map { $0.trimmingPrefix("the window of ") }).sorted()
     applied = key
     let others = await definition.deployment.host?.performOnOtherHosts { _ in SecurityOperation.followKey } ?? []

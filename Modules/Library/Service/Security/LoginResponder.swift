@@ -3,7 +3,9 @@ import BorealisClusterDirectory
 import BorealisSystem
 import Foundation
 
-/// A simple bind request of LDAP (RFC 4511), which is how a server asks whether a password is valid.
+/// A simple bind request of LDAP (RFC 4511), with which a database server asks this process to check a password.
+///
+/// PostgreSQL, for example, sends it for IAM tokens, and for logins during a password overlap.
 struct BindRequest: Equatable {
   static let bytesMax = 16 << 10
   private let messageID: [UInt8]

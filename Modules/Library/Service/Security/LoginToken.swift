@@ -4,7 +4,7 @@ import Foundation
 
 /// The token of `aws rds generate-db-auth-token`, which is a URL that is signed with Signature Version 4.
 struct LoginToken {
-  /// The reason for a refusal, which reaches only the server's log.
+  /// The reason for a refusal, which appears in the server's log and is not sent to the client.
   struct Refusal: Error, Equatable { let reason: String }
   /// The longest lifetime of a token, and the tolerated difference between clocks, in seconds.
   private static let (lifetimeMax, clockSkew) = (900, 300)
@@ -31,7 +31,9 @@ struct LoginToken {
     }
   }
 
-  /// Checks everything but the token's host and port; `now` is in seconds since 1970.
+  /// Checks the token's form, signature, user and lifetime; `now` is in seconds since 1970.
+  ///
+  /// The caller must check that `host` and `port` belong to the cluster.
   ///
   /// An expired token is accepted only if `isStillInUse` returns true. The connection proxy needs this exception,
   /// because it opens new server connections with the token with which a client logged in earlier.

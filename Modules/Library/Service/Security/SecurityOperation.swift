@@ -11,20 +11,23 @@ package enum SecurityOperation {
   package static func rotateKey(to name: String?) -> ManagementOperation {
     ManagementOperation(rotateKeyName, arguments: name.map { ["key": $0] } ?? [:], runsOnWriterHost: true)
   }
-  /// Checks at once that the key provider still allows the use of the current key.
+  /// Checks, without waiting for the periodic check, that the key provider still allows the use of the current key.
   package static let checkKey = ManagementOperation(checkKeyName)
   static func check(_ key: VolumeKey) -> ManagementOperation {
     ManagementOperation(checkKeyName, arguments: ["key": key.name, "probe": key.probe])
   }
+  /// The operations with which a host makes the other hosts adopt a rotated key, or copy the changed secrets.
   static let (followKey, copySecrets) = (ManagementOperation(followKeyName), ManagementOperation(copySecretsName))
 
-  /// Rotates the superuser's password and sets the schedule; an interval of 0 only removes the schedule.
+  /// Rotates the superuser's password now, and schedules further rotations every `intervalSeconds`.
+  ///
+  /// A nil interval keeps the existing schedule. An interval of 0 removes the schedule without rotating the password.
   package static func rotateSecret(overlapSeconds: Int?, intervalSeconds: Int?) -> ManagementOperation {
     var arguments: [String: String] = [:]
     (arguments["overlap"], arguments["interval"]) = (overlapSeconds.map(String.init), intervalSeconds.map(String.init))
     return ManagementOperation(rotateSecretName, arguments: arguments, runsOnWriterHost: true)
   }
-  /// Replaces the allow-list, or removes it for nil.
+  /// Replaces the allow-list, the networks from which clients may connect; nil allows all networks.
   package static func allow(_ networks: [String]?) -> ManagementOperation {
     ManagementOperation(accessName, arguments: ["allow": networks?.joined(separator: ",") ?? "all"])
   }

@@ -6,9 +6,10 @@ import BorealisPostgreSQL
 import BorealisSystem
 
 // Implements a password overlap for PostgreSQL, whose roles have only one password. During an overlap, the role is a
-// member of a group for which `pg_hba.conf` delegates logins to this process. The role's previous SCRAM verifier is
-// kept in a second role that cannot log in. The membership and the second role reach the readers through ordinary
-// replication.
+// member of a group for which `pg_hba.conf` delegates logins to this process through LDAP, and this process accepts
+// both passwords. The role's previous SCRAM verifier is kept in a second role that cannot log in. That second role is a
+// superuser, so that ordinary users cannot forge it. The membership and the second role reach the readers through
+// ordinary replication.
 extension PostgreSQLAdapter {
   private static let (group, previous) = (PostgreSQLEngine.rotationGroup, PostgreSQLEngine.previousRoleName)
   private static let cleanup = """
@@ -66,7 +67,7 @@ extension PostgreSQLAdapter {
       try await create(group: Self.group, on: connection)
       try await connection.run("GRANT \(Self.group) TO \(role)")
       // A login that began before the GRANT is still checked by the server itself. This delay lets the server read the
-      // old verifier before it is replaced.
+      // old verifier before ALTER ROLE replaces that verifier.
       try await Task.sleep(for: .milliseconds(500))
       try await connection.run("BEGIN")
       try await connection.run("ALTER ROLE \(role) PASSWORD '\(new)'")

@@ -14,7 +14,9 @@ struct TokenEndpoints: Equatable, Sendable {
     var ports: [UInt16]
   }
   var groups: [Group] = []
-  /// The first three bytes of the addresses of a managed cluster and of its other Regions.
+  /// The first three bytes of the cluster networks of a managed cluster and of its other Regions.
+  ///
+  /// Every address in these networks is valid with any port.
   var prefixes: [String] = []
 
   func contains(host: String, port: UInt16) -> Bool {
@@ -36,16 +38,17 @@ extension TokenEndpoints {
     servers: [EngineAddress]
   ) {
     if let network = engine.network {
-      // If the endpoints of a managed Region are in the network A.B.C, `machines` lists that Region as 127.B.C.250. All
-      // Regions have the same A, so their networks are derived from those addresses below.
+      // The loop at the end of this block finds the cluster networks of the other Regions. `machines` lists a Region
+      // whose network is A.B.C by its replication address, 127.B.C.250. The byte A, `first`, is the same for all
+      // Regions.
       let first = network.prefix.prefix { $0 != "." }
       prefixes = [network.prefix]
       let names = engine.engine.serverNames(of: engine.cluster).filter { $0.hasSuffix(ManagedNetwork.nameSuffix) }
       groups = [Group(hosts: names, ports: [network.port] + [file.proxy?.port].compactMap(\.self))]
       guard network.service == nil else {
-        // An API service on several machines accepts the proxy's clients itself, on port 5432. The valid hosts are
-        // taken from the servers' certificates, which include the proxy's addresses. The machines' names are left out,
-        // because all clusters share them.
+        // This is an API service on several machines, which accepts the connection proxy's clients itself, on port
+        // 5432. The valid hosts are the names in the servers' certificates, which include the proxy's addresses. The
+        // machines' names are left out, because all clusters share them.
         let own = engine.engine.serverNames(of: engine.cluster).filter { !file.knownServerNames.contains($0) }
         groups = [Group(hosts: own.filter { !machines.contains($0) }, ports: [network.port, 5432])]
         return

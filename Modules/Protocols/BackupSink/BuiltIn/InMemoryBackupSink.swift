@@ -10,7 +10,7 @@ public final class InMemoryBackupSink: BackupSink {
   public let capacity: UInt64?
   private let state = Mutex(State())
 
-  /// Creates an empty sink that holds `capacity` bytes at most, or any number.
+  /// Creates an empty sink that holds at most `capacity` bytes, or has no limit if `capacity` is nil.
   public init(capacity: UInt64? = nil) { self.capacity = capacity }
 
   /// Stores an object, or throws `.full` if it would exceed the capacity.

@@ -1,7 +1,7 @@
 public import BorealisClusterModel
 import BorealisCore
 
-/// An instance of a fixed class, whose capacity changes only when the class is modified.
+/// The scaler for an instance of a fixed class, whose capacity changes only when the class is modified.
 public struct ProvisionedScaler: CapacityScaler, Hashable {
   /// The class.
   public let instanceClass: InstanceClass

@@ -8,7 +8,7 @@ public struct RoundRobinResolver: EndpointResolver {
   public init() {}
   /// Returns the instance whose name follows that of the previous choice.
   public mutating func choose(among members: [EndpointMember], from _: ZoneID?) -> InstanceIdentifier? {
-    // Unlike an index, a name keeps the rotation stable when instances are added or removed.
+    // The previous choice is remembered by name, because its index would shift when instances are added or removed.
     let names = members.map(\.instance).sorted()
     let next = last.flatMap { last in names.first { $0 > last } } ?? names.first
     last = next ?? last

@@ -9,6 +9,7 @@ public struct ZoneAwareResolver: EndpointResolver {
   // round-robin position. If clients of two zones connected alternately, some instances could get no connections at
   // all.
   private var near: [(zone: ZoneID, resolver: any EndpointResolver)] = []
+  /// An unused copy of `base`, from which each zone's resolver starts.
   private let fresh: any EndpointResolver
   /// Creates a resolver that uses a copy of `base` to choose among the instances of each zone.
   public init(_ base: any EndpointResolver = RoundRobinResolver()) {

@@ -3,9 +3,10 @@ public import BorealisCore
 /// Stores a volume's metadata as a checksummed text (`CheckedRecord`) under one key of a `ClusterStore`.
 ///
 /// Each change reads the key, attempts a compare-and-swap, and starts over if that returns false. After a lost reply, a
-/// swap can return false although it took effect. The retry then takes its own result for another process's change, and
-/// fails with `.conflict`. The exception is `create`, which finds the unfinished volume that it has just recorded, and
-/// records it again with the next epoch. An epoch can therefore be skipped, but is never issued twice.
+/// swap can return false although it took effect. The retry then mistakes its own result for another process's change,
+/// and fails with `.conflict`. The exception is `create` with `isBeingCreated` set: a volume in that state may be
+/// replaced, so the retry records it again with the next epoch. In either case an epoch can go unused, but is never
+/// issued twice.
 public struct KeyedMetadataStore: MetadataStore {
   private let store: any ClusterStore
   private let key: String

@@ -16,7 +16,7 @@ public struct MirroredPagesPolicy: ReplicationPolicy {
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     AuroraPolicy().rule(for: active, of: members)
   }
-  /// Returns a write quorum of three and a read quorum of two for the four copies that remain without a zone.
+  /// Returns a write quorum of three and a read quorum of two if four copies survive the loss of a zone, or else nil.
   public func zoneLostRule(for survivors: MemberSet, of members: [SegmentMember]) -> QuorumRule? {
     AuroraPolicy().zoneLostRule(for: survivors, of: members)
   }

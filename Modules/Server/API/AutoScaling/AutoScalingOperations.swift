@@ -73,6 +73,8 @@
     }
 
     /// Returns an operation that atomically changes the `ScalableTarget` of a request and its cluster's reader scaler.
+    ///
+    /// A scalable target holds the auto scaling settings of one cluster, such as the bounds for its number of readers.
     private func targetChange(
       _ name: String, _ members: [String],
       _ body: @escaping @Sendable (AWSRequest, inout ScalableTarget) throws -> AWSValue

@@ -8,8 +8,9 @@
     private static let kind = "scalable-target"
 
     let cluster: ClusterRecord
-    /// The registration as AWS's `ScalableTarget` structure, plus `Tags` and `Policy`, or `.null` for an unregistered
-    /// cluster.
+    /// The registration, or `.null` if the cluster is not registered.
+    ///
+    /// It has the members of AWS's `ScalableTarget` structure, and also `Tags` and `Policy`.
     var settings: AWSValue
 
     var resourceID: String { "cluster:" + cluster.identifier }

@@ -32,7 +32,8 @@
       }
       let parameters = statement.names.compactMap { values[$0] }
       let result = try send(statement.text, parameters, limit: limit, describesSources: describesSources)
-      // A cancelled statement can succeed: MySQL's SLEEP then returns early, for example.
+      // A cancelled statement can report success without having done all its work, as MySQL's SLEEP does, so a result
+      // that arrives after the cancellation is not trusted.
       guard !isExpired else { throw .timeout(Self.unknownOutcome) }
       guard !result.isTooLarge else { throw .resultTooLarge }
       return result
@@ -54,11 +55,13 @@
       }
     }
 
-    /// Runs `body` on a thread, and waits for it until a deadline of the monotonic clock; blocks.
+    /// Runs `body` on a thread, and waits for it until `deadline`, in nanoseconds of the monotonic clock; blocks.
     ///
-    /// At the deadline, the statement is canceled unless `continues` is set. `release` is called when `body` has ended.
-    /// After a cancellation, its argument `isUsable` is false, because the cancel request might still hit the next
-    /// statement.
+    /// At the deadline, the statement is canceled unless `continues` is set. If `body` is still running four seconds
+    /// after the cancellation, the connection's socket is shut down.
+    ///
+    /// `release` is called when `body` has ended. After a cancellation, its argument `isUsable` is false, because the
+    /// cancel request might arrive late and cancel the connection's next statement.
     func perform(
       until deadline: UInt64, continues: Bool, _ body: @escaping @Sendable (DataSession) throws -> AWSValue,
       release: @escaping @Sendable (_ isUsable: Bool) -> Void

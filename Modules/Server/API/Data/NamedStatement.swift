@@ -13,7 +13,8 @@
     /// Replaces the placeholders in `sql`; `known` are the names for which the caller has values.
     ///
     /// A colon directly after an operand is not a placeholder if it is in brackets, as in the slice `a[1:n]`, or if no
-    /// parameter has the name, as in the label `outer:LOOP`.
+    /// parameter has the name, as in the label `outer:LOOP`. In brackets, a colon before an unknown name is also left
+    /// unchanged, as in `a[:n]`. Any other unknown name is an error.
     init(_ sql: String, known: Set<String>, dialect: SQLDialect, hasBackslashEscapes: Bool) throws(AWSError) {
       let lexer = SQLLexer(text: Array(sql.utf8), dialect: dialect, hasBackslashEscapes: hasBackslashEscapes)
       var (output, start, brackets, followsOperand) = ([UInt8](), 0, 0, false)

@@ -133,10 +133,12 @@
       if elements.first?.list != nil { return ["arrayValues": .list(elements.map { array($0.list ?? [], kind) })] }
       let members = Set(elements.filter { $0 != .null }.map(Self.member))
       guard members.count > 1 else {
+        // If the array is empty or has only nulls, converting the sample value 1 shows which type its elements have.
         return [(members.first ?? Self.member(for: value([UInt8(ascii: "1")], kind))) + "s": .list(elements)]
       }
-      // The elements of an array must have one type. Decimals that became integers and doubles are all returned as
-      // doubles, and bit strings that became Booleans and strings are all returned as strings.
+      // The elements of an array must have one type. `value` converts each element separately, which can mix types in
+      // two cases. Decimals can become integers and doubles, and are then all returned as doubles. Bit strings can
+      // become Booleans (a single bit) and strings, and are then all returned as strings.
       guard kind == .boolean else { return ["doubleValues": .list(elements.map { AWSValue($0.double) })] }
       return ["stringValues": .list(elements.map { element in element.bool.map { $0 ? "1" : "0" } ?? element })]
     }

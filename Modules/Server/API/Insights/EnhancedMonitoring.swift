@@ -27,6 +27,7 @@
     /// Records until the task is canceled.
     func run() async {
       var last: [String: Int] = [:]
+      // The loop wakes in the middle of each second, so that timer jitter does not make `now` skip or repeat a second.
       while (try? await Task.sleep(for: .nanoseconds(1_500_000_000 - SystemClock.wallClock % 1_000_000_000))) != nil {
         let now = Int(SystemClock.wallClock / 1_000_000_000)
         var next: [String: Int] = [:]
@@ -49,7 +50,9 @@
       }
     }
 
-    /// Returns the events of an instance, the oldest first; blocks.
+    /// Returns the recorded messages of an instance with their times in milliseconds, the oldest first; blocks.
+    ///
+    /// The older messages are in the rotated file, whose name ends in `.1`.
     func events(of instance: InstanceRecord, in cluster: ClusterRecord) -> [(time: Int, message: ArraySlice<UInt8>)] {
       [".1", ""].flatMap { suffix -> [(Int, ArraySlice<UInt8>)] in
         let bytes = Files.bytes(of: path(of: instance, in: cluster) + suffix, bytesMax: 2 * Self.bytesMax)
@@ -63,8 +66,9 @@
       }
     }
     func path(of instance: InstanceRecord, in cluster: ClusterRecord) -> String {
-      // In a service on several machines, the instances' folders here are only copies that the leader fetches from the
-      // hosts, and deletes at a failover. The file is therefore kept directly in the cluster's directory.
+      // In a service on several machines, this code runs on the leader. Its folders of the instances are only copies,
+      // which it fetches from the hosts and deletes at a failover. The file is therefore kept directly in the cluster's
+      // directory.
       guard service.options.machine == nil else { return "\(service.directory(of: cluster))/os-metrics-\(instance.id)" }
       return service.folder(of: instance, in: cluster) + "/os-metrics"
     }

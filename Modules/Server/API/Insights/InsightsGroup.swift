@@ -57,8 +57,8 @@
       if let name = wanted?.first(where: { !group.dimensions.map(\.name).contains($0) }) { throw unknown(name) }
       guard (1...25).contains(limit) else { throw .insights("Limit must be from 1 to 25.") }
       let dimensions = group.dimensions.filter { wanted?.contains($0.name) ?? true }
-      // A group's key consists of its dimensions' values, joined by line breaks. The key can be split again, because a
-      // value that can contain a line break, such as a statement, is always that of the last dimension.
+      // A group's key consists of its dimensions' values, joined by line breaks. The key can be split again, because in
+      // every entry of `all`, only the last dimension (such as the statement) can contain a line break.
       let groups = profile.groups { session in dimensions.map { $0.value(session) }.joined(separator: "\n") }
       return groups.prefix(limit).map { found in
         let values = found.key.utf8.split(

@@ -7,6 +7,8 @@
     static let monitoringLogGroup = "RDSOSMetrics"
 
     /// The operations of CloudWatch Logs that read Enhanced Monitoring and the exported logs of the servers.
+    ///
+    /// Enhanced Monitoring is the RDS feature that publishes operating system metrics as log events.
     var logOperations: [AWSOperation] {
       let reading = ["logGroupName", "logStreamName", "startTime", "endTime", "nextToken", "limit", "startFromHead"]
       return [
@@ -26,7 +28,8 @@
 
     /// Returns one page of a log stream.
     ///
-    /// The paging token is `f/TIME` for the events from a time on, or `b/TIME` for those before it.
+    /// The paging token is `f/TIME` for the events from a time on, or `b/TIME` for those before it. `TIME` is in
+    /// milliseconds since 1970, and no two events of a stream have the same time.
     private func getLogEvents(_ request: AWSRequest) throws -> AWSValue {
       guard let read = try streams(of: request)[request.requiredText("logStreamName")] else {
         throw AWSError(

@@ -3,7 +3,9 @@
 
   extension APIContext {
     static let authorityMember = "CACertificateIdentifier"
-    /// The names of RDS's certificate authorities, the default first; each stands for the one authority of the service.
+    /// The names of RDS's certificate authorities, with the default first.
+    ///
+    /// The API service has only one certificate authority, and accepts each of these names for it.
     static let authorities = ["rds-ca-rsa2048-g1", "rds-ca-rsa4096-g1", "rds-ca-ecc384-g1"]
 
     /// The operation that lists the certificate authorities.

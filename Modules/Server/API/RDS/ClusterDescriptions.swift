@@ -150,14 +150,15 @@
     /// The license of the engine, in the words of RDS.
     var licenseModel: AWSValue { engine == "postgresql" ? "postgresql-license" : "general-public-license" }
 
-    /// Returns the earliest time to which the cluster can be rewound, if it is known.
+    /// Returns the earliest time to which the cluster can be backtracked, if it is known.
     func earliestBacktrack(in state: ClusterState) -> UInt64? {
       let start = SystemClock.wallClock - UInt64(backtrackWindowSeconds) * 1_000_000_000
       return state.restorableTimes.map { max($0.lowerBound, start) }
     }
 
-    /// The name of the default parameter groups, derived from the version to avoid a blocking search for installed
-    /// servers.
+    /// The name that the default cluster parameter group and the default instance parameter group share.
+    ///
+    /// It is derived from the recorded version, because looking up the installed server would block.
     fileprivate var defaultGroupName: String {
       let major = engineVersion.split(separator: ".").prefix(engine == "postgresql" ? 1 : 2).joined(separator: ".")
       return "default." + InstalledEngine.rdsName(of: engine) + major

@@ -24,7 +24,7 @@
     ]
 
     private(set) var settings: ClusterSettings
-    /// The new master password, which was given or generated.
+    /// The new master password, which was given or generated, or nil if the request sets none.
     let password: String?
 
     /// Reads a request; `current` is the cluster that it modifies.
@@ -48,6 +48,7 @@
       settings.instanceParameterGroup = request.given("DBInstanceParameterGroupName")
       if current != nil { settings.timing = request.timing }
       settings.acceptsIAMTokens = request["EnableIAMDatabaseAuthentication"].bool
+      // A password is "managed" if the service generates it and keeps it in a master secret.
       let wasManaged = current.flatMap { context.service.catalog.masterSecret(of: $0) } != nil
       let isManaged = request["ManageMasterUserPassword"].bool ?? wasManaged
       let password = try Self.password(request, wasManaged: wasManaged, isManaged: isManaged)

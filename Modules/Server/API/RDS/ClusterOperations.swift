@@ -28,8 +28,8 @@
         },
         clusterOperation("DeleteDBCluster", name + deletion) { try await deleteCluster($0) },
         clusterOperation("StartDBCluster", name) { try await service.startCluster(namedCluster($0)) },
-        // RDS still reports the status `available` for a while after `StopDBCluster`, and Ansible waits until it sees
-        // that status. The stop is therefore delayed here too.
+        // RDS still reports the status `available` for a while after `StopDBCluster`. Ansible relies on that, because
+        // it waits for this status after the call. The stop is therefore delayed here too, so that Ansible's wait ends.
         clusterOperation("StopDBCluster", name) { try await service.stopCluster(namedCluster($0), after: .seconds(3)) },
         clusterOperation("FailoverDBCluster", name + ["TargetDBInstanceIdentifier"]) { request in
           let (cluster, member) = (try namedCluster(request), "TargetDBInstanceIdentifier")

@@ -6,7 +6,8 @@
     /// Returns the name of the key that a request selects, or nil if it asks for no encryption.
     ///
     /// `KmsKeyId` can be a NAME from `borealis serve --key NAME=KEY`, either alone or at the end of an alias or an ARN.
-    /// It can be the ID in `--key kms:ID`. It can also be an ID from `CreateKey`, which stands for the default key.
+    /// It can be the ID in `--key kms:ID`. It can also be `alias/aws/rds`, or an ID that the service's KMS operation
+    /// `CreateKey` has returned; both are other names for the service's default key.
     func keyName(in request: AWSRequest) throws -> String? {
       let keys = service.options.keys
       guard let id = request.given("KmsKeyId") else {
@@ -53,8 +54,10 @@
   }
 
   extension ClusterRecord {
-    /// The ARN of the cluster's key: the `KmsKeyId` of its creation if that was an ARN, or else one made from the key's
-    /// name.
+    /// The ARN of the cluster's key.
+    ///
+    /// If the request that created the cluster had an ARN as its `KmsKeyId`, that ARN is used. Otherwise, an ARN is
+    /// built from the key's name.
     var keyARN: AWSValue {
       let given = annotations[attribute: "KmsKeyId"].string.flatMap { $0.hasPrefix("arn:") ? $0 : nil }
       return AWSValue(keyName.map { given ?? "arn:aws:kms:\(region):\(APIContext.account):key/\($0)" })

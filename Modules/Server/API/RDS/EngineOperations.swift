@@ -24,6 +24,9 @@
     }
 
     /// Returns the engines that `Engine` and `EngineVersion` select, each with the version under which it is listed.
+    ///
+    /// A requested version selects the installed engine with the same major version. If the request also names a minor
+    /// version, the engine is listed under the requested version, and otherwise under the installed one.
     private static func engines(selectedBy request: AWSRequest) -> [(engine: InstalledEngine, version: String)] {
       InstalledEngine.all.compactMap { engine in
         let name = InstalledEngine.rdsName(of: engine.engine)

@@ -36,8 +36,9 @@
         event.time <= end && [request.region, ""].contains(event.region) && source ?? event.source == event.source
           && type ?? event.sourceType == event.sourceType && (categories.isEmpty || categories.contains(event.category))
       }
-      // The paging key is the time plus a counter for equal times. Unlike an index, it stays valid when older events
-      // expire.
+      // A client resumes the listing at an event's key, which is its time plus a counter for events with equal times.
+      // Unlike an index, this key stays valid when older events expire. The counter starts above 1000, so that it has a
+      // fixed width and the keys sort correctly as text.
       var counts: [UInt64: Int] = [:]
       let keyed = events.map { event in
         counts[event.time, default: 1000] += 1

@@ -61,7 +61,8 @@
           guard isDue || !due.isEmpty, case let state = service.state(of: cluster), state.status == .available,
             state.instances.allSatisfy({ $0.status == .available })
           else { continue }
-          // One change runs at a time, and readers come first, so that the cluster keeps serving.
+          // Each change restarts a server. To keep the cluster serving, only one change is started at a time, and
+          // readers are changed before the writer.
           let writer = state.instances.first(where: \.isWriter)?.record.id
           if let instance = due.first(where: { $0.id != writer }) ?? due.first {
             var settings = InstanceSettings()
@@ -81,6 +82,8 @@
 
   extension AWSRequest {
     /// When to apply those changes of this request that need a server restart.
+    ///
+    /// `.withDeferred` applies them at once, together with any changes that were waiting for the maintenance window.
     var timing: ChangeTiming { self["ApplyImmediately"] == true ? .withDeferred : .deferred }
   }
 #endif

@@ -60,8 +60,9 @@
     /// Returns an `InvalidParameterCombination` error.
     static func rdsCombination(_ message: String) -> AWSError { AWSError("InvalidParameterCombination", message) }
 
-    /// Runs a request that assigns a cluster parameter group, for which RDS reports a missing group with a special
-    /// code.
+    /// Runs a request that assigns a cluster parameter group, and adjusts the error code if the group does not exist.
+    ///
+    /// For such requests, RDS uses `DBClusterParameterGroupNotFound` instead of the usual `DBParameterGroupNotFound`.
     static func namingClusterParameterGroup<Value>(_ body: () async throws -> Value) async throws -> Value {
       do { return try await body() } catch let error as LifecycleError
         where error.code == .notFound && error.resource == .clusterParameterGroup

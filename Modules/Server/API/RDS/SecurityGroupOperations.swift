@@ -43,6 +43,7 @@
           return try await translating {
             let catalog = service.catalog
             let named = try request.given(name).map { [try catalog.securityGroup($0, in: request.region)] }
+            // A group with `rules` was created through the EC2 API, and is listed only if the request names it.
             return try request.page(
               named ?? catalog.securityGroups(in: request.region).filter { $0.rules == nil }, as: "DBSecurityGroups",
               key: \.name

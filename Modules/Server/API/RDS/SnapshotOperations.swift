@@ -150,7 +150,9 @@
       }
     }
 
-    /// Returns the snapshot's cluster with its current name, if it still exists.
+    /// Returns the current record of the snapshot's cluster, which may have been renamed.
+    ///
+    /// If the cluster has been deleted, the result is the record that was saved with the snapshot.
     private func source(of snapshot: SnapshotRecord) -> ClusterRecord {
       service.catalog.cluster(id: snapshot.source.id) ?? snapshot.source
     }

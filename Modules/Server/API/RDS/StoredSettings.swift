@@ -2,7 +2,9 @@
   import BorealisAWSProtocol
   import BorealisLifecycle
 
-  /// The fields of a request that are stored as attributes in the `Annotations` of a cluster or an instance.
+  /// The fields of a request that only the API module interprets, such as the maintenance window.
+  ///
+  /// The catalog stores them as named JSON values, called attributes, in the `Annotations` of a cluster or an instance.
   struct StoredSettings: Sendable {
     /// The fields that have the same name in a request and in the resource's description.
     static let plainMembers = [
@@ -24,7 +26,7 @@
 
     /// The values by the name of their attribute; `.null` removes an attribute.
     var values: [String: AWSValue] = [:]
-    /// The types of log whose export is turned on and off.
+    /// The log types whose export to CloudWatch Logs the request enables, and those whose export it disables.
     let logs: (enabled: [String], disabled: [String])
 
     /// Reads the members of a request, and refuses those that ask for a feature that does not exist.

@@ -60,7 +60,8 @@
         changing("ModifySecurityGroupRules", ["GroupId", "SecurityGroupRule"]) { try $0.modify($1) },
         AWSOperation(.ec2, "CreateTags", members: ["ResourceId", "Tag"]) { try await retag($0, removes: false) },
         AWSOperation(.ec2, "DeleteTags", members: ["ResourceId", "Tag"]) { try await retag($0, removes: true) },
-        // Clients list a security group's network interfaces before they delete it, so this operation must exist.
+        // Clients list a security group's network interfaces before they delete the group, so this operation exists
+        // although its list is always empty.
         AWSOperation(.ec2, "DescribeNetworkInterfaces", members: listing) { _ in ["networkInterfaceSet": []] },
         AWSOperation(.ec2, "DescribeAvailabilityZones", members: ["Filter", "AllAvailabilityZones"]) { request in
           let zones = ["a", "b", "c"].map { letter -> AWSValue in

@@ -5,12 +5,16 @@
   import Foundation
 
   extension APIContext {
-    /// The keys of `CreateKey`, each of which is another name for the service's default key.
+    /// The keys that clients have created with `CreateKey`.
+    ///
+    /// They have no key material of their own: each is another name for the default key of `borealis serve --key`.
     var createdKeys: StoredResources {
       StoredResources(service: service, kind: "key", missingCode: "NotFoundException")
     }
 
-    /// The operations of KMS keys; those that would revoke or replace key material are left out.
+    /// The operations of KMS keys.
+    ///
+    /// Operations that disable or rotate a key are left out, because all created keys share the same key material.
     var keyOperations: [AWSOperation] {
       let keys = createdKeys
       func reading(_ name: String, _ members: [String] = [], _ body: @escaping @Sendable (AWSValue) -> AWSValue)

@@ -83,15 +83,16 @@
   }
 
   extension LogFile {
-    /// Returns the lines in the last mebibyte of the log, with times in milliseconds; blocks.
+    /// Returns up to 10,000 lines from the last mebibyte of the log, with times in milliseconds; blocks.
     ///
-    /// The times are made strictly increasing, because they also serve as paging tokens.
+    /// The times are made strictly increasing, because they also serve as paging tokens. Lines before the first
+    /// timestamp are omitted.
     func events() throws -> [(time: Int, message: [UInt8])] {
       var last = 0
       return try read(from: nil, lines: 10_000).text.split(separator: "\n").compactMap { line in
         if let time = LogTail.time(atStartOf: String(line.prefix(40).trimmingPrefix("# Time: "))) {
-          // No time may exceed that of the file's last write. Otherwise, a timestamp that is part of a logged
-          // statement, or that is in another time zone, could move all later lines into the future.
+          // A line's timestamp is capped at the time of the file's last write. Otherwise, a timestamp that is part of a
+          // logged statement, or that is in another time zone, could move all later lines into the future.
           last = max(last, min(Int((time * 1000).rounded()), lastWrittenSeconds * 1000 + 999) - 1)
         }
         guard last > 0 else { return nil }

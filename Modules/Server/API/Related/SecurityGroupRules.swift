@@ -8,7 +8,7 @@
   ///
   /// Each is stored as the API's `SecurityGroupRule` structure, except that its tags are a map from key to value.
   struct SecurityGroupRules {
-    /// The members that make a rule unique in its group.
+    /// The fields that make a rule unique in its group.
     private static let identity = [
       "isEgress", "ipProtocol", "fromPort", "toPort", "cidrIpv4", "cidrIpv6", "referencedGroupInfo",
     ]

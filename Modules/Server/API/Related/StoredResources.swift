@@ -15,7 +15,7 @@
 
     private func prefix(_ request: AWSRequest) -> String { isGlobal ? "/" : request.region + "/" }
 
-    /// Returns the resources of the request's Region, sorted by name.
+    /// Returns the resources of the request's Region, or all resources if `isGlobal` is set, sorted by name.
     func all(for request: AWSRequest, in catalog: Catalog? = nil) -> [AWSValue] {
       let catalog = catalog ?? service.catalog
       let keys = catalog.documents[kind, default: [:]].keys.filter { $0.hasPrefix(prefix(request)) }
@@ -40,7 +40,9 @@
       }
       catalog[kind: kind, key: prefix(request) + name] = value
     }
-    /// Changes a resource and the catalog atomically; `body` can delete the resource by setting it to `.null`.
+    /// Runs `body` on a resource and on the rest of the catalog, and stores all its changes atomically.
+    ///
+    /// `body` can delete the resource by setting it to `.null`.
     @discardableResult
     func change<Value: Sendable>(
       _ name: String, for request: AWSRequest,
@@ -56,7 +58,7 @@
   }
 
   extension AWSValue {
-    /// Removes `keys` from this map of tags, and adds `new` within the limits of AWS.
+    /// Removes `keys` from this map of tags and adds `new`, or throws if the result would exceed AWS's limits on tags.
     mutating func retag(adding new: [String: String] = [:], removing keys: [String] = []) throws {
       var annotations = Annotations(tags: textMembers.filter { !keys.contains($0.key) })
       try annotations.add(tags: new)

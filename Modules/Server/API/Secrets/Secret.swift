@@ -76,8 +76,8 @@
           "Version \(version.id) exists with another value and cannot be changed. Use a new ClientRequestToken.")
       }
       versions.append(version)
-      // The first version is always current. AWSCURRENT moves first, because that also moves AWSPREVIOUS, which
-      // `stages` may then override.
+      // A secret's first version gets AWSCURRENT even if `stages` lacks that label. Moving AWSCURRENT also moves
+      // AWSPREVIOUS to the formerly current version. It is done first, so that an AWSPREVIOUS in `stages` prevails.
       if versions.count == 1 || stages.contains(Self.current) { try move(Self.current, to: version.id) }
       for stage in stages { try move(stage, to: version.id) }
     }

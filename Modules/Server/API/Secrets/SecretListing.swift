@@ -51,8 +51,10 @@
       members.reduce(into: identity) { $0[$1.key] = $1.value }
     }
 
-    /// Describes the secret without its values; `member` names the field for the versions' labels, which varies by
-    /// operation.
+    /// Describes the secret without its values.
+    ///
+    /// `member` is the name of the field that lists the staging labels of each version, such as `AWSCURRENT`. AWS names
+    /// that field differently in different operations.
     func summary(stagesAs member: String) -> AWSValue {
       let stages = versions.filter { !$0.stages.isEmpty }.map { ($0.id, AWSValue($0.stages)) }
       let tagList = tags.sorted { $0.key < $1.key }.map {

@@ -60,6 +60,8 @@
               "InvalidRequestException",
               "You can't create this secret because a secret with this name is already scheduled for deletion.")
           }
+          // If the secret already has this version ID, the request counts as a retry of the one that created the
+          // secret.
           guard let version, known.versions.contains(where: { $0.id == version.id }) else {
             throw AWSError("ResourceExistsException", "The operation failed because the secret \(name) already exists.")
           }
@@ -150,7 +152,7 @@
       return output
     }
 
-    /// Changes the user's secret that a request names, and returns it.
+    /// Changes the secret that a request names and returns it, or throws if it is a master secret.
     @discardableResult
     private func changeSecret(
       _ request: AWSRequest, evenIfDeleted: Bool = false, _ change: @escaping @Sendable (inout Secret) throws -> Void

@@ -37,6 +37,7 @@
       }
       let schedule = try Secret.Schedule(request["RotationRules"])
       let id = request["ClientRequestToken"].string
+      // The request token becomes the new version's ID, so a repeated request does not rotate the password again.
       if request["RotateImmediately"] != false, !secret.versions.contains(where: { $0.id == id }) {
         do { try await rotatePassword(of: cluster, versionID: id) } catch let error as LifecycleError
           where !error.isOutcomeUnknown
@@ -77,8 +78,8 @@
             // After a failure, `lastBacktrack` is unchanged, so this is retried in a second.
             try? await service.change { $0.reapplyMasterSecret(of: cluster, after: backtrack) }
           } else if secret.nextRotation.map({ $0 <= SystemClock.wallClock }) == true {
-            // A failed rotation stays due, and is retried in a second. It fails, for example, while the previous one is
-            // pending.
+            // A failed rotation stays due, and is retried in a second. It fails, for example, while the previous
+            // rotation's password has not been set in the database yet.
             try? await rotatePassword(of: cluster)
           }
         }

@@ -54,8 +54,8 @@ struct MovedSourceOptions: ParsableArguments {
   }
   func apply(to file: inout ClusterFile) throws {
     guard !backupSource.isEmpty else { return }
-    // The destinations need not exist: a systemd unit passes the option at every start, even once the source is
-    // deleted.
+    // Unlike `destinations()`, this does not check that the backups exist. A systemd unit passes the option at every
+    // start, and the cluster must still start after it has become independent and its source backup was deleted.
     file.backupSources = try backupSource.map { try BackupSource.destination($0).place.location }
   }
 }
@@ -73,14 +73,15 @@ struct SourceOptions: ParsableArguments {
 
   /// Returns these options with `key` added to the keys that are tried on the source backup.
   ///
-  /// `key` is the `--key` of the new copy. If the source has the same key, the user then needs to name it only once.
+  /// `key` is the value of `--key`, which encrypts the data that the command copies from the backup. If the backup has
+  /// the same key, the user then needs to name it only once.
   func trying(_ key: String?) -> SourceOptions {
     var options = self
     if let key, key != "none" { options.keys.sourceKey.insert(key, at: 0) }
     return options
   }
 
-  /// Opens the backup, after a running cluster has archived what `point` needs.
+  /// Opens the backup; if `point` is set and the source is a running cluster, that cluster first archives its commits.
   func open(for point: PointInTime? = nil) throws -> BackupSource {
     try BackupSource(source, named: backup, for: point, sources: try moved.destinations(), keys: try keys.names()) {
       printToStderr($0)

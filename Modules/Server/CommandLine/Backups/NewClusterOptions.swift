@@ -17,7 +17,8 @@ struct ParameterOptions: ParsableArguments {
   }
   /// Sets the parameters in a new cluster's file.
   ///
-  /// Unless `isLive` is set, it first disables the original's actions on other systems, such as its subscriptions.
+  /// Unless `isLive` is set, it first disables the new cluster's actions that would interfere with the original, such
+  /// as subscriptions and WAL archiving.
   func apply(to file: inout ClusterFile, isLive: Bool) throws(ControlError) {
     if !parameter.isEmpty { try file.require(.parameters) }
     if !isLive { file.disableActionsOfOriginal() }

@@ -67,7 +67,7 @@ struct RestoreCommand: ParsableCommand {
 
   func run() throws {
     var source = source.trying(options.key)
-    // Load the backup's keys first, because the files of `--lost-commits` are encrypted with them.
+    // Opening the destination loads the backup's keys, which are needed if the files of `--lost-commits` are encrypted.
     if !target.lostCommits.isEmpty { _ = try BackupSource.destination(source.source, keys: source.keys.names()) }
     let lost = try target.lostCommits.isEmpty ? nil : LostCommitFiles(target.lostCommits)
     if let lost, source.backup == nil { source.backup = try source.open().earlierBackup(for: lost) }

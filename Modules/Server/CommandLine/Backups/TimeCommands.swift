@@ -100,6 +100,7 @@ struct AtCommand: ParsableCommand {
     }
     printToStderr("at \(point.described)")
     try TemporaryClone.with(opened, at: point, readers: 1, adjusting: parameters.applyToCopy) { past in
+      // `past-2` is the clone's reader, so the statements cannot write.
       let options = ["--cluster", past.directory, "--endpoint", "past-2", "--mode", mode.rawValue]
       try SQLCommand.parse(options + (database.map { ["--database=\($0)"] } ?? []) + ["--"] + sql).run()
     }
@@ -130,8 +131,8 @@ struct DetachCommand: ParsableCommand {
     }
     let progress = ByteProgress("copied")
     var (backup, problem): (BackupStatus?, String?)
-    // The status normally lacks an origin only when the copy is complete. A writer that has just started reports none
-    // either, so `inherits` must confirm the completion.
+    // The status names the clone's origin until the copy is complete. However, the origin is also missing just after a
+    // writer has started, so `inherits` must confirm the completion.
     repeat {
       Thread.sleep(forTimeInterval: 0.2)
       try client.ask(ControlRequest(.status)) { if case .status(let status) = $0 { backup = status.backup } }

@@ -75,7 +75,7 @@ struct BlueGreenCommand: ParsableCommand {
       guard let duration = DurationParser.duration(timeout, defaultUnit: .seconds(1)), duration <= .days(30) else {
         throw ValidationError("invalid value '\(timeout)' for --timeout: specify a duration such as 5min")
       }
-      // The switch closes the clusters' ports for a moment, so a terminal hangup must not interrupt it.
+      // A terminal hangup is ignored, because an interrupted switch could leave the clusters' ports closed.
       signal(SIGHUP, SIG_IGN)
       let (record, downtime) = try deployment.switchOver(directory, timeout: duration)
       print(

@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// The scaling and billing options of `borealis up`, which apply at any start and are saved in `cluster.json`.
+/// The scaling and billing options of `borealis up`, which are saved in `cluster.json` and may change at any start.
 struct CapacityOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(

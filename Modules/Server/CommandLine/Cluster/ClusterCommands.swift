@@ -27,6 +27,7 @@ struct StatusCommand: ParsableCommand {
     repeat {
       try client.ask(ControlRequest(.status), within: 2 * ControlClient.patience) { reply in
         guard case .status(var status) = reply else { return }
+        // Release 0.2.0 reports neither its release number nor the machines of its hosts, so the machines are inferred.
         if status.release == nil, let file = try? ClusterFile.load(from: directory) {
           status.describeEarlierFleet(file, in: directory)
         }

@@ -69,7 +69,7 @@ struct CapacityCommand: ParsableCommand {
       Repeat --scaler or --reader-scaling to compare every combination in a table. Predictive scalers learn during the \
       replay, so they need a trace of several days.
       """)
-  /// The size limit of a trace, which is enough for one sample per second of four instances for a month.
+  /// The size limit of a load trace, which is enough for one sample per second of four instances for a month.
   private static let bytesMax = 1 << 30
 
   @Argument(help: "The file that contains the load trace.") var trace: String

@@ -77,8 +77,8 @@ struct FirstStartOptions: ParsableArguments {
   /// - Parameter defaultReaders: The number of readers of a new cluster without `--readers`.
   func cluster(in directory: String, defaultReaders: Int = 1) throws(ControlError) -> ClusterFile {
     let known = try ClusterFile.load(from: directory)
-    // The options may replace a file whose first start is incomplete (`isBegun`), unless the API service has written
-    // it.
+    // An existing `cluster.json` takes precedence over the options if the cluster's first start has completed
+    // (`isBegun` is no longer true), or if the API service has written the file.
     if let known, known.isBegun != true || ManagedNetwork.exists(in: directory) {
       try compare(with: known, in: directory)
       return known
@@ -99,8 +99,9 @@ struct FirstStartOptions: ParsableArguments {
     guard readers >= 0 else { throw ControlError("--readers must be from 0 to 15, not \(readers)") }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
     file.storage = try address()?.text ?? known?.storage
-    // Earlier releases used the replication policy `aurora` by default. An incomplete first start that chose it must be
-    // able to continue without `--replication`.
+    // Earlier releases used the replication policy `aurora` by default. If such a release left the first start
+    // incomplete, that policy remains the default here. The check below would otherwise refuse to continue without
+    // `--replication`.
     if known?.replication == AuroraPolicy().name { file.replication = AuroraPolicy().name }
     file.replication =
       replication ?? (file.storage == nil ? file.replication : zonePools == nil ? "single" : "majority")

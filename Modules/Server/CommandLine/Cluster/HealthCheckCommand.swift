@@ -71,7 +71,8 @@ struct HealthCheckCommand: ParsableCommand {
           findings += ReaderComparison.findings(in: directory, seen.status, timeout: timeout ?? .seconds(3600))
           findings.sort { $0.severity > $1.severity }
         }
-      // Without a status nothing was checked, so this finding cannot be ignored.
+      // The cluster's status could not be read, so nothing was checked. `ignorable` therefore stays empty, and
+      // `--ignore` cannot hide this finding.
       case .failed(let finding): findings = [finding]
       }
     } catch { findings = [HealthCheck.checkFailed.finding(error.description)] }

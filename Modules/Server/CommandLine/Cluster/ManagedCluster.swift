@@ -10,6 +10,8 @@ extension ControlClient {
   }
   /// Returns whether a directory is that of a cluster within the directory of a service.
   static func isManaged(_ directory: String) -> Bool {
+    // `catalog.json` marks the directory of an API service. If the service spans several machines, `disk.json` marks
+    // its directory on each machine.
     ManagedNetwork.exists(in: directory)
       && ["catalog.json", "disk.json"].contains { Files.exists("\(directory)/../../\($0)") }
   }

@@ -19,7 +19,8 @@
       }
       guard !target.isCSV, let client = target.engine.mySQLProgram(.shell, at: target.address) else { return nil }
       func options() throws -> [String] {
-        // The default database may have been dropped, so ask the cluster for it instead of assuming its name.
+        // The default database may have been dropped, and the client could then not connect with `--database`. This
+        // query returns the name of that database only if it still exists.
         let query = "SELECT COALESCE(DATABASE(), '')"
         var database = target.database
         if database == nil,
@@ -46,7 +47,8 @@
       let arguments = try options() + ["--binary-mode", "--table", "--unbuffered", "--skip-reconnect"]
       try providePassword()
       let feed = try ClientInput.translate(with: [MySQLFeed.name])
-      // `--skip-reconnect` keeps the rest of a script from running without its transaction and its session settings.
+      // If the connection is lost, `--skip-reconnect` makes the client fail. It would otherwise run the rest of the
+      // script on a new connection, without the script's transaction and session settings.
       guard try start(client.path, arguments) else {
         return false
       }

@@ -101,6 +101,7 @@ struct ParametersCommand: ParsableCommand {
   private func show(_ report: ParameterReport, _ status: ClusterStatus?, _ changes: [String: String?]) throws {
     var pending: [String: [String]] = [:]
     for instance in status?.instances ?? [] {
+      // An entry with a space, such as "the instance class", is not the name of a parameter.
       pending[instance.identifier] = instance.pendingRestart?.filter { !$0.contains(" ") }
     }
     pending = pending.filter { !$0.value.isEmpty }

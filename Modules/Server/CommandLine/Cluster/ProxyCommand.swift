@@ -62,7 +62,8 @@ struct ProxyCommand: ParsableCommand {
         }
         new.idleClientSeconds = Int(clamping: timeout.components.seconds)
       }
-      // The port is chosen once, so that clients find the proxy again after a restart.
+      // Port 0 is replaced with a free port before the settings are saved, so that clients find the proxy again after a
+      // restart.
       if new.port == 0 {
         let preferred = port == nil ? ListeningAddress.freePort(on: "0.0.0.0", 6432) : nil
         new.port = preferred ?? ListeningAddress.freePort(on: "0.0.0.0") ?? 0

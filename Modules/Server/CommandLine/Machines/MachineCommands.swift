@@ -118,8 +118,8 @@ struct HostCommand: AsyncParsableCommand {
     if let problem = IdentifierRules.problem(of: name) {
       throw ValidationError("'\(name)' is not a valid host name: it \(problem); pass --host-name")
     }
-    // At the first start, the host's name is added to the instances' identifiers to make them unique among all hosts.
-    // If the directory has run before, its instances keep their identifiers.
+    // While the first start is incomplete (`isBegun`), the host's name is added to the instances' identifiers to make
+    // them unique among all hosts. At later starts, the instances keep their identifiers.
     for i in file.instances.indices where file.isBegun == true {
       file.instances[i].identifier = "\(file.identifier)-\(name)-\(i + 1)"
       if file.zones.contains(host.zone ?? name) { file.instances[i].zone = host.zone ?? name }

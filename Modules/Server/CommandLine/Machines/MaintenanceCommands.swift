@@ -72,7 +72,9 @@ struct MaintenanceCommand: ParsableCommand {
   }
 
   private typealias Answer = (verdict: String, obstacles: [String])
-  /// Decides whether a machine of a multi-host cluster may be taken down, and takes the lock for `--reserve`.
+  /// Decides whether a machine of a multi-host cluster may be taken down.
+  ///
+  /// With a `reservation`, it also takes the maintenance lock, which lets only one machine go down at a time.
   private func ask(_ check: MaintenanceCheck, _ lock: MaintenanceLock, _ reservation: Duration?) throws(ControlError)
     -> Answer
   {
@@ -102,7 +104,7 @@ struct MaintenanceCommand: ParsableCommand {
     }
     return (verdict, obstacles)
   }
-  /// Decides whether this machine may be taken down, if one process on it runs all instances of a cluster or a Region.
+  /// Decides whether this machine may be taken down, for a cluster or a Region that runs in a single process.
   private func ask(_ check: MaintenanceCheck) -> Answer {
     guard let global = check.global else { return ("", ["it runs all instances of the cluster"]) }
     guard global.primary != global.region else {
@@ -115,7 +117,8 @@ struct MaintenanceCommand: ParsableCommand {
   }
   private func end(_ lock: MaintenanceLock) throws(ControlError) {
     var name = machine ?? ""
-    // The name is not looked up if it matches the lock's holder, because that machine may have left the cluster.
+    // A name that matches the lock's holder is used as it is. Looking it up among the cluster's machines would fail if
+    // the holder has left the cluster.
     if try lock.holder()?.machine != name { name = try MaintenanceCheck(observing: directory).machine(machine).name }
     let remaining = try lock.release(of: name)
     print("Machine \(name) does not hold the maintenance lock" + (remaining.map { ", but \($0)." } ?? " any more."))

@@ -44,6 +44,7 @@ struct RegionOptions: ParsableArguments {
   }
 
   func apply(to file: inout ClusterFile, in directory: String) throws {
+    // While the first start is incomplete (`isBegun`), `--region` or `--follow` replaces the saved Region settings.
     let known = file.isBegun == true && (region != nil || follow != nil) ? nil : file.region
     guard known != nil || region != nil || follow != nil else {
       if waitForSecondary != nil { throw ValidationError("--wait-for-secondary requires --region or --follow") }
@@ -66,7 +67,9 @@ struct RegionOptions: ParsableArguments {
     file.region?.bundle = known?.bundle
     file.region?.waitsForSecondary = (waitForSecondary ?? known?.waitsForSecondary) == true ? true : nil
   }
-  /// Returns a loopback address with a free port, which is chosen once because other Regions store it.
+  /// Returns a loopback address with a free port.
+  ///
+  /// The caller saves the address and reuses it at later starts, because other Regions remember it.
   private static func freeAddress() throws -> String {
     for port in port..<port + 100 {
       var options = TCPOptions(cluster: "")
@@ -79,7 +82,7 @@ struct RegionOptions: ParsableArguments {
   }
 }
 
-/// The options that make the hosts of a cluster a Region of a global database; they are saved.
+/// The options that make the hosts of a cluster a Region of a global database; they are saved in `cluster.json`.
 struct HostRegionOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp("The name of the Region that the hosts form. Use the same on all of them.", valueName: "name"))

@@ -57,6 +57,7 @@ struct ConsoleCommand: AsyncParsableCommand {
       let links = Task {
         var link = first
         while (try? await Task.sleep(for: .milliseconds(500))) != nil {
+          // A link's file is deleted when the link is used.
           if !Files.exists(link.path), let next = try? await newLink() { link = next }
         }
         unlink(link.path)
@@ -71,6 +72,7 @@ struct ConsoleCommand: AsyncParsableCommand {
     private func open(_ link: LoginLink) {
       let environment = ProcessInfo.processInfo.environment
       guard !noBrowser, environment["DISPLAY"] ?? environment["WAYLAND_DISPLAY"] != nil else { return }
+      // The browser gets a file that redirects to the link, because other users can see the browser's command line.
       var opener = Program.inheriting("/usr/bin/env", ["xdg-open", link.path])
       let nothing = FileHandle(forWritingAtPath: "/dev/null") ?? .standardError
       opener.files = (nil, nothing.fileDescriptor, nothing.fileDescriptor)

@@ -37,6 +37,7 @@ extension AuditedCommand {
     let audit = CommandAudit(in: source.source)
     let isRecorded = audit?.add("request", text) ?? !Files.exists(ClusterFile.path(in: source.source))
     do { try run() } catch {
+      // `borealis at` runs the user's SQL, so its error may quote confidential data and is not recorded.
       audit?.add("failed", text, error: self is AtCommand ? nil : "\(error)")
       throw error
     }

@@ -44,8 +44,8 @@ struct ProtectionOptions: ParsableArguments {
   }
 
   private func apply(key: String, to file: inout ClusterFile, in directory: String) throws {
-    // A current or former key changes nothing, because a systemd unit still passes the original `--key` after a
-    // rotation.
+    // If `--key` names the cluster's current key or a former one, it is ignored. A systemd unit still passes the
+    // original `--key` after a rotation, and that must neither fail nor undo the rotation.
     guard file.key == nil || !file.keyNames.contains(key) else { return }
     let folder = file.secretFolder(in: directory)
     if file.isBegun != true, !folder.isEncrypted {
@@ -56,8 +56,8 @@ struct ProtectionOptions: ParsableArguments {
           `borealis restore \(ShellWord.quoted(directory)) NEW_DIRECTORY --key \(ShellWord.quoted(key))`
           """)
     }
-    // An unknown name may refer to the same key, such as a moved key file, so it is accepted if it decrypts the
-    // secrets.
+    // A name that the cluster file does not list may still refer to the cluster's key, for example if the key file was
+    // moved. The key is therefore accepted if it can decrypt the cluster's secrets, or if they are not encrypted yet.
     do { try Keyring(key: KeyName.provider(key)).verify(folder) } catch {
       throw ControlError("\(error). No data was changed")
     }

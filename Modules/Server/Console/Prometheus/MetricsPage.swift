@@ -83,7 +83,7 @@
   }
 
   extension MetricsPage {
-    /// Collects the metrics of a cluster within about five seconds, without resuming it.
+    /// Collects the metrics of a cluster within about five seconds, without resuming it if it is paused.
     init(of cluster: MonitoredCluster) async {
       var labels = ["cluster": cluster.name]
       labels["region"] = cluster.record?.region

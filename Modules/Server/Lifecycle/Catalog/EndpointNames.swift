@@ -38,13 +38,18 @@ struct EndpointNames {
   }
 }
 
-/// A pattern such as `rds-*.shop.svc`, for name servers in which only the first label of a name can be chosen.
+/// A pattern for the DNS names of endpoints, such as `rds-*.shop.svc`.
+///
+/// The names differ only in their first label. This suits name servers that dictate all other labels, as Kubernetes
+/// does for its Services.
 struct NameTemplate {
   static let defaultRegion = "eu-west-1"
   private let prefix: String
   private let domain: String
 
-  /// Returns nil unless the first label has at most 40 characters and then a star, and the others are valid.
+  /// Parses a pattern of at most 190 bytes, or returns nil if it is invalid.
+  ///
+  /// The first label must be at most 40 characters followed by a star, and one or more valid DNS labels must follow.
   init?(_ text: String) {
     let labels = text.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
     guard labels.count > 1, text.utf8.count <= 190, labels[0].hasSuffix("*"), labels[0].count <= 41,
@@ -60,7 +65,8 @@ struct NameTemplate {
 
   /// Returns the name with `text` in place of the star.
   ///
-  /// A label above the limit of 63 bytes is truncated, and ends with its FNV-1a hash so that it stays unique.
+  /// A label above the limit of 63 bytes is truncated, and ends with the FNV-1a hash of the whole label, so that it
+  /// stays unique.
   func name(_ text: String) -> String {
     let label = prefix + text
     guard label.utf8.count > 63 else { return "\(label).\(domain)" }

@@ -47,9 +47,11 @@ extension Catalog {
     var file = target.newFile(replication: placement.replication)
     var instance = file.instances.first { $0.identifier == host.instance } ?? file.instances[0]
     instance.identifier = host.instance
+    // A cluster file always lists a writer. The writer assignment decides the role in which the instance really runs.
     instance.role = .writer
     file.instances = [instance]
-    // One host runs the reader scaler, so that its limits apply to the whole cluster.
+    // Only the first instance's host runs the reader scaler, so that the scaler's minimum and maximum number of readers
+    // apply to the whole cluster and not to each host.
     if host.instance != target.instances.first?.id { file.readerScaling = nil }
     file.nodes = nodeAddresses(of: placement)
     file.host = ClusterFile.Host(
@@ -68,8 +70,8 @@ extension Catalog {
       cluster.phase == .created, cluster.deletion == nil, cluster.failure == nil
     else { return [] }
     let allow = allowedNetworks(of: cluster)
-    // A client can resume a paused cluster while its hosts are still stopping. The routes therefore count as paused
-    // until the hosts run again, which makes the client wait.
+    // A gateway makes the clients of a paused route wait. A client can resume a paused cluster while its hosts are
+    // still stopping, so the routes stay paused until the hosts are ordered to run again.
     let isPaused = isPaused(cluster) || cluster.placement?.activity != .running
     func route(
       _ address: String, to targets: [Int], port: UInt16? = nil, isReader: Bool = false, excludesWriter: Bool = false
@@ -82,6 +84,8 @@ extension Catalog {
         isPaused: isPaused)
     }
     let hosts = cluster.instanceIdentifiers.map(\.host)
+    // A target is the last byte of an address in the cluster network: 1 is the writer endpoint, and 2 is the reader
+    // endpoint.
     var all = [route(cluster.writerAddress, to: [1]), route(cluster.readerAddress, to: [2], isReader: true)]
     all += hosts.map { route(cluster.address(ofHost: $0), to: [$0]) }
     all += cluster.endpoints.filter { !$0.isDeleting }.map { endpoint in

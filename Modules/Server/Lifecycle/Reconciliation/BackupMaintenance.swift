@@ -12,7 +12,7 @@ struct BackupMaintenance {
   /// Does everything that is possible now, and returns the failures by the resource ID that they concern.
   func run() -> [String: String] {
     var failures: [String: String] = [:]
-    // If another service has taken over the backup destination, this one must not change it.
+    // Once another API service has taken over the backup destination, only that service may change the backups.
     guard supervisor.store.backup.takeover == nil else { return failures }
     let catalog = supervisor.store.current
     for snapshot in catalog.snapshots where snapshot.status == .creating || snapshot.status == .deleting {
@@ -51,6 +51,7 @@ struct BackupMaintenance {
   }
 
   private func delete(_ snapshot: SnapshotRecord, _ catalog: Catalog) throws {
+    // The deletion waits while a restore, a clone or a snapshot copy still has to read this snapshot.
     let isRead =
       catalog.clusters.contains { $0.pendingOrigin?.point == .snapshot(snapshot.id) }
       || catalog.snapshots.contains { $0.status == .creating && $0.original == snapshot.id }
@@ -63,6 +64,7 @@ struct BackupMaintenance {
     supervisor.log.add("Deleted manual snapshot", "deletion", of: snapshot)
   }
 
+  /// Removes a deleted cluster's backup and releases the cluster's holds, once the backup has expired and is unused.
   private func remove(_ backup: RetainedBackup, _ catalog: Catalog) throws {
     let now = SystemClock.wallClock
     guard backup.expires <= now, !catalog.snapshots.contains(where: { $0.backup.cluster == backup.cluster }),

@@ -4,7 +4,9 @@ import BorealisClusterDirectory
 /// What was seen of a cluster's directory and process at one time.
 struct ClusterObservation: Sendable {
   enum Process: Sendable {
-    /// No process runs the cluster; one that was killed may have left mounts and commits that are not archived.
+    /// No process runs the cluster.
+    ///
+    /// If the last process was killed, its mounts may remain, and its last commits may be missing from the backup.
     case absent(wasKilled: Bool)
     /// The process is starting or stopping.
     case changing
@@ -16,12 +18,14 @@ struct ClusterObservation: Sendable {
   var file: ClusterFile?
   var network: ManagedNetwork?
   /// Whether no process runs the cluster, and its directory has lost `cluster.json` or its volume.
+  ///
+  /// In a service on several machines, it means that all of the cluster's machines have lost the volume.
   var isLost = false
   /// Whether the directory is marked as a part of a blue/green deployment.
   var isInDeployment = false
   /// The instances that have been in the state `failed` for more than a minute.
   var failedInstances: Set<String> = []
-  /// The restorable times of a cluster that is not running.
+  /// The restorable window of a cluster that is not running, in nanoseconds since 1970.
   var storedWindow: ClosedRange<UInt64>?
   /// The parts of the cluster for which a reconciliation step has failed several times in a row.
   var failing: Set<ClusterStep.Subject> = []

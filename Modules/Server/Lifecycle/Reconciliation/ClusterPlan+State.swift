@@ -102,7 +102,8 @@ extension ClusterPlan {
   }
   /// The restorable window, with its start rounded up to a second and its end rounded down to a millisecond.
   ///
-  /// Both ends then stay restorable when a client truncates the fraction of a second.
+  /// Some clients drop the fraction of a second from a time. Because the start is a whole second, that cannot move a
+  /// time in the window to before the start.
   private var restorableTimes: ClosedRange<UInt64>? {
     // A cluster that has never had an instance has been empty since its creation.
     if target.record.hasNoData, !target.isSecondary, target.record.failure == nil, target.instances.isEmpty {
@@ -112,8 +113,8 @@ extension ClusterPlan {
     guard let first = target.record.firstAvailable, let earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
       let latest = backup?.latest ?? seen.storedWindow?.upperBound
     else { return nil }
-    // The oldest restorable time keeps advancing. The reported start is at least ten minutes inside the retention
-    // period, so that it is still restorable when a client requests it.
+    // The oldest restorable time keeps advancing as commits leave the retention period. The reported window is at least
+    // ten minutes shorter than that period, so that its start is still restorable when a client requests it.
     let period = (Duration.days(target.record.backupRetentionDays) - .seconds(600)).nanoseconds
     let (second, millisecond): (UInt64, UInt64) = (1_000_000_000, 1_000_000)
     let start = (max(first, earliest, latest - min(latest, period)) + second - 1) / second * second

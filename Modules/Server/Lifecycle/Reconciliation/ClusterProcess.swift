@@ -14,7 +14,10 @@ func waitUntil(seconds: Int, _ isDone: () -> Bool) -> Bool {
   return true
 }
 
-/// Controls the `borealis up` process of a cluster directory, which need not be a child of this one; all calls block.
+/// Controls the `borealis up` process of a cluster directory; all calls block.
+///
+/// That process need not be a child of this process. It is found through the `ClusterLease`, a lock file in the
+/// directory that the process holds while it runs.
 package struct ClusterProcess: Sendable {
   /// The time after which a process that does not reply counts as unresponsive.
   private static let replySeconds = 15
@@ -105,7 +108,9 @@ package struct ClusterProcess: Sendable {
       return arguments.count == 4 && arguments[1] == "up" && arguments[3] == "--existing" && isIncluded(arguments[2])
     }
   }
-  /// Ends a process whose directory was deleted, gracefully if possible so that it archives its last commits.
+  /// Ends any process that still runs the cluster although its directory was deleted.
+  ///
+  /// SIGTERM is tried first, so that the process can archive its last commits.
   func endOrphan() throws(ControlError) {
     func orphans() -> [Int32] { Self.all { $0 == directory } }
     for signal in [SIGTERM, SIGKILL] {

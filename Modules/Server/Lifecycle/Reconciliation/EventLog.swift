@@ -3,7 +3,8 @@ import Foundation
 
 /// The API service's events of the last 14 days, up to a size limit, in memory and in the file `events.log`.
 ///
-/// The file is not flushed, and an event that cannot be written is kept only in memory.
+/// The file is not synced, so a power loss can lose the latest events. An event that cannot be written is kept only in
+/// memory.
 final class EventLog: Sendable {
   private static let retention: UInt64 = 14 * 86_400 * 1_000_000_000
   private static let (countMax, bytesMax) = (50_000, 8 << 20)

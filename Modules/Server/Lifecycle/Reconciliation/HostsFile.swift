@@ -22,7 +22,7 @@ final class HostsFile: Sendable {
   /// Returns the name that the file gives to an address.
   func name(of address: String) -> String? { state.withLock { $0.names[address] } }
 
-  /// Writes the names of a catalog unless the file has them already, and returns an error message or nil; blocks.
+  /// Writes the catalog's endpoint names unless the file has them already, and returns an error message or nil; blocks.
   @discardableResult
   func update(_ catalog: Catalog) -> String? {
     guard let label = catalog.nameLabel else { return nil }
@@ -30,7 +30,8 @@ final class HostsFile: Sendable {
   }
   /// Writes `entries` unless the file has them already, and returns an error message or nil; blocks.
   ///
-  /// The previous entries are used instead if `entries` is nil or `revision` is not above the previous one.
+  /// `revision` is the version of the catalog from which the entries come, if it is known. The previous entries are
+  /// used instead if `entries` is nil, or if `revision` is not above the revision of the previous entries.
   func update(label: String, entries: @autoclosure () -> [(address: String, name: String)]?, revision: UInt64? = nil)
     -> String?
   {
@@ -69,7 +70,7 @@ final class HostsFile: Sendable {
     }
     if lines.last?.isEmpty == true { lines.removeLast() }
     let new = lines.flatMap { $0 + [UInt8(ascii: "\n")] } + Array((section.isEmpty ? "" : mark + "\n" + section).utf8)
-    // The other lines come first, so that they remain if the disk is full.
+    // This service's section is last, so that a write that is cut short by a full disk loses none of the other lines.
     guard
       new == old || pwrite(descriptor, new, new.count, 0) == new.count && ftruncate(descriptor, off_t(new.count)) == 0
     else { throw ControlError("cannot write \(path): \(Files.reason())") }

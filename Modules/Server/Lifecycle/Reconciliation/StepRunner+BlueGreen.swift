@@ -36,7 +36,9 @@ extension StepRunner {
     case .following, .switched, .failed: break
     }
   }
-  /// Ends a deployment whose creation keeps failing; blue then stops publishing.
+  /// Marks a deployment whose creation keeps failing as failed.
+  ///
+  /// This call changes only the catalog; blue stops publishing in a later step.
   func abandon(_ deployment: BlueGreenRecord, _ error: any Error) throws {
     guard deployment.phase == .publishing || deployment.phase == .copying else { return }
     try supervisor.change { catalog in
@@ -74,8 +76,8 @@ extension StepRunner {
 
   /// Switches production to green, or returns the deployment to the phase `following` after a failure.
   ///
-  /// The switch becomes final when the exchange of the roles is stored in the catalog. Both clusters then restart at
-  /// their new addresses.
+  /// The switch becomes final when the exchange of the roles is stored in the catalog. That exchange gives blue's
+  /// addresses to green, so both clusters then restart at their new addresses.
   private func switchOver(_ deployment: BlueGreenRecord) throws {
     let steps = steps(of: deployment)
     // An interrupted attempt may have left blue refusing clients.

@@ -3,7 +3,7 @@ import BorealisClusterDirectory
 import BorealisService
 import BorealisSystem
 
-/// Carries out the steps of one plan, and records their results in the catalog and as events; all calls block.
+/// Performs one cluster's reconciliation steps, and records the results in the catalog and as events; all calls block.
 struct StepRunner {
   let plan: ClusterPlan
   let supervisor: Supervisor
@@ -27,8 +27,8 @@ struct StepRunner {
     case .setParameters(let changes): try process.perform(ParameterReport.operation(changing: changes))
     case .setNames:
       try target.network.save(in: directory)
-      // A failure is ignored, because the operation only makes the cluster read the saved file sooner, and clusters of
-      // earlier releases do not support it.
+      // Clusters of earlier releases do not support this operation. A failure can be ignored, because the operation
+      // only makes the cluster read the saved file sooner.
       _ = try? process.perform(ManagedOperation.names)
     case .rotateKey: try process.perform(SecurityOperation.rotateKey(to: target.key))
     case .setProxy: try process.perform(ProxyOperation.set(target.proxy, isChecked: false))
@@ -119,8 +119,9 @@ struct StepRunner {
   func resolve(_ origin: ClusterRecord.Origin) throws -> (source: BackupSource, point: ArchivedPoint) {
     let reference = BackupReference(cluster: origin.cluster, location: origin.backupLocation)
     let backup = ClusterBackup(reference, keys: target.sourceKeys, supervisor)
-    // If this cluster was restored before but lost its directory before it ran, its hold still marks the commit to
-    // restore. The hold keeps that commit even if the origin is a snapshot that has since been deleted.
+    // An earlier attempt may have restored this cluster into a directory that was lost before the first start. The hold
+    // that the attempt left in the source's backup then still marks the commit to restore. The hold keeps that commit
+    // even if the origin is a snapshot that has since been deleted.
     if let held = try backup.point(heldBy: record.id) { return held }
     guard case .snapshot(let id) = origin.point else { return try backup.resolve(origin.point) }
     let history = supervisor.store.current.snapshots.first { $0.id == id }?.history
@@ -135,13 +136,15 @@ struct StepRunner {
     if plan.seen.wasKilled { post("The cluster's process has ended unexpectedly, and is started again", "recovery") }
     try process.whileAbsent {
       let file = target.applied(to: old)
-      // A restored master user keeps its password, which the service does not know.
+      // Restored data contains the master user's password, which the service does not know. If the master user is also
+      // the superuser, the cluster must not replace that password with a generated one.
       let isRestored = record.startingPoint != nil || record.isRecovering == true && record.phase == .created
       try supervisor.layout.installAuthority(
         for: file, in: directory, keepsPassword: isRestored && file.superuser == record.masterUsername)
       try target.network.save(in: directory)
       if file != old { try file.save(in: directory) }
     }
+    // The wait for the process ends early if the service stops, or if the request to run the cluster is withdrawn.
     try process.start(program: supervisor.options.program) { [wasRequested = target.shouldRun] in
       let catalog = supervisor.store.current
       let isRequested = catalog.cluster(id: record.id).map { ClusterTarget($0, in: catalog).shouldRun } ?? false
@@ -183,7 +186,8 @@ struct StepRunner {
   }
   private func destroy() throws {
     try removeDirectory()
-    // A backup that cannot be read now must not prevent the deletion, and `borealis restore` can still try it.
+    // The backup's last commit is recorded so that the API can restore the deleted cluster. A failure to read the
+    // backup must not prevent the deletion. `borealis restore` does not need the recorded commit.
     var last: ClusterBackup.Found?
     do { if record.firstAvailable != nil { last = try ClusterBackup(of: record, supervisor).lastCommit() } } catch {
       post("The backup cannot be read now, so only `borealis restore` will be able to restore it: \(error)", "backup")

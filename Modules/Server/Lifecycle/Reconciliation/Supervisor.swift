@@ -40,10 +40,11 @@ final class Supervisor: Sendable {
     let workers = state.withLock { Array($0.workers.values) }
     _ = await onThread { waitUntil(seconds: 5) { workers.allSatisfy { $0.observation != nil } } }
   }
-  /// Ends the workers, and unlocks the service's directory.
+  /// Ends the workers, stops the clusters too if `withClusters` is set, and unlocks the service's directory.
   ///
-  /// The call waits only for a limited time for the workers' current steps, because the next service can repeat an
-  /// interrupted step. On one machine, the directory stays locked if a thread is still running after that time.
+  /// The call waits only for a limited time for the workers' current steps, because an interrupted step can be repeated
+  /// when the service next runs. In a service on one machine, the directory stays locked if a thread is still running
+  /// after that time, so that a new service cannot start while that thread is still making changes.
   func stop(withClusters: Bool) async {
     let workers = state.withLock { state in
       state.isStopped = true

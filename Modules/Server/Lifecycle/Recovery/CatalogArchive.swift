@@ -2,7 +2,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisSystem
 
-/// The objects that services keep in the folder `service` of a backup destination; all calls block.
+/// The objects that API services keep in the folder `service` of a backup destination; all calls block.
 ///
 ///     catalogs/SERVICE/GENERATION-REVISION-TIME   a `CatalogCopy`; a new one is written before the old one is deleted
 ///     heartbeats/SERVICE/TIME                     an object that a running service replaces regularly
@@ -38,6 +38,9 @@ struct CatalogArchive: Sendable {
   }
 
   /// Stores an object whose name ends with the current time, and then deletes the last three objects of `old`.
+  ///
+  /// `old` lists the objects that the new one replaces, oldest first. The limit of three bounds the number of requests
+  /// on a destination that forbids deletions, where that list keeps growing.
   func write(_ bytes: [UInt8], prefix: String, replacing old: [String]) throws {
     let name = prefix + hexadecimal(SystemClock.wallClock, digits: 16)
     try call { sink in

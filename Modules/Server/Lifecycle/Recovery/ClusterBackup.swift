@@ -26,8 +26,8 @@ struct ClusterBackup: Sendable {
     try supervisor.views?.update(reference.cluster)
     let source = try BackupSource(supervisor.layout.directory(of: reference.cluster), named: nil, for: point)
     do { return (source, try source.resolve(point)) } catch {
-      // A restored or cloned cluster does not change before its first start, so a time before that start selects the
-      // cluster's first commit.
+      // Clients cannot change a restored or cloned cluster before it first becomes available. An earlier time therefore
+      // selects the first commit that the cluster's backup can restore.
       guard case .time(let time) = point, let record = supervisor.store.current.cluster(id: reference.cluster),
         record.startingPoint != nil, let first = record.firstAvailable, time < first
       else { throw error }

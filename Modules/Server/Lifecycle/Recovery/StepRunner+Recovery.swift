@@ -78,7 +78,8 @@ extension StepRunner {
   }
 
   private func restore(_ found: ClusterBackup.Found) throws {
-    // The restored cluster must start as a primary, so it forgets the cluster that it once copied.
+    // `sourceAddress` names the primary that this cluster copied if it was once a secondary. It is cleared, because the
+    // restored cluster must start as a primary.
     try update { current in
       current.isRecovering = true
       current.replication?.sourceAddress = nil
@@ -95,7 +96,9 @@ extension StepRunner {
         + "\(utc(found.point.described.time)). Any later commits are lost", "recovery")
   }
 
+  /// Marks the recovery as complete once the cluster runs and is backed up again.
   func confirmRecovery() throws {
+    // Opening the backup for `.latest` makes the running cluster archive its commits first.
     _ = try BackupSource(directory, named: nil, for: .latest)
     try update { $0.isRecovering = nil }
     post("The cluster has been recovered", "recovery")

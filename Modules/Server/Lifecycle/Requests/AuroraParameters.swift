@@ -14,7 +14,7 @@ enum AuroraParameters {
     ],
   ]
 
-  /// Returns the parameters of a group as the server gets them.
+  /// Returns the parameters of a parameter group as the server gets them.
   static func translated(_ parameters: [String: String], for engine: String) -> [String: String] {
     let known = inEffect[InstalledEngine.rdsName(of: engine)] ?? [:]
     var result = parameters.filter { known[$0.key]?.contains($0.value.lowercased()) != true }

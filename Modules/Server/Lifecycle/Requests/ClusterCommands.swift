@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 
 extension LifecycleService {
-  /// Stops the servers of an available cluster, and keeps its data and its instances.
+  /// Requests that the servers of an available cluster stop; the cluster keeps its data and its instances.
   @discardableResult
   public func stopCluster(_ cluster: ClusterRecord) async throws(LifecycleError) -> ClusterRecord {
     try await stopCluster(cluster, after: nil)
@@ -27,7 +27,7 @@ extension LifecycleService {
     }
   }
 
-  /// Starts a cluster that was stopped.
+  /// Requests that a stopped cluster starts.
   @discardableResult
   public func startCluster(_ cluster: ClusterRecord) async throws(LifecycleError) -> ClusterRecord {
     try await submit { catalog in
@@ -38,7 +38,7 @@ extension LifecycleService {
     }
   }
 
-  /// Makes a reader the writer; the default is the available reader with the lowest promotion tier.
+  /// Requests a failover to `target`, or by default to the available reader with the lowest promotion tier.
   ///
   /// A reader that auto scaling has added cannot be chosen.
   @discardableResult
@@ -67,7 +67,9 @@ extension LifecycleService {
     }
   }
 
-  /// Rewinds a cluster in place to a time within its backtrack window, in nanoseconds since the Unix epoch.
+  /// Requests a backtrack of a cluster to `time`, which is in nanoseconds since 1970.
+  ///
+  /// The time must be within the cluster's backtrack window, which is the last `backtrackWindowSeconds` seconds.
   @discardableResult
   public func backtrack(_ cluster: ClusterRecord, to time: UInt64) async throws(LifecycleError) -> BacktrackRecord {
     let now = SystemClock.wallClock

@@ -32,7 +32,8 @@ extension Catalog {
 extension EndpointRecord {
   /// Sets the static members to `only` and the excluded members to `excluded`, unless they are nil.
   ///
-  /// A list that is not empty also clears the other one.
+  /// An endpoint routes either only to its static members, or to the instances that are not excluded. Setting a list
+  /// that is not empty therefore clears the other list.
   fileprivate mutating func setMembers(only: [String]?, excluded: [String]?, of cluster: ClusterRecord) throws {
     func resourceID(_ identifier: String) throws -> String {
       guard let found = cluster.instances.first(where: { $0.identifier == identifier.lowercased() }) else {

@@ -5,8 +5,8 @@ import BorealisMySQL
 import BorealisPostgreSQL
 import BorealisSystem
 
-// Callers of the service have no access to the machine, so they may set fewer parameters than the owner of a cluster's
-// directory may: they may set none that runs a command, names a file, or loads a library from a path.
+// Users of the API service must not gain access to its machine. Unlike the owner of a cluster directory, they therefore
+// may not set a parameter that runs a command, names a file, or loads a library from a path.
 extension InstalledEngine {
   private static let libraryLists = ["shared", "session", "local"].map { $0 + "_preload_libraries" }
   /// The string parameters of PostgreSQL that require a superuser, but that parameter groups may set.
@@ -30,6 +30,7 @@ extension InstalledEngine {
   func isManaged(_ parameter: ParameterDefinition) -> Bool {
     let name = parameter.name
     do { try checkRules(name, parameter.defaultValue ?? "") } catch {
+      // An error with this prefix rejects only the value; any other error rejects the parameter itself.
       if !error.detail.hasPrefix("cannot be set to") { return true }
     }
     if engine == "postgresql" { return Self.managedPostgreSQLPrefixes.contains(where: name.hasPrefix) }

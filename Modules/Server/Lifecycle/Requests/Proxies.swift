@@ -36,7 +36,8 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
   package var readerAddress: String { network + ".2" }
   /// The settings with which a host runs the proxy in a service on several machines.
   ///
-  /// The gateways listen on the proxy's addresses there, so the host uses any free ports.
+  /// In such a service, the gateways listen on the proxy's addresses and relay its clients to the host, which can
+  /// therefore use any free ports.
   var hostSettings: ProxySettings {
     var all = effectiveSettings
     all.host = nil

@@ -12,8 +12,9 @@ extension LifecycleService {
   ) async throws(LifecycleError) -> ClusterRecord {
     try await submit { [self] catalog in
       let snapshot = try catalog.available(snapshot)
-      // An empty snapshot is restored as a new database, which needs a master password. The password is missing if an
-      // earlier release took the empty snapshot of a secondary cluster, which has no master password of its own.
+      // An empty snapshot was taken before its cluster had a database. It is restored as a new database, which needs a
+      // master password. A secondary cluster has no master password of its own, and earlier releases stored none in its
+      // empty snapshots.
       guard !snapshot.isEmpty || snapshot.source.pendingPassword != nil else {
         throw LifecycleError(
           .invalidState, .snapshot,
@@ -103,7 +104,9 @@ package struct DeletedCluster: Sendable {
 
   /// The restorable window in nanoseconds since 1970.
   ///
-  /// Both ends are whole milliseconds, so that they stay restorable when a client truncates them to milliseconds.
+  /// The start is at least ten minutes inside the retention period, so that it is still restorable when a client
+  /// requests it. If the last commit is older than that, the window consists of that commit alone. Both ends are whole
+  /// milliseconds, so that they stay restorable when a client truncates them to milliseconds.
   package var restorableTimes: (earliest: UInt64, latest: UInt64) {
     let period = (Duration.days(record.backupRetentionDays) - .seconds(600)).nanoseconds
     let (start, latest) = (max(record.firstAvailable ?? 0, SystemClock.wallClock - period), lastCommit / 1_000_000)

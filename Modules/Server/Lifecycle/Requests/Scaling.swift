@@ -1,7 +1,7 @@
 import Borealis
 
 extension Catalog {
-  /// Sets or removes the reader scaler of the cluster with a resource ID.
+  /// Sets or removes the reader scaler of the cluster whose resource ID is `id`.
   package mutating func setReaderScaling(_ scaler: String?, of id: String) throws(LifecycleError) {
     do { if let scaler { _ = try BuiltInScalers.readerScaler(named: scaler) } } catch {
       throw LifecycleError(.invalidValue, .cluster, "The reader scaling is invalid: \(error).")
@@ -11,7 +11,9 @@ extension Catalog {
 }
 
 extension LifecycleService {
-  /// Sets the scaler that adds and removes a cluster's readers, such as `1-8 cpu 0.6`, or removes it.
+  /// Sets a cluster's reader scaler, or removes it if `scaler` is nil.
+  ///
+  /// For example, `1-8 cpu 0.6` keeps between 1 and 8 readers, and aims at a CPU utilization of 60 %.
   public func setReaderScaling(_ scaler: String?, ofCluster identifier: String, in region: String) async throws {
     try await change { catalog in
       let cluster = try catalog.cluster(identifier, in: region)

@@ -4,7 +4,7 @@ import BorealisSystem
 extension LifecycleService {
   /// Takes a snapshot of a cluster, which is kept until it is deleted, even if the cluster is deleted first.
   ///
-  /// The snapshot has the data of the time of this call, however much later it becomes available.
+  /// The snapshot is created in the background, but it contains the data as of the time of this call.
   @discardableResult
   public func createSnapshot(_ identifier: String, of cluster: ClusterRecord, annotations: Annotations = Annotations())
     async throws(LifecycleError) -> SnapshotRecord

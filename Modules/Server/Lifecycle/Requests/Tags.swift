@@ -1,7 +1,7 @@
 import BorealisParsing
 
 extension Catalog {
-  /// Reads or changes the annotations of a resource.
+  /// Reads or changes the annotations of a resource: its tags, and the settings that only the API module interprets.
   package mutating func withAnnotations<Value>(
     of resource: LifecycleError.Resource, _ identifier: String, in region: String,
     _ body: (inout Annotations) throws -> Value

@@ -103,7 +103,7 @@ struct BenchOptions: ParsableArguments, Sendable {
   var effort: Effort { trial ? .trial : .full }
   func isWanted(_ name: String) -> Bool { only?.split(separator: ",").contains { name.hasPrefix($0) } ?? true }
 
-  /// Runs the requested benchmarks, or all but the slow ones, and prints their results.
+  /// Runs the benchmarks that `--only` selects, or else all but those in `slow`, and prints their results.
   func run(_ benchmarks: [Benchmark], leavingOut slow: [String] = []) throws {
     if effort.isTrial {
       printToStderr("note: a trial only checks that the benchmarks run; its results are not meaningful")

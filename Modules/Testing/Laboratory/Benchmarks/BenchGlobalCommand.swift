@@ -111,7 +111,9 @@ private enum GlobalBenchmarks {
     ]
   }
 
-  /// Times a Region's initial copy, a switchover, a failover, and the old primary's rejoin after both have written.
+  /// Times a Region's initial copy, a switchover, a failover, and the old primary's return as a secondary.
+  ///
+  /// Before that return, the old and the new primary have both committed changes, so their data differs.
   static func roles(_ megabytes: Int, in directory: String, _ effort: Effort) async throws -> [Measurement] {
     let database = try await start(in: directory)
     func timed(_ name: String, _ target: String?, _ body: () async throws -> Void) async throws -> Measurement {

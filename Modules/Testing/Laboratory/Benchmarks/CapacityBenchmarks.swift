@@ -41,14 +41,17 @@ enum CapacityBenchmarks {
     }
   }
 
-  /// Measures the time from the start of a CPU-bound query until the maximum capacity, while a transaction is open.
+  /// Measures the time from the start of a CPU-bound query until the writer reaches its maximum capacity.
+  ///
+  /// A transaction stays open meanwhile, to check that scaling does not abort it.
   private static func scaleUp(_ cluster: Cluster, _ prefix: String, runs: Int) async throws -> Measurement {
     let (writer, most) = (cluster.instances[0], 4.0)
     try await cluster.writer.execute("CREATE TABLE steps (id integer)")
     var (took, lost) = ([UInt64](), 0)
     for run in 0..<runs {
       try await cluster.modify(writer, capacity: .serverless(0.5...0.5))
-      // The delay lets the previous load expire from the samples, and varies the start relative to the next sample.
+      // The scaler decides from recent samples of the load. The delay lets those of the previous run expire, and its
+      // length varies so that the query starts at different times between two samples.
       try await Task.sleep(for: .milliseconds(800 + run * 37 % 250))
       try await cluster.modify(writer, capacity: .serverless(0.5...most))
       let open = try await cluster.writer.connect()
@@ -82,7 +85,7 @@ enum CapacityBenchmarks {
       note: note("0.5 to 4 ACU; p50 %.2f s; none of %d open transactions lost", times.microseconds(0.5) / 1e6, runs))
   }
 
-  /// Measures the CPU cost of sampling an instance with eight clients four times per second.
+  /// Measures the CPU cost of sampling an instance's load four times per second, while eight clients are connected.
   private static func measuring(_ cluster: Cluster, _ prefix: String) async throws -> Measurement {
     var clients: [any SQLConnection] = []
     defer { for client in clients { client.close() } }

@@ -100,8 +100,9 @@
       defer { fleet.stop() }
       defer { volume.close() }
       let seconds = (ContinuousClock.now - start).seconds
-      // Both passes read the same pages. The pages are far enough apart that the first pass rarely hits the storage
-      // node's cache. They do not all fit in the writer's cache, so the second pass also reaches the node.
+      // Both passes read the same random pages, because `sample` uses a fixed seed. The first pass follows the restart
+      // of the storage nodes, so their caches are cold. Except in a trial, the pages do not all fit in the writer's
+      // cache of 4 MiB, so the second pass also reads from the nodes.
       let reads = try (0..<2).map { _ in
         try ReadBenchmark.sample(volume, count: effort(1000)) { PageID(object: ObjectID(1), index: $0.below(pages)) }
       }

@@ -32,7 +32,7 @@ extension SQLiteBenchmarks {
       while await cluster.failoverReports.count == count, ContinuousClock.now < deadline {
         try await Task.sleep(for: .milliseconds(1))
       }
-      // Every client has to have committed again.
+      // Wait until every client has committed again, so that the commits that the outage delayed have been recorded.
       try await Task.sleep(for: .milliseconds(50))
       try await settle(cluster)
       let marks = load.now

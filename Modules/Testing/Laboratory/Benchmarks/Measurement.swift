@@ -11,12 +11,15 @@ struct Measurement: Codable {
   /// The baseline's result from the same run, in the same unit.
   var peer: Double?
   /// Usually `value` divided by `peer`, so that a ratio above 1 is worse for times and better for rates.
+  ///
+  /// Some benchmarks instead report the median of the ratios of several rounds, or divide `peer` by `value` to compare
+  /// two times as speeds.
   var ratio: Double?
-  /// The target, in words.
+  /// The result that the benchmark is expected to reach, such as `ratio >= 0.5`.
   var target: String?
   /// Details such as the p99 latency, sizes, or the name of the baseline.
   var note: String?
-  /// The pgbench scale factor, in units of 15 MB; results are comparable only at the same scale.
+  /// The pgbench scale factor, where 1 is about 15 MB of data; results are comparable only at the same scale.
   var scale: Int?
   /// The resources that the whole machine used for each transaction, or for each megabyte of a bulk load.
   var usage: MachineUsage?

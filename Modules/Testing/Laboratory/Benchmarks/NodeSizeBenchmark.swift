@@ -11,7 +11,9 @@ import Foundation
 enum NodeSizeBenchmark {
   static let names = ["node-256g-memory", "node-256g-start", "node-256g-lock", "node-256g-lock-repair"]
 
-  /// Hides the free space, because a node would otherwise reserve space in case its pages become incompressible.
+  /// A backend that does not report its free space, so that the benchmark can run on a disk of less than 256 GiB.
+  ///
+  /// A node would otherwise reserve the space that compression saves, in case its pages become incompressible.
   private struct UnlimitedBackend: WrappingStorageBackend {
     let base: any StorageBackend
     var freeBytes: ByteCount? { nil }

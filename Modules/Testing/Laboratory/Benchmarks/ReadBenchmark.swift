@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 import Foundation
 
-/// Measures page reads from a segment, through the whole message path, and from the writer's cache.
+/// Measures page reads that miss the writer's cache and go to a storage node, and reads that hit that cache.
 enum ReadBenchmark {
   static func run(in directory: String, _ effort: Effort) throws -> [Measurement] {
     defer { try? FileManager.default.removeItem(atPath: directory) }

@@ -2,8 +2,9 @@ import Foundation
 
 /// Returns the text of a file in `/proc`, or an empty string if it cannot be read.
 ///
-/// Foundation's file reading is avoided because it leaks 4 KiB for each empty file (Swift 6.3.1). The `children` file
-/// of most threads is empty, so hours of sampling would increase the measured memory.
+/// Foundation's file reading is avoided because it leaks 4 KiB for each empty file (Swift 6.3.1). `processes(below:)`
+/// reads the `children` file of every thread, and most of those files are empty. In a benchmark that runs for hours,
+/// the leak would distort the memory use that is being measured.
 private func text(of path: String) -> String {
   let file = open(path, O_RDONLY | O_CLOEXEC)
   guard file >= 0 else { return "" }

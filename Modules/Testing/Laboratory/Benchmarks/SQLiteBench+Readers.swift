@@ -26,7 +26,8 @@ extension SQLiteBenchmarks {
     for _ in 0..<8 {
       for i in 0..<2 {
         let session = i == 0 ? try bench.ours("scan.db") : try bench.local("scan.db", "WAL")
-        // The local file gets 64 MiB of SQLite's cache to match the volume's cache, and also uses the kernel's cache.
+        // The baseline, a database on the local disk, gets 64 MiB of SQLite's cache to match the volume's cache, and
+        // also uses the kernel's cache.
         if i == 1 { try session.execute("PRAGMA cache_size = -65536") }
         best[i] = min(
           best[i], try SQLiteBench.seconds { _ = try session.query("SELECT count(*), sum(length(v)) FROM t") })

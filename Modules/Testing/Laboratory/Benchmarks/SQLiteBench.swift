@@ -111,7 +111,7 @@ enum SQLiteBenchmarks {
       return session
     }
     // A commit waits for four of six copies. The lower bound of its latency on this disk is therefore the time to write
-    // six plain files and wait for the first four syncs.
+    // six plain files and wait for the first four syncs, which `quorumLimit` has measured.
     let least = Latencies(limit).microseconds(0.5)
     func one(_ name: String, _ peer: Int, _ target: String) -> Measurement {
       Measurement(

@@ -4,7 +4,7 @@ import BorealisSystem
 
 /// Times a snapshot and a clone of a sparse 1 TiB volume, which has one page in each extent.
 enum SparseBenchmark {
-  /// An object ID that is too high for the volume's file system to assign to a file.
+  /// The ID of the object with the benchmark's pages, which is too high for the file system to assign to a file.
   private static let object = ObjectID(1 << 50)
 
   /// A wrapper of the SQLite engine that exposes the writer's volume.
@@ -25,7 +25,7 @@ enum SparseBenchmark {
 
   static func run(gibibytes: Int, in directory: String) async throws -> [Measurement] {
     let (engine, cloneEngine) = (RevealingEngine(), RevealingEngine())
-    // A single copy limits disk usage, because each page takes its full size on a node.
+    // The volume has a single copy to limit disk usage, because even a nearly empty page takes its full size on a node.
     let cluster = try await Cluster.start(
       ClusterConfiguration("sparse") {
         Storage(.files(at: directory + "/sparse"), replication: .single)

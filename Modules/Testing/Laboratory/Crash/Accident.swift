@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// A fault that the crash harness injects into a cluster under load, before it kills the cluster's process.
+/// A fault that the crash harness injects into a cluster, in addition to killing the cluster's process.
 enum Accident: String, CaseIterable, ExpressibleByArgument, Sendable {
   /// One row is updated continuously while a transaction stays open on a reader.
   case hotPage = "hot-page"

@@ -1,9 +1,10 @@
 import Borealis
 import Synchronization
 
-/// The workload of a fault scenario, in which each transaction adds a ledger row and increments a counter.
+/// The workload of a child process that tests a cluster under faults.
 ///
-/// It runs on SQLite and PostgreSQL. A client retries until it gets an acknowledgement, which it reports to the parent.
+/// It runs on SQLite and PostgreSQL. Each transaction adds a ledger row and increments a counter. A client retries
+/// until its transaction is acknowledged, and then prints a line for the parent process that runs the test.
 final class AccidentLoad: Sendable {
   static let clients = 4
   private let cluster: Cluster

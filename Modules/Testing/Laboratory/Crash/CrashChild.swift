@@ -58,7 +58,7 @@ struct CrashChild: ParsableCommand {
     for thread in threads { thread.join() }
   }
 
-  /// A configuration with small log chunks, so that sealing, coalescing and reuse occur before the process is killed.
+  /// A configuration with small log chunks, so that chunks are sealed, coalesced and reused before the kill.
   static var nodes: StorageNodeConfiguration {
     var nodes = StorageNodeConfiguration()
     nodes.pageSize = CrashWorkload.pageSize

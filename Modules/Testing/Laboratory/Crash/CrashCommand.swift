@@ -38,9 +38,10 @@ struct CrashCommand: ParsableCommand {
     if sql, !accident.isEmpty {
       throw ValidationError("--sql and --accident cannot be combined; specify only one of them")
     }
-    // The hot-page scenario fails if a node applies at least `changes` records to serve a new reader. A correct node
-    // stores a page version only every `changesPerVersion` changes, and applies the records after that version.
-    // `changes` must therefore be much larger than that interval, or a correct node could fail the scenario.
+    // The hot-page scenario updates one row `changes` times, and fails if a storage node then applies at least that
+    // many records to serve a new reader. A correct node stores a page version only every `changesPerVersion` changes,
+    // and applies the records after that version. `changes` must therefore be much larger than that interval, or a
+    // correct node could fail the scenario.
     let least = 32 * AccidentChild.changesPerVersion
     if changes < least { throw ValidationError("--changes must be at least \(least)") }
   }

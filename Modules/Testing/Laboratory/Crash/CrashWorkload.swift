@@ -7,7 +7,7 @@ enum CrashWorkload {
   static let slots = 64
   static let threads = 4
 
-  /// Small groups, so that the two pages of a slot often lie in different protection groups.
+  /// Options with small protection groups, so that the two pages of a slot often lie in different groups.
   static var options: VolumeOptions {
     var options = VolumeOptions()
     options.extentPages = 16

@@ -17,6 +17,7 @@ struct SQLCrash {
   private let work: String
   private let seed: UInt64
   private let life: UInt64
+  /// The name of a planted bug to enable in the child.
   private let lie: String?
   private let isJSON: Bool
   private var generator: DeterministicGenerator
@@ -65,11 +66,17 @@ struct SQLCrash {
   }
 
   private struct FaultPlan {
+    /// The nodes that are down when the child starts.
     var down: [Int] = []
+    /// The nodes that stop while transactions are in progress.
     var later: [Int] = []
+    /// The time from the opening of the databases until the child is killed, in microseconds.
     var life: UInt64
   }
-  /// Chooses the faults of a round; at most two copies are down during recovery, but more may fail afterwards.
+  /// Chooses the faults of a round, which is the run of one child.
+  ///
+  /// At most two of the six copies are down or lost when the child starts, so that it has a write quorum to open the
+  /// volume. More copies may fail afterwards.
   private mutating func draw() -> FaultPlan {
     var plan = FaultPlan(life: generator.below(life * 1000))
     let missing = wiped.count { members.contains($0) }

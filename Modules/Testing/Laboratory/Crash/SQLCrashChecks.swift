@@ -2,6 +2,10 @@ import Borealis
 import BorealisSQLite
 
 /// The invariants of the two databases of the SQL crash harness, which every read transaction must find satisfied.
+///
+/// Each transaction adds a row to the table `ledger`, from which the queries compute the expected data.
+/// `SQLCrashTransaction.Kind` defines the row's `kind` and its arguments `a` and `b`. A client removes its old rows
+/// from time to time, and `clients.folded` is the number of the last transaction whose row it has removed.
 enum SQLCrashChecks {
   /// Queries that return rows only if an invariant is violated.
   static let queries: [(name: String, sql: String)] = [

@@ -13,6 +13,7 @@ struct SQLCrashChild: ParsableCommand {
   @Option(help: "Nodes to stop while transactions are in progress.") var later: String = ""
   @Option(help: "The delay before those nodes stop, in milliseconds.") var laterAfter: UInt32 = 0
   @Option var seed: UInt64
+  /// The name of the `SQLCrashBug` to plant, if any.
   @Option var lie: String?
   @Flag(help: "Only recover and check the databases, and report their contents.") var verify = false
 
@@ -103,7 +104,9 @@ struct SQLCrashChild: ParsableCommand {
     for thread in threads { thread.join() }
   }
 
-  /// Repeatedly checks a snapshot of both databases, and prints the visible commits, which must survive any crash.
+  /// Repeatedly checks both databases in one read transaction.
+  ///
+  /// It prints the last visible commit of each client, because a commit that was visible must survive any crash.
   private static func watch(_ vfs: SQLiteVFS) {
     let name = vfs.isReadOnly ? "a reader" : "the writer"
     do {
@@ -153,7 +156,9 @@ struct SQLCrashChild: ParsableCommand {
     try session.execute(preparation(hasOther: hasOther))
     return session
   }
-  /// Returns the setup statements of a connection, whose cache is small so that large transactions spill.
+  /// Returns the setup statements of a connection.
+  ///
+  /// The cache is small, so that SQLite has to write pages of a large transaction before the commit.
   private static func preparation(hasOther: Bool) -> String {
     "PRAGMA foreign_keys = ON; PRAGMA cache_size = 40" + (hasOther ? "; ATTACH '/other.db' AS other" : "")
   }

@@ -44,6 +44,7 @@ struct PlainConnection: SQLCrashConnection {
 struct SQLCrashClient {
   let id: Int
   let connection: any SQLCrashConnection
+  /// Whether a second database is attached under the name `other`.
   let hasOther: Bool
   let bug: SQLCrashBug?
   let say: @Sendable (String) -> Void

@@ -1,19 +1,22 @@
 /// The parent process's record of the transactions that each client of the SQL crash harness has begun and committed.
 ///
 /// A client's transactions are sequential, so at most one is *in doubt*, which means begun but not acknowledged. The
-/// methods return a violation, or nil.
+/// methods return a message if their arguments contradict this record, and otherwise nil.
 struct SQLCrashHistory {
   private struct Client {
-    /// The last transaction that must be durable; `weight` is the checksum of the history up to it.
+    /// The number of the client's last transaction that must be durable.
     var settled: Int64 = 0
+    /// The checksum of the client's transactions up to and including `settled`.
     var weight: Int64 = 0
     /// The next transaction, if it has begun.
     var begun: SQLCrashTransaction?
   }
   private var clients: [Client]
-  /// The number of acknowledged transactions; the next two properties count in-doubt transactions by their outcome.
+  /// The number of acknowledged transactions.
   private(set) var acknowledged = 0
+  /// The number of in-doubt transactions that were present after a crash.
   private(set) var foundInDoubt = 0
+  /// The number of in-doubt transactions that were absent after a crash.
   private(set) var goneInDoubt = 0
 
   init(clients: Int) { self.clients = Array(repeating: Client(), count: clients) }

@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 import Synchronization
 
-/// Four clients that commit numbered pages and remember what was acknowledged.
+/// Four clients that commit increasing numbers to pages, and remember which numbers were acknowledged.
 final class VolumeDemoLoad: Sendable {
   private static let clients = 4
   private static let pages: UInt64 = 256

@@ -3,9 +3,9 @@ import BorealisSimulation
 import Foundation
 import Synchronization
 
-/// Reports the progress of a campaign on standard error every few seconds.
+/// Reports the progress of a campaign on standard error as its runs finish.
 ///
-/// On a terminal each report overwrites the previous one. Standard output is reserved for results.
+/// On a terminal each progress line overwrites the previous one. Standard output is reserved for results.
 final class CampaignProgress: Sendable {
   private struct State {
     var reports: [SimulationReport] = []
@@ -44,7 +44,7 @@ final class CampaignProgress: Sendable {
     }
   }
 
-  /// The reports, in the order in which the runs ended.
+  /// Erases the progress line, and returns the reports in the order in which the runs ended.
   func finish() -> [SimulationReport] {
     state.withLock { state in
       wipe(&state)

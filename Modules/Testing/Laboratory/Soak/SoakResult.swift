@@ -5,8 +5,9 @@ import Foundation
 struct SoakResult: Sendable {
   /// The throughput and resource usage at one time, with sizes in MiB.
   ///
-  /// `memory` covers this process (nodes, mounts and clients), and `servers` the memory of PostgreSQL. `disk` covers
-  /// all files of the nodes, and `logs` only their logs.
+  /// `at` is the number of seconds since the start of the run. `memory` covers this process (nodes, mounts and
+  /// clients), and `servers` the memory of PostgreSQL. `disk` covers all files of the nodes, and `logs` only their
+  /// logs.
   struct Sample: Sendable {
     var at: Double
     var rate: Double
@@ -29,7 +30,9 @@ struct SoakResult: Sendable {
   var totals = TransferLoad.Totals()
   var problems: [String] = []
 
-  /// The permitted growth from the second quarter of a run to the last, which allows for normal fluctuation.
+  /// The factor by which the median memory or disk usage may grow from the second quarter of a run to the last.
+  ///
+  /// The margin allows for normal fluctuation.
   private static let growthMax = 1.25
   /// Returns the median in one quarter of the run; quarters are numbered from 0 to 3.
   private func median(_ quarter: Int, _ value: (Sample) -> Double) -> Double {

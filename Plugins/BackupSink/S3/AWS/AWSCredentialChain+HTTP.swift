@@ -25,7 +25,7 @@
       return ("\(scheme)://\(host)\(whole)", host, whole)
     }
 
-    /// Sends a request and returns any response.
+    /// Sends a request, and returns the response whatever its HTTP status is.
     func exchange(_ request: HTTPRequest, _ options: HTTPOptions, with service: String) throws(BackupSinkError)
       -> HTTPResponse
     {

@@ -49,8 +49,8 @@
     /// Returns the credentials of the instance's role through IMDSv2, or nil if the service is disabled.
     func fromInstance() throws(BackupSinkError) -> AWSLease? {
       guard let endpoint = settings.metadataEndpoint else { return nil }
-      // If the process environment disables the service, variables passed by the application can enable it only for an
-      // endpoint on the loopback interface.
+      // `settings` may hold variables that the caller supplied in place of the process environment. If the process
+      // environment disables the service, that still applies, except to an endpoint on the loopback interface.
       let isDisabled = ProcessInfo.processInfo.environment["AWS_EC2_METADATA_DISABLED"]?.lowercased() == "true"
       guard !isDisabled || HTTPOptions.isLoopback(endpoint) else { return nil }
       let service = "the instance metadata service"

@@ -12,13 +12,14 @@
     package init(environment: [String: String], timeout: Duration) {
       (self.environment, self.timeout) = (environment, timeout)
     }
-    /// The Region in the AWS settings, if there is one.
+    /// The AWS Region that the environment or AWS's configuration files specify, if any.
     package var region: String? { AWSSettings(environment).region }
     /// Whether a URL names this machine.
     package static func isLoopback(_ url: String) -> Bool { HTTPOptions.isLoopback(url) }
 
-    /// Sends a POST request with `body`, or a GET request without one, and returns the status and the JSON object;
-    /// blocks.
+    /// Sends a request, and returns the status and the JSON object of the response; blocks.
+    ///
+    /// The method is POST, or GET if `body` is nil.
     package func send(
       _ path: String, to endpoint: String, headers: [String: String], body: [UInt8]?, certificateAuthorities: String?
     ) throws(BackupSinkError) -> (status: Int, json: [String: Any]) {
@@ -67,7 +68,9 @@
     package static func check(endpoint: String, of service: String) throws(BackupSinkError) {
       _ = try AWSCredentialChain(AWSSettings([:]), defaultRegion: "").url("", at: endpoint, of: service)
     }
-    /// Sends a POST request that follows no redirect and ends when its task is cancelled, signed if there is a `scope`.
+    /// Sends a POST request that follows no redirect and ends when its task is cancelled.
+    ///
+    /// Unless `scope` is nil, the request is signed for that AWS service and Region.
     package func post(
       _ path: String, to endpoint: String, headers: [String: String], body: [UInt8],
       for scope: (service: String, region: String)?

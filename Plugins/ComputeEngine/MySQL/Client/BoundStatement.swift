@@ -9,9 +9,12 @@
     private(set) var bytes: [UInt8] = []
     /// The first keyword, in lower case.
     private var keyword = ""
+    /// Whether the text has only one statement, so that only comments and white space follow its first semicolon.
     private(set) var isSingle = true
 
     /// Binds `values` to the parameters outside of quotes and comments; without values, the text stays as it is.
+    ///
+    /// `hasEscapes` is whether a backslash in a string is an escape character in the session's SQL mode.
     ///
     /// - Throws: `.statement` if the number of values is wrong, and `.invalidArgument` for a number that is not finite.
     init(_ sql: String, _ values: [SQLValue], hasEscapes: Bool = true) throws(SQLError) {
@@ -54,7 +57,7 @@
     /// Whether the statement may leave something in the session that later statements depend on.
     var changesSession: Bool { !isSingle || ["set", "use", "prepare", "lock", "create", "handler"].contains(keyword) }
 
-    /// Returns a string in quotes, for the places where the grammar takes no other form of a literal.
+    /// Returns a string in quotes, for a password and wherever else MySQL's grammar accepts no hexadecimal literal.
     static func quoted(_ text: String, hasEscapes: Bool = true) -> String {
       var quoted = "'"
       for scalar in text.unicodeScalars {
@@ -65,7 +68,8 @@
     }
 
     private mutating func append(_ value: SQLValue, in sql: String) throws(SQLError) {
-      // A value has no leading space, because that would turn `--$1` into a comment.
+      // No space is written before a value. MySQL treats `--` followed by a space as the start of a comment, so a space
+      // would change the meaning of `5--$1`.
       switch value {
       case .null: bytes += "NULL ".utf8
       case .integer(let number): bytes += "\(number) ".utf8

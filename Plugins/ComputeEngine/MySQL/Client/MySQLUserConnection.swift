@@ -6,16 +6,16 @@
 
   /// A user's connection to a MySQL or MariaDB server.
   package final class MySQLUserConnection: UserConnection, @unchecked Sendable {
-    // @unchecked: one thread at a time uses `session`; other threads use only the constants.
+    // @unchecked: one thread at a time uses `session`; other threads use only `target`, `identifier` and `cutter`.
     private let session: MySQLSession
     private let target: MySQLTarget
     private let identifier: UInt
     private let cutter = SocketCutter()
     private var connection: UnsafeMutablePointer<MYSQL> { session.connection }
 
-    /// Connects to a server.
+    /// Connects to a server, with a connection timeout of `seconds`.
     ///
-    /// - Throws: `.unavailable` if the server does not respond in time, or the server's refusal.
+    /// - Throws: The server's error if it refuses the login, and `.unavailable` if it does not respond in time.
     package init(_ login: UserLogin, seconds: UInt32) throws(SQLError) {
       target = MySQLTarget(
         place: .network(EngineAddress(host: login.host, port: login.port), authority: login.authority),
@@ -57,8 +57,10 @@
         ? query(sql, into: &output, onExcess: onExcess)
         : try PreparedStatement(on: connection).run(sql, parameters, into: &output, onExcess: onExcess)
       guard let failure else { return output }
-      // An error does not report whether the transaction is still open, but the result of the next statement does.
+      // An error does not report whether the transaction is still open, but a successful result does. `DO 0`, which has
+      // no effect, is run to obtain such a result.
       if failure.endsConnection || mysql_query(connection, "DO 0") != 0 { close() }
+      // `onExcess` has canceled the statement, so the error is expected, and the truncated result is returned.
       if output.isTooLarge, cancelsExcess, !failure.leavesOutcomeUnknown { return output }
       throw failure.error(failure.code, sql: nil, instance: nil, isOutcomeUnknown: failure.leavesOutcomeUnknown)
     }

@@ -23,7 +23,9 @@
       for memory in allocations { memory.deallocate() }
     }
 
-    /// Runs the statement and keeps the first of its results; returns the server's error, if there is one.
+    /// Runs the statement, stores its first result set in `output`, and returns the server's error, if there is one.
+    ///
+    /// `onExcess` is called when the rows exceed the size limit of `output`. The remaining rows are read and discarded.
     func run(_ sql: String, _ parameters: [UserParameter], into output: inout UserResult, onExcess: () -> Void)
       throws(SQLError) -> ServerFailure?
     {

@@ -23,7 +23,8 @@
     /// The `SQLError.engineCode` of a statement that was cancelled.
     static let cancellation = "SQLSTATE 70100, error 1317"
 
-    /// Whether the client library has failed, or the server shuts down or has closed the connection.
+    /// Whether the error means that the client library has failed, that the server is shutting down, or that the server
+    /// has closed the connection.
     var endsConnection: Bool { (2000..<3000).contains(number) || [1053, 1152, 1927, 3169].contains(number) }
     /// Whether a commit may have taken effect despite the error.
     var leavesOutcomeUnknown: Bool { endsConnection || [1026, 1180, 1598].contains(number) }

@@ -5,8 +5,8 @@
 
   /// The files of a database on the volume or in a reader's view, accessed directly and not through a mount.
   ///
-  /// Errors from closing a file are ignored, because a close writes only timestamps. `write` makes the contents
-  /// durable.
+  /// Errors from closing a file are ignored, because a close writes only timestamps. Durability does not depend on the
+  /// close, but on `write(_:)`, which syncs the whole file system.
   struct DataDirectory: Sendable {
     let files: VolumeFileSystem
     let flavor: MySQLFlavor
@@ -37,6 +37,9 @@
     }
 
     /// Returns whether a file is a log or a system tablespace, which must be allowed to grow even if space is low.
+    ///
+    /// This covers the files in the folders `#innodb_redo` and `mysql`, and those at the top of the data directory
+    /// except for users' tablespaces.
     func isEssential(_ inode: InodeNumber) -> Bool {
       guard let data = try? files.lookup(folder, in: .root).inode else { return true }
       let folders = [data] + ["#innodb_redo", "mysql"].compactMap { try? files.lookup($0, in: data).inode }
@@ -80,7 +83,7 @@
       var (chunk, offset) = (zeros, UInt64(0))
       while case let count = read(descriptor, &chunk, chunk.count), count != 0 {
         guard count > 0 else { throw ServerError(.file, source, "could not be read: \(SystemFiles.reason())") }
-        // Most of a new database is zeros, which take no space on a volume.
+        // Most of a new database is zeros. They are skipped, because unwritten ranges read as zeros and take no space.
         if memcmp(chunk, zeros, count) != 0 { _ = try files.write(file, at: offset, Array(chunk[..<count])) }
         offset += UInt64(count)
       }

@@ -39,9 +39,11 @@
 
     /// Returns whether the data was restored, cloned or backtracked since the last writer ran.
     ///
-    /// The next writer then needs a new server identity, or it would reuse the GTIDs of other transactions. The
-    /// argument `generation` is nil if the volume inherits no pages from a backup, for example because it has copied
-    /// them all. Only `volume` is compared then.
+    /// The next writer then needs a new server identity. GTIDs consist of that identity and a counter, which continues
+    /// from the restored state, so the writer would otherwise repeat GTIDs that were given to other transactions.
+    ///
+    /// The argument `generation` comes from the volume's origin. It is nil if the volume inherits no pages from a
+    /// backup, for example because it has copied them all. Only `volume` is compared then.
     func isForked(volume: UInt64, generation: UInt64?) -> Bool {
       volume != self.volume || generation ?? self.generation != self.generation
     }

@@ -12,6 +12,8 @@
       var accounts = try self.accounts(of: cluster)
       guard role == .writer else { return accounts }
       let password = try directories.password(of: cluster)
+      // After a backtrack, `kept` is the SQL that restores the password hashes from before the backtrack. `isNew` means
+      // that the database may not have the stored password, whose text is empty if Borealis does not know it.
       if let kept = try directories.keptLogins(of: cluster) {
         accounts.masterReset = [kept]
       } else if password.isNew, !password.text.isEmpty {

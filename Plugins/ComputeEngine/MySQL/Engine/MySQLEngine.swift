@@ -8,8 +8,9 @@
   ///
   ///     let engine = try MySQLEngine(at: "/var/lib/borealis", mounter: FUSEMounter())
   ///
-  /// Connections of this process belong to the master user, start in `MySQLOptions.database`, and have `ANSI_QUOTES`
-  /// in their SQL mode, so that double quotes enclose a name as they do with the other engines.
+  /// The connections that a program opens through the Swift API log in as the master user and start in
+  /// `MySQLOptions.database`. They have `ANSI_QUOTES` in their SQL mode, so that double quotes enclose a name as they
+  /// do with the other engines.
   public struct MySQLEngine: ComputeEngine {
     /// The directory in which each cluster has a subdirectory for its secrets and its instances.
     public let directory: String
@@ -22,7 +23,8 @@
     package let access: LiveAccess
     /// Whether a reader is replacing its server with one that runs on a view at a newer read point.
     ///
-    /// Only one reader of this engine does so at a time.
+    /// A reader does so, for example, when its overlay has grown too large. It runs two servers during the replacement,
+    /// and this flag makes the other readers of this engine postpone their own replacements.
     let isReplacing = Guarded(false)
 
     /// Creates the engine without accessing the disk.
@@ -71,7 +73,7 @@
     }
     /// Returns the master user's password, or nil before the first start; blocks.
     ///
-    /// Unlike the contents of `passwordFile(of:)`, the result is never encrypted.
+    /// The result is plain text, even if the file at `passwordFile(of:)` is encrypted.
     public func password(of cluster: String) throws(ServerError) -> String? { try storedPassword(of: cluster) }
     /// Returns the path of a cluster's CA certificate, for clients that verify the server.
     public func authorityFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/ca.crt" }

@@ -7,8 +7,8 @@
   extension MySQLEngineInstance {
     /// Counts the commits since the last health check.
     ///
-    /// Column 3 of the health query's `row` is the prefix of the GTIDs that this server assigns, and column 4 is the
-    /// set of executed GTIDs.
+    /// `row` is the result of the health check's query. Its column 3 is the prefix of the GTIDs that this server
+    /// assigns, and column 4 is the set of executed GTIDs.
     func countCommits(_ row: SQLRow, on attachment: Attachment) {
       guard case .writer(let volume) = attachment.database.storage, let source: String = try? row.get(3),
         let position: String = try? row.get(4)

@@ -43,6 +43,7 @@
         throw EngineError(.terminated, name, reason)
       }
       let isAnswered = await withTimeout(milliseconds: timeoutMilliseconds) { [self] in
+        // An instance with the injected fault `EngineFault.isolate` acts as if its server did not respond.
         guard isIsolated else { return await runHealthQuery(attachment) }
         try? await Task.sleep(for: .milliseconds(timeoutMilliseconds))
         return false
@@ -70,6 +71,7 @@
             if active > 0 { state.statistics.lastUse = SystemClock.now.nanoseconds }
           }
           countCommits(row, on: attachment)
+          // The writer needs `sync_binlog = 1`. Only tests set `overrides`, to run without such mandatory values.
           if attachment.database.replica == nil, row[0] != 1, engine.options.overrides.isEmpty {
             context.warn("sync_binlog was changed to \(row[0]), which can lose commits; it is set to 1 again")
             _ = try await thread.perform { try $0.execute("SET GLOBAL sync_binlog = 1") }
@@ -99,6 +101,7 @@
     /// Any of these keeps an idle serverless cluster from pausing.
     func hasOtherClients() async -> Bool {
       guard let database else { return false }
+      // `retiring` is a reader's previous server, which is kept only while it still has clients.
       guard state.withLock({ $0.own.retiring == nil }) else { return true }
       let isWriter = database.replica == nil
       let query = """

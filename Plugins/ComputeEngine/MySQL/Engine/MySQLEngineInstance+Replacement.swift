@@ -8,13 +8,15 @@
   // stopped. A second server starts on a new view and takes the new connections, while the old server keeps serving its
   // existing connections.
   extension MySQLEngineInstance {
-    /// The time for which a new server may try to reach the position of the old one.
+    /// The maximum time for a new server to reach the replication position of the old server.
     private static let catchUpMilliseconds: UInt64 = 60_000
     /// The time between one attempt at a replacement and the next.
     private static let pauseMilliseconds: UInt64 = 5000
 
-    /// Starts a replacement in the background, unless one is running in this process, the last attempt was too recent,
-    /// or the instance is draining its connections.
+    /// Starts a replacement in the background.
+    ///
+    /// It does nothing if any reader of this engine is already replacing its server, if this reader's last attempt was
+    /// too recent, or if this reader is draining its connections.
     func beginReplacement(of attachment: Attachment, _ verdict: ReaderCondition.Verdict) {
       let isDue = state.withLock { state in
         guard SystemClock.now >= state.own.replaceableAt, !state.isDraining,
@@ -49,7 +51,7 @@
         return false
       }
       context.onWait("")
-      // An instance has at most two servers, so one that remains from the previous replacement is killed.
+      // An instance keeps only one replaced server, so a server that remains from the previous replacement is killed.
       let older = state.withLock { $0.own.retiring }
       guard await adopt(new, in: attachment.generation, isReplacement: true) else { return false }
       older?.terminate()
@@ -82,10 +84,11 @@
       return new
     }
 
-    /// Terminates a replaced server once its clients have left, `retirementTimeout` has expired, or it has fallen
-    /// behind.
+    /// Terminates a replaced server once its clients have left or `retirementTimeout` has expired.
     ///
-    /// With `isUrgent`, the server already shows stale data, so it is terminated without waiting for its clients.
+    /// `isUrgent` means that the server shows stale data, because its replication has stopped or lags too far. It is
+    /// then terminated without waiting for its clients. The wait also ends if the server gets into that state later, or
+    /// if the read point of its view expires.
     private func retire(_ old: ServedDatabase, isUrgent: Bool) async {
       let deadline = ContinuousClock.now + engine.options.retirementTimeout
       // This gives the endpoints on other hosts time to learn the new server's address.

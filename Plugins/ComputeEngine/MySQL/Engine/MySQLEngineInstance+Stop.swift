@@ -8,8 +8,9 @@
   extension MySQLEngineInstance {
     /// Flushes dirty pages for up to five seconds, so that the next writer has little to recover.
     ///
-    /// It does so by lowering InnoDB's limits on dirty pages temporarily. Errors are ignored, because those limits only
-    /// determine how soon pages are written.
+    /// It does so by lowering InnoDB's limits on dirty pages temporarily, and stops early once at most 500 pages are
+    /// dirty or their number no longer falls. Errors are ignored, because a failure only changes how soon pages are
+    /// written, and loses no data.
     func prepareHandover() async {
       guard let server = database?.server, role == .writer else { return }
       await onThread {
@@ -47,6 +48,7 @@
             guard server.isRunning else { return [] }
             return (try? server.admin.query(query)).map { rows in Set(rows.map { $0[0] }) }
           }
+          // Only a reader has a `replica`, and a reader's server is read-only already.
           guard database.replica == nil else { return hasFinished }
           do throws(SQLError) { try server.admin.query("SET GLOBAL read_only = ON") } catch {
             if error.isAnswer { context.warn("the server could not be made read-only: \(error.message)") }
@@ -68,7 +70,7 @@
       }
       return waiting?.isEmpty == true
     }
-    /// Kills the server, because recovery loses nothing and takes less time than a normal shutdown.
+    /// Kills the server, because the next writer's crash recovery loses no commit and is faster than a normal shutdown.
     func finishHandover(timeoutMilliseconds: UInt64) async {
       guard let server = database?.server else { return }
       server.terminate()
@@ -100,7 +102,7 @@
       if isSame { terminate() }
       return isSame
     }
-    /// Marks the instance as ended, and returns the database that the caller has to end.
+    /// Marks the instance as terminated, and returns its database, which the caller must stop or terminate.
     private func end() -> ServedDatabase? {
       let (database, retiring, probe) = state.withLock { state in
         defer { (state.isTerminated, state.attachment, state.own.retiring, state.own.probe) = (true, nil, nil, nil) }

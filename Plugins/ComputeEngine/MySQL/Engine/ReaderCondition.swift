@@ -11,8 +11,11 @@
     }
     /// The error with which replication has stopped.
     var replicationError: String?
+    /// The reason why the view's read point can no longer advance, if there is one.
     var viewFailure: String?
+    /// The size of the view's overlay.
     var privateBytes: UInt64 = 0
+    /// The value of `privateBytes` above which the server is replaced.
     var limit: UInt64 = .max
     /// The age of the oldest commit that the reader has not applied, or 0 while the writer is unreachable.
     var backlogSeconds = 0.0

@@ -6,13 +6,15 @@
   import BorealisSystem
   import BorealisVolumeHost
 
-  // MariaDB writes XA and account statements to the binary log before it stores their effect, and its recovery does
-  // not complete them. A server that starts between the two steps would have the statement's GTID without its effect.
+  // MariaDB writes XA statements and account statements, such as `GRANT`, to the binary log before it stores their
+  // effect, and its recovery does not complete them. A server that starts on files from between the two steps would
+  // have the statement's GTID without its effect.
 
   extension ServerStarter {
     /// The longest time for which the writer's commits are blocked while this reader waits for the volume's stream.
     private static let holdMilliseconds: UInt64 = 1000
-    /// The number of attempts, because a busy machine can exceed `holdMilliseconds`.
+    /// The number of attempts to find a read point; one may not suffice, because a busy machine can delay the stream
+    /// by more than `holdMilliseconds`.
     private static let attempts = 3
 
     /// Opens the read point of a new view.
@@ -61,7 +63,7 @@
   }
 
   extension MySQLServer {
-    /// The number of bytes of the binary log after which no older file is searched.
+    /// The search of the binary log, which begins with the newest file, opens no further file after this many bytes.
     ///
     /// A limited search suffices, because only the latest statements can have been logged without taking effect.
     private static let searchedBytes: Int64 = 32 << 20

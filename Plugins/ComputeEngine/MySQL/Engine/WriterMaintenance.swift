@@ -3,7 +3,7 @@
   import BorealisDatabaseServer
   import BorealisSystem
 
-  /// Purges a writer's binary logs and restores the cluster's accounts, on a thread of its own.
+  /// Periodically purges a writer's binary logs, restores the cluster's accounts and rotates the slow query log.
   final class WriterMaintenance: Sendable {
     /// The bytes of the newest binary logs that are kept if the user has set no retention time.
     ///
@@ -47,9 +47,10 @@
         try connection.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(logs[first][0])"))")
       }
     }
-    /// Restores the accounts with which the cluster itself logs in, if the server refuses the login of either one.
+    /// Restores the two accounts with which the cluster itself logs in, if the server refuses the login of either one.
     ///
-    /// The statements replicate to the readers.
+    /// They are `borealisadmin` and the master user's account for `localhost`, which a user may have changed or
+    /// dropped. The statements run on `connection`, which is still logged in, and replicate to the readers.
     private func restoreAccounts() throws(SQLError) {
       for asMaster in [false, true] {
         do throws(SQLError) { try MySQLSession(server.target(asMaster: asMaster)).close() } catch {

@@ -1,8 +1,9 @@
 #if MySQL
   /// The statements that create the accounts of a database.
   ///
-  /// Only the cluster's own account can change settings. The master user exists twice with the same privileges: once
-  /// for the network, with a password that users may change, and once for the local socket, which this process uses.
+  /// Only the cluster's own account is granted the privilege to change the server's global variables. The master user
+  /// exists twice with the same privileges: once for the network, with a password that users may change, and once for
+  /// the local socket, which this process uses.
   struct Accounts: Sendable {
     static let clusterUser = "borealisadmin"
 
@@ -13,7 +14,9 @@
     /// The statements that give the master user its current password before the server accepts connections.
     var masterReset: [String] = []
 
-    /// The statements that restore the two accounts that the cluster logs in with, whatever has happened to them.
+    /// The statements that create or reset the cluster's account and the master user's account for the socket.
+    ///
+    /// They run at every start, so that the cluster can log in even if a user has changed or dropped these accounts.
     var ownStatements: [String] {
       let (admin, local) = ("'\(Self.clusterUser)'@'%'", "'\(master)'@'localhost'")
       return create(admin, password: clusterPassword) + ["GRANT ALL ON *.* TO \(admin) WITH GRANT OPTION"]

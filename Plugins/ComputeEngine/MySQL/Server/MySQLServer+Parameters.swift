@@ -23,14 +23,15 @@
       }
     }
 
-    /// Applies the user's parameters in place of `loaded`, and returns the names of those that need a restart.
+    /// Changes the user's parameters from `loaded` to `parameters`, and returns the names of those that need a restart.
     func reload(parameters: [String: String], after loaded: [String: String]) throws(ServerError) -> [String] {
       let settings = configuration.settings
       let (first, old, new) = (
         settings.configured(startParameters), settings.configured(loaded), settings.configured(parameters)
       )
       var pending: [String] = []
-      // Set each parameter whose new value differs from the loaded value or from the value at startup. A parameter that
+      // Set each parameter whose new value differs from the loaded value or from the value at startup. The second
+      // condition finds the parameters that have been waiting for a restart since an earlier reload. A parameter that
       // the server refuses to set needs a restart, unless the server was started with the new value.
       for name in Set(first.keys).union(old.keys).union(new.keys).sorted()
       where new[name] != old[name] || new[name] != first[name] {

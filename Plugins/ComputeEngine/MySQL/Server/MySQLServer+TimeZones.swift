@@ -10,9 +10,11 @@
 
     /// Replaces the contents of the time zone tables with this machine's zones; blocks.
     ///
-    /// - Throws: `.notInstalled` if the server's converter or the package tzdata is missing; nothing is changed then.
+    /// - Throws: `.notInstalled` if the package tzdata or the program that converts its files to SQL is missing;
+    ///   nothing is changed then.
     func loadTimeZones() throws(ServerError) {
-      // The converter's statements for Galera are omitted, as are its duplicates of each zone below posix/ and right/.
+      // Only the statements that insert zones are kept, which omits those for MariaDB's Galera replication. The
+      // variants of each zone in tzdata's folders posix/ and right/ are omitted too.
       let inserts = try convertedZones().utf8.split(separator: UInt8(ascii: ";")).lazy
         .map { String(Substring($0.drop { $0 == 10 })) }
         .filter { $0.hasPrefix("INSERT INTO time_zone") || $0.hasPrefix("SET @time_zone_id") }

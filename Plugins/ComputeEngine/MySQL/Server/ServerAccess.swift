@@ -40,12 +40,15 @@
         "BOREALIS_LOGIN_PORT=\(port)",
       ] + (settings.isReader ? ["BOREALIS_IS_READER=1"] : []) + topologyEnvironment
     }
+    /// The variables with which the library answers Aurora's queries for the cluster's instances and for its version.
     private var topologyEnvironment: [String] {
       guard let file = access.topologyFile else { return [] }
       let version = installation.version.starts(with: [8, 0]) ? "3.04.2" : "8.4.0"
       return ["BOREALIS_TOPOLOGY=\(file)", "BOREALIS_INSTANCE=\(instance)", "BOREALIS_AURORA_VERSION=\(version)"]
     }
-    /// Prepares a plugin directory with the library and the server's own plugins, and returns the server's arguments.
+    /// Returns the server's arguments for the audit plugin and the access library, if they are used.
+    ///
+    /// For the library, it also creates the new plugin directory and writes the allow-list.
     func preparePlugins() throws(ServerError) -> [String] {
       var arguments: [String] = []
       if isAudited {
@@ -80,8 +83,8 @@
     func apply(_ rules: AccessRules) throws(ServerError) {
       try checkLibrary(for: rules)
       if hasAccessControl { try configuration.writeAllowList(rules) }
-      // IAM tokens are sent as clear text, and the plugin cannot see whether a connection is encrypted. The server
-      // therefore requires TLS of all clients while tokens are accepted.
+      // A client sends an IAM token as a cleartext password, and the authentication plugin cannot see whether the
+      // connection is encrypted. While tokens are accepted, the server therefore requires all clients to use TLS.
       let value = configuration.requiresTLS || rules.acceptsTokens || rules.requiresTLS ? "ON" : "OFF"
       do throws(SQLError) { try admin.query("SET GLOBAL require_secure_transport = \(value)") } catch {
         throw ServerError(.program, "server of \(instance)", "could not require TLS: \(error.message)")
@@ -89,6 +92,7 @@
     }
     /// Throws if the rules need the library and the server has not loaded it.
     func checkLibrary(for rules: AccessRules) throws(ServerError) {
+      // A server on a loopback address needs no allow-list, because every allow-list admits loopback clients.
       let isReachable = !configuration.address.host.hasPrefix("127.")
       guard !hasAccessControl, rules.acceptsTokens || rules.networks != nil && isReachable else { return }
       throw AccessLibrary.absence(on: "server of \(instance)")

@@ -21,6 +21,7 @@
         if SystemFiles.owner(of: slowLog) != owner?.user ?? geteuid() { rename(slowLog, slowLog + ".1") }
         try SystemFiles.makeDirectory(slowLogDirectory, mode: 0o700, owner: owner)
       }
+      // `time_zone` is set after the server has started, because a named zone needs the loaded time zone tables.
       let lines = settings.configured(parameters).filter { $0.key != "time_zone" }.sorted { $0.key < $1.key }.map {
         name, value in
         "\(name) = \"\(value.escaping("\\\"", with: "\\"))\"\n"

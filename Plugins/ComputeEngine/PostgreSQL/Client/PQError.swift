@@ -10,8 +10,8 @@ enum SQLState {
     switch state {
     case "25006": return .readOnly
     case "40001", "40P01", "55P03", "55006": return .busy
-    // Unlike the rest of class 08, this does not count as a lost connection, because the server also uses it for a
-    // statement with the wrong number of parameters.
+    // Unlike the rest of class 08, `protocol_violation` does not count as a lost connection, because the server also
+    // reports it for a statement with the wrong number of parameters.
     case "08P01": return .statement
     case "53300": return .tooManyConnections
     case "57P03": return .unavailable
@@ -41,7 +41,7 @@ enum SQLState {
 extension SQLError {
   /// The SQLSTATE, or nil if the server sent none.
   var state: String? { engineCode.hasPrefix("SQLSTATE ") ? String(engineCode.dropFirst(9)) : nil }
-  /// Whether the server has responded with an SQLSTATE other than `cannot_connect_now`.
+  /// Whether the error proves that the server is up, because it has an SQLSTATE other than `cannot_connect_now`.
   var isAnswer: Bool { state.map { $0 != SQLState.cannotConnectNow } ?? false }
 }
 

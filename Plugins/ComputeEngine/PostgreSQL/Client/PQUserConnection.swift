@@ -29,6 +29,7 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
   package func run(_ sql: String, _ parameters: [UserParameter], limit: Int, describesSources: Bool) throws(SQLError)
     -> UserResult
   {
+    // A statement whose rows exceed `limit` is canceled, except in a transaction, which a cancellation would abort.
     let cancelsExcess = !isInTransaction
     try send(sql, parameters)
     var (output, sources) = (UserResult(limit: limit), [String]())
@@ -76,7 +77,7 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
 
   private var lost: SQLError { SQLError(.connectionLost, "The connection was lost", isOutcomeUnknown: true) }
 
-  /// Sends a statement with the extended protocol, in which the server refuses several statements.
+  /// Sends a statement with the extended protocol, in which the server refuses a text with more than one statement.
   private func send(_ sql: String, _ parameters: [UserParameter]) throws(SQLError) {
     guard !session.isLost else { throw lost }
     let typed = parameters.map(Self.typed)
@@ -142,6 +143,8 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
   private static func column(_ field: Int32, of result: OpaquePointer) -> UserResult.Column {
     var column = UserResult.Column(
       label: String(cString: PQfname(result, field)), type: typeNames[PQftype(result, field)] ?? "")
+    // The modifiers of numeric and character types are offset by 4. That of numeric has the precision in its upper 16
+    // bits, and the signed scale in its lowest 11 bits.
     let modifier = Int(PQfmod(result, field))
     switch column.type {
     case "numeric" where modifier >= 4:
@@ -171,7 +174,7 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
     }
   }
 
-  /// Returns the error of a result with the fields that the JDBC driver shows.
+  /// Returns the error of a result, with its severity, detail, hint and position in the message, as in the JDBC driver.
   private static func error(_ result: OpaquePointer) -> SQLError {
     func field(_ code: Unicode.Scalar) -> String? {
       PQresultErrorField(result, Int32(code.value)).map { String(cString: $0) }

@@ -4,7 +4,8 @@ import CBorealisPQ
 /// Converts between `SQLValue` and PostgreSQL's text format.
 ///
 /// The types int2, int4, int8 and oid become INTEGER, and bool becomes INTEGER 1 or 0. The types float4 and float8
-/// become REAL, and bytea becomes BLOB. All others become TEXT, including numeric, which no Swift number can hold.
+/// become REAL, and bytea becomes BLOB. All others become TEXT, including numeric, whose values neither `Int64` nor
+/// `Double` can always represent exactly.
 enum PQValues {
   /// The type OIDs from PostgreSQL's `pg_type.dat`, which never change.
   enum TypeNumber {

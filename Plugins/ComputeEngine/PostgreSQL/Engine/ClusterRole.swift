@@ -1,8 +1,8 @@
 import BorealisComputeEngine
 
-/// The internal database role with which readers stream from the writer and query it.
+/// The internal superuser role with which the cluster administers its servers, and readers stream from the writer.
 ///
-/// It is separate from the superuser, so that replication continues when users change the superuser's password.
+/// It is separate from the account that users get, so that replication continues when they change their password.
 enum ClusterRole {
   /// The name of the role.
   static let name = "borealisadmin"
@@ -23,8 +23,8 @@ enum ClusterRole {
     let found = try session.query("select rolsuper, oid from pg_roles where rolname = '\(name)'", parameters: []).first
     var exists = found != nil
     if let found, try !found.get(0, as: Bool.self) {
-      // A role that has this name but is not a superuser is assumed to belong to a user. It is renamed so that its
-      // members do not become superusers.
+      // A role that has this name but is not a superuser is assumed to belong to a user. It is renamed instead of being
+      // made a superuser, which would give its members superuser privileges.
       let number = try found.get(1, as: Int.self)
       _ = try session.execute("ALTER ROLE \(name) RENAME TO \(name)_\(number)", parameters: [])
       exists = false

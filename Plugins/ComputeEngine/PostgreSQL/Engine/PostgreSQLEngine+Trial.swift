@@ -30,6 +30,7 @@ extension PostgreSQLEngine {
     do throws(PostgreSQLError) {
       server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds)
     } catch {
+      // A failure to bind is not blamed on the parameters, because another process may have taken the chosen port.
       guard error.code == .notStarted, !error.detail.contains("could not bind") else { throw error }
       throw PostgreSQLError(
         .refusedParameter, "PostgreSQL does not start with this value", Self.causes(in: error.detail))

@@ -7,9 +7,11 @@ extension PostgreSQLEngineInstance {
   /// The most transaction IDs that one health check looks up; any beyond them are taken to have committed.
   private static let lookupsMax = 50_000
 
-  /// Returns the health query with two more columns: the current snapshot, and the commits since the snapshot `old`.
+  /// Returns the health check's query with two more columns: the current transaction snapshot, and the number of
+  /// commits since the transaction snapshot `old`.
   ///
-  /// It reads no catalog table and takes no transaction ID itself.
+  /// The query reads no system catalog, because a user could block it by locking that catalog. It takes no transaction
+  /// ID, so it does not count as a commit itself.
   static func healthQuery(countingSince old: String?) -> String {
     let before = old.map { "'\($0)'::txid_snapshot" } ?? "new"
     return """

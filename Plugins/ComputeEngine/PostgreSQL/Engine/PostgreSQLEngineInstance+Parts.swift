@@ -8,7 +8,9 @@ extension PostgreSQLEngineInstance {
     case mount = "its mount is lost"
     case processes = "kill -9 of all its processes"
   }
-  /// Makes a component fail for drills and tests, without notifying the instance, which must detect the failure.
+  /// Makes a component fail, for fault injection and tests.
+  ///
+  /// The instance is not notified, so it must detect the failure itself.
   package func lose(_ part: Part) {
     guard let database = attachment()?.database else { return }
     switch part {

@@ -6,7 +6,7 @@ import BorealisSystem
 enum ModelExtension {
   private static func root(_ directory: String) -> String { directory + "/extensions" }
 
-  /// Returns the parameter with which a server finds the files, or nil if it only looks in its own installation.
+  /// Returns the parameter with which a server finds the extension's files, or nil if the server has no such parameter.
   static func parameter(of installation: PostgreSQLInstallation, in directory: String) -> ServerParameter? {
     let reason = "the extension aws_ml is among the files of the instance"
     if installation.version >= 18 {

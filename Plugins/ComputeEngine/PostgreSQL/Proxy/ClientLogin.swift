@@ -4,7 +4,7 @@
   import BorealisSystem
   import NIOCore
 
-  /// The state machine for a client's startup and authentication.
+  /// The state machine for the startup and authentication of a PostgreSQL client of the connection proxy.
   final class ClientLogin: @unchecked Sendable {
     // @unchecked: all objects of a pooler are used only on its event loop.
     private enum Phase {
@@ -14,7 +14,7 @@
       case scramFirst(ProxyAccounts.Account)
       case scramLast(ProxyAccounts.Account, ScramServer)
     }
-    /// The longest message before the authentication, as in PostgreSQL.
+    /// The maximum size of a message from an unauthenticated client, which is PostgreSQL's limit for a startup message.
     private static let messageBytesMax = 10_000
 
     private var phase = Phase.startup
@@ -108,6 +108,8 @@
         case (.success(let account), let token?):
           if account.usesTokens { admit(client, account, .token(token)) } else { refuse(client) }
         case (.success(var account), nil):
+          // While the cluster accepts IAM tokens, a role that uses them may not log in with a password. Without a
+          // verifier, the SCRAM exchange fails as it does for a wrong password.
           if account.usesTokens, client.pooler.acceptsTokens { account.verifier = nil }
           phase = .scramFirst(account)
           request(.sasl, ScramServer.mechanism + "\0\0", of: client)
@@ -129,8 +131,9 @@
       request(.saslContinue, exchange.challenge, of: client)
     }
     private func admit(_ client: PooledClient, _ account: ProxyAccounts.Account, _ secret: RoleSecret) {
-      // If the role may not connect to the database, a random value in the pool's `key` gives the client a pool of its
-      // own. That pool has no connection to reuse, so it must log in, and the client receives the server's own error.
+      // Clients with equal keys share a pool of server connections. If the role may not connect to the database, a
+      // random value in `key` gives the client a pool of its own. That pool has no connection to reuse, so it must log
+      // in, and the client receives the server's own error.
       key.defaults = account.isAdmitted ? account.defaults : Crypto.random(16).hexDigits
       request(.complete, "", of: client)
       client.pooler.admit(client, to: key, secret, applicationName: applicationName)

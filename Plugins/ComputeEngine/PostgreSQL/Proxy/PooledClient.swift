@@ -17,7 +17,7 @@
     let cancelKey = UInt64.random(in: 1 << 32..<1 << 63)
     var login: ClientLogin? = ClientLogin()
     var pool: ServerPool?
-    /// The connection that the client uses or has used last, until another client needs it.
+    /// The server connection that is assigned to the client; an idle client loses it when another client needs it.
     var server: PooledServer?
     var isWaiting = false
     /// When the client has connected, has begun to wait, or has become idle.
@@ -57,6 +57,7 @@
       guard !isClosed, isGreeted, remaining > 0 || input.messageHeader != nil else { return }
       if remaining == 0, input.messageHeader?.type == "X" { return close() }
       guard let server else { return pooler.enqueue(self) }
+      // Statements must wait while it is uncertain whether the instance is still the writer.
       guard !server.lease.isHeld() else {
         return _ = pooler.loop.scheduleTask(in: .milliseconds(5)) { self.process() }
       }
@@ -83,6 +84,9 @@
       return remaining == 0
     }
     /// Records the effects of a message in the `PooledServer`, and returns false if the message cannot be sent yet.
+    ///
+    /// A message waits until enough of it has arrived. It can also wait for the `align` methods, which make the
+    /// prepared statements on the server connection match those of the client.
     private func track(_ type: MessageType, _ length: Int, on server: PooledServer) -> Bool {
       let isReadable = length <= Self.statementBytesMax
       switch type {
@@ -142,6 +146,7 @@
       let scan = scanOfStatement(name, on: server)?.including { scanOfStatement($0, on: server) } ?? StatementScan()
       guard server.align(for: scan), server.align(name) else { return false }
       guard type == "B" else { return true }
+      // The bound values may include the name of a setting that the statement changes.
       if scan.traits.contains(.setsConfiguration) {
         guard hasReceived(min(length, Self.statementBytesMax)) else { return false }
         server.watch(input.messageBody(length: length).withUnsafeReadableBytes(StatementScan.settingNames))

@@ -84,7 +84,8 @@
     }
     /// Sets whether server connections are reused.
     ///
-    /// `serverConnections` is ignored, because `ProxyStart.lease` already enforces that limit for each new connection.
+    /// `serverConnections` is ignored, because this pooler asks the cluster for each new server connection through
+    /// `ProxyStart.lease`, and the cluster enforces the limit there.
     func limit(serverConnections: Int, reusing: Bool) async throws(ProxyError) {
       try await onLoop { $0.isReusing = reusing }
     }
@@ -126,6 +127,7 @@
       guard engine.certificateAuthority(of: start.cluster) != nil else { return Pooler.Policy(settings: settings) }
       let names = engine.serverNames(of: start.cluster) + [host]
       let versions = ["/ca.crt", "/ca.key"].map { "\(SystemFiles.version(of: secrets + $0).hashValue)" }
+      // The current day is among the inputs, so that `load` runs daily and can renew the certificate before it expires.
       let inputs = versions + names + ["\(SystemClock.wallClock / 86_400_000_000_000)"]
       let (_, client, server) = try loaded.withLock { loaded throws(ProxyError) in
         if let loaded, loaded.inputs == inputs { return loaded }

@@ -3,7 +3,9 @@
 
   /// A statement that a client has prepared with Parse, which the proxy can prepare again on another server connection.
   struct PreparedStatement: Equatable {
-    /// A placeholder that occupies a statement's name on a server, for example so that `DEALLOCATE` finds it.
+    /// An empty statement that the proxy prepares on a server connection when only the name has to exist there.
+    ///
+    /// For example, a client's `DEALLOCATE` would fail on a connection that has no statement with that name.
     static let empty = PreparedStatement(text: [], parameterTypes: [0, 0], scan: StatementScan())
 
     let text: [UInt8]
@@ -17,8 +19,10 @@
       one.text == other.text && one.parameterTypes == other.parameterTypes && one.columns == other.columns
     }
 
-    /// Sets `columns` from a RowDescription, omitting table OIDs and column numbers, which change if a table is
-    /// recreated.
+    /// Sets `columns` from a RowDescription message.
+    ///
+    /// Table OIDs and column numbers are omitted, so that a statement still compares equal after its table has been
+    /// recreated with the same columns.
     mutating func describe(by description: ByteBuffer) {
       var fields = description
       columns = fields.readBytes(length: 2) ?? []

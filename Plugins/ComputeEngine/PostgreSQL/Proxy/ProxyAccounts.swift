@@ -34,6 +34,7 @@ final class ProxyAccounts: @unchecked Sendable {
     while true {
       do throws(SQLError) {
         let rows = try connected(until: deadline).query(Self.query, parameters: [.text(role), .text(database)])
+        // The role with which the cluster itself logs in is reported as unknown, so that no client can use it.
         guard let row = rows.first, role != ClusterRole.name else { return Account() }
         return Account(
           verifier: try row.get(0), usesTokens: try row.get(1), isAdmitted: try row.get(2), defaults: try row.get(3))
@@ -45,7 +46,10 @@ final class ProxyAccounts: @unchecked Sendable {
       }
     }
   }
-  /// Closes the connection if it has not been used for that long, so that the cluster can pause or fail over.
+  /// Closes the connection for lookups if it has not been used for `milliseconds`.
+  ///
+  /// This connection counts as one of the proxy's server connections. Those must all be closed before an idle cluster
+  /// can pause, and the proxy also closes them before a planned failover.
   func close(ifIdleFor milliseconds: UInt64) {
     if SystemClock.now >= usedAt.advanced(byMilliseconds: milliseconds) { session = nil }
   }

@@ -18,7 +18,7 @@
     func messageBody(length: Int) -> ByteBuffer {
       getSlice(at: readerIndex + 5, length: Swift.min(length, readableBytes) - 5) ?? ByteBuffer()
     }
-    /// Reads the bytes before the next zero byte, which need not be valid UTF-8.
+    /// Reads a string that ends with a zero byte, and returns it as bytes because it need not be valid UTF-8.
     mutating func readTerminated() -> [UInt8]? {
       guard let end = readableBytesView.firstIndex(of: 0) else { return nil }
       defer { moveReaderIndex(to: end + 1) }
@@ -28,7 +28,7 @@
       writeBytes(bytes)
       writeInteger(UInt8(0))
     }
-    /// Appends a message; the first one of a connection has no type.
+    /// Appends a message; `type` is nil for the first message of a connection, which has no type byte.
     mutating func writeMessage(_ type: MessageType?, _ body: (inout ByteBuffer) -> Void = { _ in }) {
       if let type { writeInteger(UInt8(ascii: type)) }
       let start = writerIndex

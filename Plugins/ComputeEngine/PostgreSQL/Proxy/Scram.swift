@@ -2,8 +2,8 @@ import BorealisCrypto
 
 /// The server's side of SCRAM-SHA-256 without channel binding (RFC 5802), which recovers the client's key.
 ///
-/// That key is enough to log in to a server that has the same verifier (stored password hash), so the proxy needs no
-/// password.
+/// That key, the RFC's `ClientKey`, is enough to log in to a server that has the same verifier (stored password hash).
+/// The connection proxy can therefore log in for the client without knowing the password.
 struct ScramServer {
   static let mechanism = "SCRAM-SHA-256"
 

@@ -44,9 +44,10 @@
       var body = request
       switch (body.readInteger().flatMap(AuthenticationStep.init), secret) {
       case (.complete, _): break
-      // During a password rotation, the server asks for a clear-text password and lets the cluster check it. The proxy
-      // does not know the password, so it sends the role's SCRAM verifier instead. The cluster accepts a verifier in
-      // place of a password only while its proxy is logging in as that role.
+      // For an IAM token, and during a password overlap, the server asks for a clear-text password and lets the cluster
+      // check it. A token is sent as it is. A client's SCRAM login does not reveal its password to the proxy, so the
+      // proxy sends the role's SCRAM verifier instead. The cluster accepts a verifier in place of a password only while
+      // its proxy is logging in as that role.
       case (.cleartext, .token(let text)), (.cleartext, .password(_, let text)):
         server.output.writeMessage("p") { $0.writeTerminated(text.utf8) }
       case (.sasl, .password):

@@ -20,14 +20,17 @@
     var servers: [PooledServer] = []
     /// The clients that are waiting for a connection, oldest first; some may have disconnected.
     var waiting = CircularBuffer<PooledClient>()
-    /// The parameters that the last new connection has reported.
+    /// The ParameterStatus values of the newest server connection, which the proxy reports to clients at their login.
+    ///
+    /// It is nil while no server is known to accept the pool's startup settings.
     var parameters: [String: [UInt8]]?
     /// The time before which no connection is opened, because the last attempt has failed.
     var retryAt = Instant.zero
     /// Whether a client has called `currval` or `lastval` in a transaction that has not advanced a sequence.
     ///
-    /// Such a call depends on an earlier transaction of the same session. Once this is set, a connection that has
-    /// advanced a sequence stays reserved for its client for a short time.
+    /// Such a call depends on an earlier transaction of the same session. Once this flag is set, a connection that has
+    /// advanced a sequence stays reserved for its client for a short time, so that the client can make such a call in
+    /// its next transaction.
     var readsSequences = false
     /// The connection that is running a survey, which scans the database's functions for effects on session state.
     var surveyor: PooledServer?

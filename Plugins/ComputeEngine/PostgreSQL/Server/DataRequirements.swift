@@ -40,8 +40,8 @@ package struct DataRequirements: Sendable {
     preparedTransactions = try entries(in: "pg_twophase").count { $0.type == .file }
     // A name with a dot is that of a slot whose creation or removal was interrupted.
     for slot in try entries(in: "pg_replslot") where slot.type == .directory && !slot.name.bytes.contains(46) {
-      // Skipping a slot whose file cannot be opened hides no problem. The server reads the same file, and refuses to
-      // start if the file is unreadable or the parameters are too low for the slot.
+      // A slot whose file cannot be opened is skipped, and any resulting problem is left to the server. The server
+      // reads the same file, and refuses to start if the file is unreadable or the parameters are too low for the slot.
       guard let state = try? files.file(at: "/\(ServedDatabase.folder)/pg_replslot/\(slot.name)/state") else {
         continue
       }

@@ -5,7 +5,7 @@ extension LogLevel {
   ///
   /// `ERROR` ends only a statement and `FATAL` only a connection, so both are warnings. `PANIC` ends the server.
   init(ofServerLine line: String) {
-    // "2026-12-19 17:00:00.123 UTC [4711] client backend ERROR:  …"
+    // A line looks like this: "2026-12-19 17:00:00.123 UTC [4711] client backend ERROR:  …"
     let text = line.utf8
     guard let colon = text.indices.first(where: { text[$0...].starts(with: ":  ".utf8) }) else {
       self = .info

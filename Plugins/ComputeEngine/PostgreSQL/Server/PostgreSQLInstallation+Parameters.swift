@@ -16,7 +16,9 @@ extension PostgreSQLInstallation {
   /// The cached results of `accepts`, by the program and its arguments.
   private static let answers = Guarded<[[String]: Bool]>([:])
 
-  /// Returns whether this version accepts a parameter, or nil if it could not be asked; the first call blocks.
+  /// Returns whether this version accepts a parameter, or nil if running `postgres` gave no answer.
+  ///
+  /// The call blocks unless the answer is cached.
   private func accepts(_ name: String, _ value: String) -> Bool? {
     // A name with a dot belongs to an extension. PostgreSQL accepts any value for it until the extension is loaded.
     guard !name.contains(".") else { return true }

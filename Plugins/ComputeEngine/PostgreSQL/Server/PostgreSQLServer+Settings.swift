@@ -2,9 +2,9 @@ extension PostgreSQLServer {
   /// The file of the data directory that `ALTER SYSTEM` writes.
   private static let settingsFile = "postgresql.auto.conf"
 
-  /// A warning for each `ALTER SYSTEM` setting that the command line overrides; blocks while reading the file.
+  /// A warning for each `ALTER SYSTEM` setting that the server's command line overrides; blocks.
   ///
-  /// PostgreSQL accepts such a statement without a warning.
+  /// PostgreSQL itself accepts such an `ALTER SYSTEM` silently, so the user would not learn that it has no effect.
   var settingsWithoutEffect: [String] {
     // The server writes one setting per line, such as "synchronous_commit = 'off'".
     configuration.dataFile(Self.settingsFile).split(separator: "\n").compactMap { line in

@@ -2,7 +2,7 @@ import BorealisSystem
 
 // Inspecting a server's processes by their titles.
 extension ProcessTree {
-  /// Returns whether a new connection is waiting for a lock on a catalog or a database.
+  /// Returns whether a new connection is waiting for a lock on a system catalog or a database.
   ///
   /// Its backend then has a title such as "postgres: shop orders [local] authentication waiting".
   static func hasClientWaitingForLock(below server: pid_t) -> Bool {
@@ -23,8 +23,8 @@ extension ProcessTree {
         let title = SystemFiles.text(of: "/proc/\(pid)/cmdline"), let parent = parent(of: pid), !isServer(parent)
       else { continue }
       if title.hasPrefix("postgres: ") { _ = signal(pid, SIGKILL) }
-      // `-b` marks a postmaster that `pg_upgrade` has started, which is stopped too, because it would otherwise keep
-      // running after an interrupted upgrade.
+      // The option `-b` marks a postmaster that `pg_upgrade` has started. Such a postmaster is stopped too, because it
+      // would otherwise keep running after an interrupted upgrade.
       if title.split(separator: "\0").contains("-b") { _ = signal(pid, SIGQUIT) }
     }
   }

@@ -6,8 +6,10 @@ import CBorealisPQ
 ///
 /// The sessions fire no triggers, and can write while the server's default is read-only.
 package final class AdminClient {
-  /// Makes the text format of values identical in all sessions, and disables the transaction and idle session timeouts
-  /// in the PostgreSQL versions that have them.
+  /// The statements with which each session begins.
+  ///
+  /// Among other things, they give values the same text format on every server, and disable the transaction and idle
+  /// session timeouts in the PostgreSQL versions that have them.
   private static let setup = """
     SET session_replication_role = replica; SET lock_timeout = '1min'; SET synchronous_commit = local;
     SET TimeZone = UTC; SET IntervalStyle = postgres; SET lc_monetary = 'C'; SET quote_all_identifiers = off; SET jit = off;
@@ -55,7 +57,7 @@ package final class AdminClient {
     defer { while let result = PQgetResult(session.connection) { PQclear(result) } }
     return try body()
   }
-  /// Returns the first column of a query, which must be a text or NULL.
+  /// Returns the text values in the first column of a query's result, and omits NULLs and values of other types.
   func texts(_ sql: String, in database: String? = nil) throws(SQLError) -> [String] {
     try run(sql, in: database).compactMap { if case .text(let text) = $0[0] { text } else { nil } }
   }
@@ -69,7 +71,7 @@ package final class AdminClient {
     "E'" + text.escaping("\\", with: "\\").escaping("'", with: "'") + "'"
   }
 
-  /// Returns the names of the databases that accept connections, beginning with the one that `run` prefers.
+  /// Returns the names of the databases that accept connections, beginning with the default database of `run`.
   package func databases() throws(SQLError) -> [String] {
     try texts(
       "SELECT datname::text FROM pg_database WHERE datallowconn ORDER BY datname <> current_database(), datname")

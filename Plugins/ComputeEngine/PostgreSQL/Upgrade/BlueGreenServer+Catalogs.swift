@@ -5,8 +5,8 @@ import BorealisSystem
 // so the deployment has event triggers that refuse DDL. Those triggers do not fire for roles, databases, settings or
 // REASSIGN OWNED, so such changes must be found by comparison.
 //
-// The queries return a name and a description of each object. The descriptions contain only what `pg_upgrade`
-// preserves, in a form that is the same in all major versions.
+// The queries return a name and a description of each object. One cluster may have been upgraded, so the descriptions
+// contain only what `pg_upgrade` preserves, in a form that is the same in all major versions.
 extension BlueGreenServer {
   private static let userSchemas = "SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_|^information_schema$'"
   private static let userClasses = "SELECT oid FROM pg_class WHERE relnamespace IN (\(userSchemas))"
@@ -127,7 +127,8 @@ extension BlueGreenServer {
         WHERE relnamespace IN (\(Self.userSchemas)) AND relkind NOT IN ('i', 'I')) x
       """,
     ]
-    // These columns are omitted, because REASSIGN OWNED and REINDEX CONCURRENTLY are allowed and change them.
+    // Four columns are removed from the rows, because REASSIGN OWNED and REINDEX CONCURRENTLY change them, and both
+    // commands are allowed during a deployment.
     let rows = catalogs.map { "SELECT to_jsonb(x) - '{proowner,proacl,conindid,tgconstrindid}'::text[] FROM \($0)" }
     let query = """
       SELECT coalesce(sum(hashtextextended(line::text, 0)), 0)::text FROM (\(rows.joined(separator: " UNION ALL "))) o (line)

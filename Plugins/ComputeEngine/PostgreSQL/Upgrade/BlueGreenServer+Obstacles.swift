@@ -9,6 +9,9 @@ extension BlueGreenServer {
     """
 
   /// Returns why logical replication could not carry all changes of this server.
+  ///
+  /// `isSetUp` is whether the blue/green deployment already exists. Its own replication slots are then allowed, and
+  /// every database must have the deployment's publication.
   package func obstacles(isSetUp: Bool) throws(SQLError) -> [String] {
     var found = try client.texts(
       """
@@ -74,7 +77,8 @@ extension BlueGreenServer {
     for row in tables where found.count < 20 {
       let (table, isFull) = (try row.get(0, as: String.self), try row.get(1, as: String.self) == "f")
       var isComparable = true
-      // Without a key, the subscriber compares all columns, with the operators that DISTINCT uses.
+      // Without a key, the subscriber compares all columns, with the operators that DISTINCT uses. This query fails
+      // with SQLSTATE 42883 if a column's type has no such operator.
       do throws(SQLError) { try client.run("SELECT DISTINCT *, 0 FROM ONLY \(table) LIMIT 0", in: database) } catch {
         guard error.state == "42883" else { throw error }
         isComparable = false

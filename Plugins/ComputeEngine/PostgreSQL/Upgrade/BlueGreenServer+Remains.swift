@@ -5,10 +5,11 @@ import BorealisSystem
 // Removing the replication slots, publications and settings that a blue/green deployment has left in a database. A
 // clone, a restore or a backtrack can bring them into a cluster that is not part of any deployment.
 extension BlueGreenServer {
-  /// Returns whether a stopped server's files show the slots of production or the read-only default of a standby.
+  /// Returns whether a stopped server's files contain a deployment's replication slots or its read-only setting.
   ///
-  /// If the files show neither, a starting writer skips the queries of `removeRemains`, which shortens a failover. A
-  /// file that cannot be read counts as absent, because the server needs the same files to start.
+  /// Production has the slots, and the standby has `default_transaction_read_only`. If the files contain neither, a
+  /// starting writer skips the queries of `removeRemains`, which shortens a failover. Read errors are ignored here,
+  /// because the server reads the same files when it starts, and would then fail.
   static func mayHaveRemains(on files: VolumeFileSystem) -> Bool {
     let data = "/\(ServedDatabase.folder)"
     let slots = (try? files.all(of: files.attributes(at: data + "/pg_replslot").inode)) ?? []
@@ -29,7 +30,7 @@ extension BlueGreenServer {
 }
 
 extension ServerStarter {
-  /// Cleans up a new writer before clients are sent to it, unless its cluster is part of a deployment; blocks.
+  /// Runs `removeRemains` on a new writer before it gets clients, unless its cluster is part of a deployment; blocks.
   func removeRemainsOfDeployment(from server: PostgreSQLServer) {
     guard !engine.options.isInDeployment() else { return }
     do throws(SQLError) { try BlueGreenServer.removeRemains(AdminClient(server.ownTarget(for: .role))) } catch {

@@ -10,9 +10,10 @@ package protocol ConfinableConnection: SQLConnection {
 extension SQLiteSession {
   /// Denies access to the machine's files, to native code, and to the settings of the whole process.
   func confine() throws(SQLiteError) {
+    // SQL functions may now call only the machine learning models that set `allowsApplications`.
     models?.isForApplication = true
-    // This function of FTS3 accepts the address of native code. An expression in the schema can also call the function,
-    // so a denial by the authorizer would not suffice, and the function is removed.
+    // The SQL function `fts3_tokenizer` accepts the address of native code. An expression in the schema can also call
+    // the function, without a check by SQLite's authorizer callback, so the function is removed instead of denied.
     let removals = [Int32(1), 2].map {
       sqlite3_create_function_v2(handle, "fts3_tokenizer", $0, SQLITE_UTF8, nil, nil, nil, nil, nil)
     }

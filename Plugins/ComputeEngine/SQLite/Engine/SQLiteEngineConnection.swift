@@ -41,6 +41,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     if isConfined.load(ordering: .acquiring) { try await confine(thread) }
     return thread
   }
+  /// Permanently denies this connection access to the machine's files, native code and process-wide settings.
   func confine() async throws(SQLError) {
     isConfined.store(true, ordering: .releasing)
     try await confine(current())
@@ -76,8 +77,8 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     }
     do { return try outcome.get().0 } catch let error as SQLiteError {
       let isEnded = owner.isTerminated
-      // After fencing, a reader's connections stay open, because the reader will be attached to the new writer's
-      // stream.
+      // Fencing closes the connection only on the writer. On a reader it stays open, because the reader will be
+      // attached to the new writer's stream.
       if isEnded || error.isFenced && owner.role == .writer { close() }
       throw SQLError(error, instance, isEnded: isEnded)
     }
@@ -92,7 +93,8 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
       return try await run(nil, isQuery: false) { session in
         for (done, sql) in batch.enumerated() {
           do throws(SQLiteError) {
-            // Cache the prepared statement only if it is the same as the one before it.
+            // A statement that repeats its predecessor is likely to occur again, so its prepared form is cached.
+            // `executeOnce` keeps all other statements of the batch out of the cache.
             if done > 0, batch[done - 1] == sql { try session.execute(sql) } else { try session.executeOnce(sql) }
           } catch {
             return (done, SQLError(error, name, isEnded: owner.isTerminated))
@@ -103,6 +105,8 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     } catch { return (0, error as? SQLError ?? SQLError(.engine, "\(error)", instance: name.name)) }
   }
   func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow] {
+    // `TransactionRecord.statement` is not real SQL. It asks the writer to replay the tentative transaction that is
+    // encoded in the parameter.
     guard sql == TransactionRecord.statement, case .blob(let request)? = parameters.first else {
       return try await runStatement(sql, isQuery: true) { try $0.query(sql, parameters: parameters) }
     }

@@ -20,7 +20,7 @@ enum VectorSimilarity {
       let (a, b) = (number(left, offset), number(right, offset))
       (product, leftSquares, rightSquares) = (product + a * b, leftSquares + a * a, rightSquares + b * b)
     }
-    // SQLite turns the NaN of a zero vector into NULL.
+    // If either vector is all zeros, the quotient is NaN, which SQLite turns into NULL.
     sqlite3_result_double(context, product / (leftSquares * rightSquares).squareRoot())
   }
   private static func number(_ bytes: UnsafeRawPointer, _ offset: Int) -> Double {

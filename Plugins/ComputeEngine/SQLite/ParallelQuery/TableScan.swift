@@ -16,13 +16,14 @@ final class TableScan {
     /// The reply and the bytes of each page in it, once the first leaf has been read.
     var reply: (bytes: [UInt8], images: [Range<Int>])?
   }
-  /// The minimum estimated size of a table that is filtered, unless the scan is forced.
+  /// The minimum estimated size of a table that is filtered, unless `init` is called with `isForced`.
   static let bytesMin: UInt64 = 32 << 20
-  /// The most requests in flight, and the most pages of other tables that a request spans between two leaves.
+  /// The limits on the requests in flight, and on the unwanted pages between two consecutive leaves of one request.
   private static let (windowMax, gapMax): (Int, UInt64) = (32, 8)
 
   private unowned let handle: DatabaseHandle
   private let reads: FilteredReads
+  /// The page that SQLite gets for a leaf whose rows were all removed, because it treats an empty leaf as corrupt.
   private let placeholder: [UInt8]?
   /// For each level of interior pages, the children that are still to come.
   private var levels: [ArraySlice<UInt64>] = []
@@ -32,7 +33,9 @@ final class TableScan {
   private var window = 2
   private(set) var counts = ParallelQueryCounts()
 
-  /// Returns nil if the nodes cannot filter the table, or if it seems to be small and the scan is not forced.
+  /// Returns nil if the nodes cannot filter the table, or if it seems to be small and `isForced` is false.
+  ///
+  /// The size is estimated from the numbers of children on the B-tree's leftmost path.
   init?(root: Int, _ filter: LeafFilter, of handle: DatabaseHandle, isForced: Bool) {
     var (levels, page, bytes) = ([ArraySlice<UInt64>](), UInt64(root), Double(handle.pageSize))
     while levels.count < 20, let children = Self.children(of: page, handle) {
@@ -99,6 +102,7 @@ final class TableScan {
     }
     guard let request = runs[0].request else { return false }
     if runs[0].reply == nil { runs[0].reply = receive(request) }
+    // 0x0D is the type byte of a table leaf. A node sends only that byte if the filter has removed all rows.
     guard let (bytes, images) = runs[0].reply, position < images.count, let type = bytes[images[position]].first,
       type == 0x0D, let image = images[position].count > 1 ? bytes[images[position]] : placeholder?[...]
     else { return false }

@@ -3,7 +3,8 @@
 
   /// Decrypts and encrypts a connection's bytes if it uses TLS, and reports the size of its input to `HTTPConnection`.
   ///
-  /// The report precedes parsing, so that the size limits also cover the bytes that the HTTP parser buffers.
+  /// The report precedes parsing, so that the connection's limits on the size of a request also cover the bytes that
+  /// the HTTP parser buffers.
   final class ByteStreamHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -19,6 +20,7 @@
       let count = buffer.readableBytes
       if let tls {
         let plain = tls.decrypt(Array(buffer.readableBytesView))
+        // Encrypting no bytes returns the handshake messages that are waiting to be sent.
         let reply = tls.encrypt([])
         if !reply.isEmpty { context.writeAndFlush(NIOAny(ByteBuffer(bytes: reply)), promise: nil) }
         guard let plain else { return context.close(promise: nil) }

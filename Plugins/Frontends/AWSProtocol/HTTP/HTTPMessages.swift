@@ -14,7 +14,7 @@
     var query: String { String(Substring(head.uri.utf8.drop { $0 != UInt8(ascii: "?") }.dropFirst())) }
     /// Whether the method is `GET` or `HEAD`.
     package var isRead: Bool { head.method == .GET || head.method == .HEAD }
-    /// False if a browser has sent the request for a page of another site.
+    /// False if a browser has sent the request on behalf of a page of another site.
     package var isSameOrigin: Bool {
       let host = header("host") ?? ""
       return head.headers["origin"].allSatisfy { ["http://\(host)", "https://\(host)"].contains($0) }
@@ -47,6 +47,7 @@
 #if API
   /// A request or a response that is forwarded to another process.
   package struct ForwardedHTTP: Codable, Sendable {
+    /// The method, the URI and the client's address for a request, or only the status code for a response.
     private var line: [String]
     private let headers: [[String]]
     private let body: Data

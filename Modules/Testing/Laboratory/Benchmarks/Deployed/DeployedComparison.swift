@@ -4,7 +4,8 @@ import Foundation
 
 /// Compares deployments by running the same work on each in turn, for several rounds.
 ///
-/// The speed of a shared machine drifts, so a ratio is the median of the ratios within each round.
+/// The speed of a shared machine drifts over time. Two deployments' rates are therefore divided within each round, and
+/// the median of these ratios is reported.
 struct DeployedComparison: Sendable {
   /// One deployment.
   struct Side: Sendable {
@@ -27,7 +28,7 @@ struct DeployedComparison: Sendable {
   let effort: Effort
   let interruption: Interruption
 
-  /// Returns the rate and the usage of each side, and the ratio of each cluster to each peer.
+  /// Returns the rate and the usage of each side, and compares each side that is not a baseline with each baseline.
   func run(_ name: String, unit: String, _ sides: [Side], targets: [String: String] = [:]) async throws -> [Measurement]
   {
     var turns = [[Turn]](repeating: [], count: sides.count)

@@ -139,7 +139,7 @@ private final class FleetBench {
     try start { ["child", "fleet-peer", "\(directory)/peer-\($0)", "--copies", "\(6 / count)"] }
       .map { try TCPAddress($0).port }
   }
-  /// Sends requests to the baseline servers, and returns the latencies in nanoseconds.
+  /// Sends each request to all `ports`, and returns the nanoseconds until `needed` baseline servers had replied.
   func ask(_ ports: [UInt16], needed: Int, isRead: Bool = false, requests: Int) throws -> [UInt64] {
     var nanoseconds = [UInt64](repeating: 0, count: requests)
     let result = borealis_network_limit(

@@ -3,7 +3,8 @@
   import BorealisMySQL
   import Foundation
 
-  // Compares conventional replicated deployments with clusters that are started by `borealis up`.
+  // Measures clusters that are started by `borealis up`. The baselines are a single plain server and, for MySQL but not
+  // MariaDB, servers with semisynchronous replication.
   extension MySQLBenchmarks {
     func deployed(in directory: String) async throws -> [Measurement] {
       let (storages, flavor) = (DeployedCluster.Storage.allCases, installation.flavor)

@@ -115,7 +115,7 @@
       let (reader, lags) = (cluster.instance(name).with(consistency: .eventual), Guarded(CommitLags()))
       let polling = Task {
         while !Task.isCancelled {
-          // The time in which the reader does not answer counts as lag.
+          // A failed query is ignored, so the time until the next successful query counts as lag.
           if let number = try? await reader.rows("SELECT n FROM marker").first?.get(0, as: Int.self) {
             lags.withLock { $0.show(number, at: SystemClock.now) }
           }

@@ -26,7 +26,7 @@
       /// Waits only for the replicas, because InnoDB has no checkpoint command and flushes its pages when it is idle.
       func checkpoint() async throws { try await catchUp() }
       func databaseBytes() async throws -> Double {
-        // The sizes in information_schema.tables are statistics, which may be stale.
+        // The sizes of the tablespace files are used, because those in `information_schema.tables` may be stale.
         let view = client.benchmarks.installation.flavor == .mysql ? "innodb_tablespaces" : "innodb_sys_tablespaces"
         return try await number("SELECT SUM(file_size) FROM information_schema.\(view) WHERE name LIKE 'main/%'")
       }

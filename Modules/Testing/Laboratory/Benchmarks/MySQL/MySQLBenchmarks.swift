@@ -100,8 +100,8 @@
     }
     /// Fills the tables of the cluster, and waits until the storage nodes have processed them.
     func prepare(_ cluster: Cluster, _ sysbench: Sysbench) async throws {
-      // Storage nodes do not coalesce right after a volume is opened, and `settle` would conclude that they have
-      // finished. It is therefore called only after that pause.
+      // Storage nodes pause coalescing for `openingPause` after a volume is opened. `settle` would mistake that pause
+      // for the end of their work, so it is called only afterwards.
       let end = ContinuousClock.now + .nanoseconds(StorageNodeConfiguration().openingPause)
       try await sysbench.prepare()
       if !effort.isTrial { try await Task.sleep(until: end, clock: .continuous) }
@@ -142,11 +142,14 @@
       await peers.stop()
       return try result.get()
     }
-    /// Gives each configuration two turns in opposite orders, so that a drift in speed affects all alike.
+    /// Measures the throughput of the cluster and of each baseline.
+    ///
+    /// They run one after the other, and then again in reverse order, so that a gradual change in the machine's speed
+    /// affects all alike.
     private func compare(_ cluster: Cluster, _ sysbench: Sysbench, with peers: MySQLPeers) async throws -> [Measurement]
     {
       try await prepare(cluster, sysbench)
-      // The two semi-synchronous baselines share their servers, so the key is whether a baseline is the plain server.
+      // The two semi-synchronous baselines share their servers, so the key is whether a baseline is `.local`.
       var groups: [Bool: MySQLPeers.Group] = [:]
       var measurements: [Measurement] = []
       for workload in Self.workloads {

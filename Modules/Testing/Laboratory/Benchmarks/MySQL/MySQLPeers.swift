@@ -46,7 +46,8 @@
         ])
       var group = Group(source: source)
       for number in 1...count {
-        // A replica acknowledges from its relay log, so a binary log would only slow the baseline down.
+        // A replica acknowledges a commit once it is in the relay log, so a binary log on the replica would only slow
+        // the baseline down.
         let replica = try await start(
           "replica-\(number)-of-\(count)",
           ["--skip-log-bin", "--plugin-load-add=semisync_replica.so", "--rpl-semi-sync-replica-enabled=ON"])

@@ -77,7 +77,7 @@ struct PGBenchOptions: Sendable {
   let seconds: Int
   let scale: Int
   let runs: Int
-  /// Scales the work that the other settings do not determine.
+  /// Reduces a benchmark's fixed amounts of work for a trial; `seconds`, `scale` and `runs` are already reduced.
   let effort: Effort
   let interruption: Interruption
   /// Returns whether the result with a given name was requested.

@@ -7,7 +7,8 @@ import Foundation
 extension PostgreSQLBenchmarks {
   static let deployedNames = ["deployed-load", "deployed-rows"] + [1, 8, 32].map { "deployed-tpcb-\($0)" }
 
-  /// A table of mixed values, which do not compress as well as the blank padding of pgbench's rows.
+  /// Returns the SQL that creates a table of varied values, which do not compress as well as the blank padding of
+  /// pgbench's rows.
   static func mixedRows(scale: Int) -> String {
     """
     CREATE TABLE mixed AS SELECT i::bigint AS id, md5(i::text)::uuid AS customer, \

@@ -81,6 +81,7 @@ extension PostgreSQLBenchmarks {
       let name = try await bench.cluster.addReader(.provisioned(.localMedium))
       times.append(try await seconds { _ = try await bench.cluster.instance(name).rows(scan) })
       try await bench.cluster.remove(name)
+      // Unlike the SQL statement above, `checkpoint()` also waits for coalescing.
       if times.count == 1 { try await bench.clients.checkpoint() }
     }
     return Measurement(
@@ -88,7 +89,9 @@ extension PostgreSQLBenchmarks {
       target: "ratio <= 2", note: "on a new reader; peer: the same scan after the nodes have coalesced their logs")
   }
 
-  /// Returns the p99 latency of one client's one-row commits in microseconds, or nil if it is not wanted.
+  /// Returns the p99 latency of one client's one-row commits in microseconds, without and during a bulk load.
+  ///
+  /// The result is nil if the options do not select this benchmark.
   private static func besideLoad(_ options: PGBenchOptions, scale: Int, _ clients: PGBench) async throws
     -> (quiet: Double, loading: Double)?
   {
@@ -105,7 +108,7 @@ extension PostgreSQLBenchmarks {
       """
     }
     try await clients.sql(commits(isLoading: false, while: "clock_timestamp() < first + '\(options.effort(5)) s'"))
-    // The timeout ends the loop if the load fails.
+    // The loop ends when the load has committed the table `loaded`, or after nine minutes in case the load fails.
     let untilLoaded =
       "NOT EXISTS (SELECT FROM pg_class WHERE relname = 'loaded') AND clock_timestamp() < first + '9 min'"
     async let beside = clients.sql(commits(isLoading: true, while: untilLoaded))

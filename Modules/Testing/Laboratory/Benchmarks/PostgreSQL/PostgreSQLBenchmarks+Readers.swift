@@ -79,7 +79,7 @@ extension PostgreSQLBenchmarks {
     try await cluster.writer.execute("INSERT INTO lag SELECT i, 0 FROM generate_series(0, \(committers - 1)) i")
     try await cluster.addReader(.provisioned(.localMedium))
     // A query through `cluster.reader` waits until the reader has the new table. Queries on the explicit connection
-    // below do not wait, and could fail without this query.
+    // below do not wait, so they could otherwise run before the table exists there.
     _ = try await cluster.reader.rows("SELECT * FROM lag")
     let reader = try await cluster.reader.connect()
     defer { reader.close() }

@@ -47,7 +47,8 @@ enum PostgreSQLTimeBenchmarks {
       if side == 0 { try await backedUp.cluster.archive() }
       transactions[side] += result.transactions
       seconds[side] += Double(result.transactions) / result.tps + (ContinuousClock.now - begin).seconds
-      // The remaining coalescing is charged to neither cluster.
+      // `checkpoint` also waits for the storage nodes to finish coalescing, so that this work does not slow down the
+      // next run. The wait is not timed.
       if !options.effort.isTrial { try await clients.checkpoint() }
     }
     let rates = zip(transactions, seconds).map { Double($0) / $1 }

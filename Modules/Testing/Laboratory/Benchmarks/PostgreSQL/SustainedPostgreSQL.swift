@@ -98,7 +98,10 @@ struct SustainedPostgreSQL: Sendable {
     }
   }
 
-  /// Reads pgbench's log, whose third field is the latency in microseconds, and whose last two fields are the time.
+  /// Reads pgbench's log, which has one line per transaction.
+  ///
+  /// The third field is the latency in microseconds. The last two fields are the seconds and microseconds of the time
+  /// at which the transaction ended.
   static func parse(_ log: String, seconds: Int, interval: Int) throws -> SustainedComparison.Run {
     let transactions = log.utf8.split(separator: UInt8(ascii: "\n")).compactMap {
       line -> (end: Double, took: Double)? in
@@ -120,7 +123,7 @@ struct SustainedPostgreSQL: Sendable {
 
   // MARK: Loads
 
-  /// Copies rows into a table, indexes a random column, and vacuums the table.
+  /// Copies rows into a table, indexes a column of random values, and vacuums the table.
   private func load(_ server: Server, from path: String, bytes: Double) async throws -> Figures {
     try await server.clients.sql(
       """
@@ -143,7 +146,9 @@ struct SustainedPostgreSQL: Sendable {
     ]
     return zip(Self.loadNames, values).map { SustainedComparison.Figure($0, $1.0, $1.1) }
   }
-  /// Writes rows of random identifiers, words and tokens, which LZ4 shortens by less than a tenth.
+  /// Writes CSV rows of random identifiers, words and tokens.
+  ///
+  /// LZ4 shortens these rows by less than a tenth, so the benchmark measures data that compresses poorly.
   private func writeRows(to path: String, bytes: Int) throws {
     var random = DeterministicGenerator(seed: 1)
     func text(_ count: Int, of alphabet: [UInt8]) -> String {
