@@ -123,6 +123,7 @@ public struct FailoverPolicy: Sendable {
     // them slightly before the assigned one, which must not cause a failover.
     let allLackQuorum = !writer.reachesQuorum && !hosts.contains { $0.isCandidate && $0.reachesQuorum }
     // No host can open the volume without the store, so the timeout starts only when the store is reachable again.
+    // A host that also lacks a write quorum has a problem of its own, so its timeout keeps running.
     let lacksStore = writer.reachesQuorum && stored == nil
     if problem?.assignment != current || allLackQuorum || lacksStore { problem = (current, now) }
     // If the engine fails on every host, moving the writer does not help. The timeout therefore quadruples each time

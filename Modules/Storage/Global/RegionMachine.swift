@@ -321,7 +321,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
     // When the other Regions stop mirroring, their recoveries void up to one LAL of LSNs. They can mirror only records
     // above the void LSNs. These four commits each skip half of the LAL (`stride`), so the term starts two LALs higher,
-    // and the other Regions can mirror it from its beginning.
+    // which leaves a margin of one LAL. The other Regions can then mirror it from its beginning.
     for _ in 0..<4 {
       try volume.commit(MirrorMark.clearing(pageSize: volume.pageSize), afterGap: volume.stride, isWhole: true)
     }

@@ -57,7 +57,8 @@ struct ProtectionOptions: ParsableArguments {
           """)
     }
     // A name that the cluster file does not list may still refer to the cluster's key, for example if the key file was
-    // moved. The key is therefore accepted if it can decrypt the cluster's secrets, or if they are not encrypted yet.
+    // moved. The key is therefore accepted if it can decrypt the cluster's secrets. A cluster whose creation has not
+    // finished (`isBegun`) may have no encrypted secrets yet, and then accepts any key.
     do { try Keyring(key: KeyName.provider(key)).verify(folder) } catch {
       throw ControlError("\(error). No data was changed")
     }

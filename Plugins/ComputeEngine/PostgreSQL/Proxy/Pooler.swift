@@ -11,7 +11,8 @@
   ///
   /// The connections are grouped in pools by role, database and startup parameters (`ServerPool`). Before a connection
   /// is taken from a client, a probe (`SessionProbe`) may have to query whether the client has left session state on
-  /// it.
+  /// it. Changed settings are saved, and are applied to the client's next connection. Other state, such as a temporary
+  /// table, pins the client.
   final class Pooler: @unchecked Sendable {
     // @unchecked: all objects of a pooler are used only on its event loop.
     /// The settings that can change while the pooler runs.

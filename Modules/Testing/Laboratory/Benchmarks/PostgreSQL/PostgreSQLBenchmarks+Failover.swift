@@ -53,7 +53,7 @@ extension PostgreSQLBenchmarks {
       }
     }
   }
-  /// Measures how long planned failovers under load delay clients; the first one directly follows a bulk load.
+  /// Measures how long planned failovers under load delay clients; the first one follows a bulk load.
   static func plannedFailover(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
     try wait {
       try await BenchCluster.with(options.interruption, in: directory, readers: 1) { bench in
