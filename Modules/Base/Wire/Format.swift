@@ -46,9 +46,9 @@ package enum Format: CaseIterable, Sendable {
 
 /// The range of format levels of this release.
 ///
-/// The active level is recorded in up to three places. A cluster with separate storage machines stores it as `format`
-/// in each machine's `node.json`, and any other cluster as `version` in its volume metadata. If both values exist, the
-/// higher one applies. A process also announces the level as the lowest protocol version that it accepts when it opens
+/// The active level appears in up to three places. A cluster with separate storage machines stores it as `format` in
+/// each machine's `node.json`, and any other cluster as `version` in its volume metadata. If both values exist, the
+/// higher one applies. The third place is the lowest accepted protocol version, which a process announces when it opens
 /// a TCP connection. Release 0.2.0 refuses any value other than 1 in each of these places, so it cannot join a cluster
 /// whose level has been raised.
 package enum FormatLevel {

@@ -169,8 +169,8 @@ public struct GroupConfiguration: Hashable, Sendable {
   /// Returns whether this configuration supersedes `other`, comparing `proposedBy` first and then `epoch`.
   ///
   /// The volume epoch acts like a ballot number in Paxos. Recovery finds every decided proposal of an earlier writer,
-  /// so a later writer's proposals build on those. The proposals that recovery did not find can never be decided,
-  /// however high their membership epochs are. If membership epochs were compared first, such a proposal on a
+  /// so a later writer's proposals build on those. The proposals that recovery did not find were not decided, and
+  /// must lose however high their membership epochs are. If membership epochs were compared first, such a proposal on a
   /// partitioned node could replace a later writer's decided configuration that has a lower membership epoch.
   public func supersedes(_ other: GroupConfiguration) -> Bool {
     proposedBy == other.proposedBy ? epoch > other.epoch : proposedBy > other.proposedBy

@@ -45,6 +45,8 @@ public struct TruncationList: Hashable, Sendable {
 /// Reads apply a record only if its LSN lies in one of the `visible` intervals, which by default cover all LSNs. The
 /// version visible at each pin, and every version at or above `floor`, must be kept. A retention replaces any retention
 /// with a lower `epoch`, or with the same `epoch` and a lower `sequence`.
+///
+/// No writer sets a retention at present, so all LSNs are visible and nothing is pinned (protocol §12).
 public struct Retention: Hashable, Sendable {
   /// The volume epoch; a retention with a higher one replaces this one completely.
   public var epoch: VolumeEpoch

@@ -8,7 +8,7 @@ private let magic: UInt32 = 0x314C_5242
 private let version: UInt8 = 1
 /// The version of an envelope that has an `OpeningID` in its field `opening`.
 ///
-/// That random number distinguishes attempts to open the volume for writing at the same volume epoch.
+/// That random number identifies one attempt to open the volume for writing.
 private let versionWithOpening: UInt8 = 2
 
 extension Message {

@@ -32,8 +32,8 @@ public struct Backup: ClusterPart {
   public var interval = Duration.seconds(5)
   /// The destinations of backups from which the volume was cloned or restored.
   ///
-  /// List a destination here if it uses another type of backup sink than `place`, or if the source's backup has been
-  /// moved there.
+  /// The cluster opens a source's recorded address with the backup sinks that it knows. List a destination here if it
+  /// uses another type of backup sink than `place`, or if the source's backup has been moved there.
   public var sources: [BackupDestination] = []
   /// Whether the backup is turned on.
   public var isOn = true

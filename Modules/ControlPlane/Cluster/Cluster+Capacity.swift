@@ -31,8 +31,9 @@ extension Cluster {
   public nonisolated var recentLoad: LoadTrace { LoadTrace(moments.recent) }
   /// The load of the last two weeks, from which predictive scalers forecast.
   ///
-  /// The cluster keeps it in memory only. To keep it across a restart, save `LoadTrace(loadHistory).text`, and add the
-  /// `LoadHistory(LoadTrace(text:))` of that text to the `ClusterConfiguration` of the next start.
+  /// The cluster keeps it in memory only. To keep it across a restart, save `LoadTrace(loadHistory).text`. At the next
+  /// start, parse that text with `LoadTrace(text:)`, and add a `LoadHistory` of the trace to the
+  /// `ClusterConfiguration`.
   public var loadHistory: LoadHistory { meter.history }
   /// Whether a built-in scaler of this cluster uses the load history.
   package var hasPredictiveScaler: Bool {

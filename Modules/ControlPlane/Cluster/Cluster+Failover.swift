@@ -27,9 +27,8 @@ extension Cluster {
     let old = members.first { $0.role == .writer }
     if old?.state == .available {
       try checkSuccessor(target)
-      // `prepareHandover` may write a checkpoint, which can take long, so it runs outside `serialized`, which admits
-      // one change of the cluster at a time. Other changes can therefore run meanwhile, including the replacement of a
-      // failed writer.
+      // `prepareHandover` may take long to write a checkpoint. It runs outside `serialized`, so that other changes of
+      // the cluster can run meanwhile, including the replacement of a failed writer.
       if let old {
         _ = activities.begin(old.identifier, "its last changes to be written before the failover")
         await perform(.prepareHandover, on: old)

@@ -92,8 +92,8 @@ extension Cluster {
   ///
   /// - The machine has n runnable threads per processor, so that a response takes n times as long. The weight is
   ///   divided by about n.
-  /// - Other instances are missing checks too. If no other instance is available, this sign cannot be observed and no
-  ///   reader could take over, so the weight is halved at least twice.
+  /// - Other instances are missing checks too. Each such instance halves the weight once. If no other instance is
+  ///   available, this sign cannot be observed and no reader could take over, so the weight is halved at least twice.
   /// - Writers were recently replaced, or this instance was recently restarted, for being unresponsive.
   private func weightHalvings(with name: InstanceIdentifier) -> Int {
     let others = members.filter { $0.identifier != name && $0.state == .available }

@@ -78,7 +78,7 @@ extension Cluster {
   }
   /// Schedules the next check early after a failed one, if the cluster was idle when the failures began.
   ///
-  /// The next check starts one configured interval after `begin`, which is immediately if the failed one timed out.
+  /// The next check starts one configured interval after `begin`, or immediately if that time has passed.
   func noteFailedCheck(begunAt begin: Instant) {
     leaveIdleness()
     guard idleness.hasFailedCheck else { return }

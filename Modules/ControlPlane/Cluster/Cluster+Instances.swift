@@ -76,8 +76,8 @@ extension Cluster {
   ///
   /// Removing the writer causes a planned failover first.
   ///
-  /// - Throws: `.refused` for the last instance and for the only instance that a custom endpoint lists, and `.notFound`
-  ///   if the instance does not exist.
+  /// - Throws: `.refused` for the last instance and, unless the cluster allows empty endpoints, for the only instance
+  ///   that a custom endpoint lists; `.notFound` if the instance does not exist.
   public func remove(_ name: InstanceIdentifier) async throws(ClusterError) {
     let i = try index(of: name)
     guard members.count > 1 else { throw .refused("'\(name)' is the last instance; stop the cluster instead") }

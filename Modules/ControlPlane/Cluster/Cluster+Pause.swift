@@ -83,8 +83,8 @@ extension Cluster {
     await withTaskGroup(of: Void.self) { [host] group in
       for run in members.compactMap(\.run) {
         group.addTask {
-          // `.stop` kills a server whose shutdown takes too long. A pause is not urgent, so first let it shut down
-          // cleanly.
+          // `.stop` kills a server whose shutdown takes too long. A pause is not urgent, so first let the server shut
+          // down cleanly.
           await host.engine(of: run)?.pausable?.pause { await self.hasWaitingChanges }
           await host.perform(.stop, on: run)
         }

@@ -213,7 +213,7 @@ public actor Cluster {
   }
   private func beginWatching() async {
     log.add(.clusterStarted)
-    // A new connection resumes a paused cluster. An error can be ignored here, because `wakeWriter` then posts an event
+    // A new connection resumes a paused cluster. An error can be ignored here, because a failed resume posts an event
     // and marks the writer as failed, which starts a failover.
     directory.whenWanted { [weak self] in Task { [self] in try? await self?.resume() } }
     await readMeters()
@@ -351,8 +351,8 @@ public actor Cluster {
   }
   /// The kind of deployment, which determines the features that are available.
   ///
-  /// A cluster whose instances all run here counts as `.machine`, even if its storage nodes are on other machines. A
-  /// Region is recognized by its commit gate, which enforces the RPO.
+  /// A cluster whose instances all run on this machine counts as `.machine`, even if its storage nodes do not. A Region
+  /// is recognized by its commit gate, which enforces the RPO.
   var layout: Feature.Layout { configuration.storage.volume.gate != nil ? .regions : hosts != nil ? .hosts : .machine }
 
   // MARK: One change at a time

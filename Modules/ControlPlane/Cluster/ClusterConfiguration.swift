@@ -48,7 +48,7 @@ public struct ClusterConfiguration: Sendable {
   public var readerScaling: ReaderScaling?
   /// The load that was recorded before this start, from which predictive scalers forecast.
   public var loadHistory = LoadHistory()
-  /// Up to five endpoints in addition to the cluster and reader endpoints.
+  /// Up to five endpoints in addition to the writer and reader endpoints.
   public var customEndpoints: [CustomEndpoint] = []
   /// The resolver that distributes connections over instances.
   public var balancing: any EndpointResolver = RoundRobinResolver()
@@ -155,7 +155,7 @@ public struct Storage: Sendable {
   public var place: StorageLocation
   /// The copies, zones and quorums, which are fixed when the volume is created.
   public var replication: any ReplicationPolicy
-  /// The number of standby storage nodes that replace lost ones, from 0 to 100.
+  /// The number of empty storage nodes that replace lost ones, from 0 to 100.
   public var spares: Int
   /// The pricing model for cost estimates.
   public var tier: Tier

@@ -68,7 +68,8 @@ extension ClusterEndpoint {
   /// - Parameters:
   ///   - connectTimeout: The time that a call waits for an available instance, or nil to keep the current value.
   ///   - statementTimeout: The time allowed for a statement, a transaction or each fetch of a `query` once there is a
-  ///     connection. After it, the call is cancelled and fails with `.engine` without changing anything.
+  ///     connection. After that time, the call is cancelled. Unless it still succeeds or its outcome is unknown, it
+  ///     fails with `.engine` and has changed nothing.
   public func with(connectTimeout: Duration? = nil, statementTimeout: Duration) -> ClusterEndpoint {
     with(timeout: connectTimeout?.wholeMilliseconds ?? connectTimeoutMilliseconds, statementTimeout: statementTimeout)
   }

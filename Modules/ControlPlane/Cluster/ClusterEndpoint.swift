@@ -21,7 +21,8 @@ public final class ClusterEndpoint: Sendable {
     /// All commits that were acknowledged through the endpoints of this `Cluster` value (read-your-writes).
     ///
     /// A statement waits up to one second for a lagging reader, and then chooses an instance again. It fails with
-    /// `.unavailable` after the connect timeout. Connections from `connect()` do not wait.
+    /// `.unavailable` if it finds none with those commits within the connect timeout. Connections from `connect()` do
+    /// not wait.
     case session
     /// The commits that the reader has applied so far, without waiting.
     case eventual
@@ -267,7 +268,7 @@ public final class ClusterEndpoint: Sendable {
             return PooledConnection(
               connection: try await entry.engine.connect(), engine: entry.engine, kept: entry.kept)
           } catch {
-            // Retry if the instance has failed and the cluster has not noticed yet, because it will soon be replaced. A
+            // Retry if the instance has failed, because the cluster will soon notice that and replace the instance. A
             // pooled call also retries at the connection limit, because concurrent statements will return their
             // connections to the pool.
             guard

@@ -67,7 +67,7 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case storageNode(String, isRunning: Bool)
     /// A storage node could not be opened when the cluster started; the volume continues with the other nodes.
     case storageNodeNotOpened(String, reason: String)
-    /// A storage node has found, lost or repaired data on its disk.
+    /// Files or data of the storage nodes were lost, damaged or repaired, or are available again.
     case storage(StorageFleetEvent)
     /// An event of the volume, such as a repair, growth or a problem with a node.
     case volume(VolumeEvent)

@@ -80,7 +80,8 @@ extension ClusterStatus {
   /// Returns whether the loss of a machine would cost a quorum, judging only by the list of nodes.
   ///
   /// This is the fallback for a writer of release 0.2.0, which does not report `criticalMachines`. The result is nil
-  /// unless there is a writer and each node is meant to hold one copy of every protection group.
+  /// unless there is a writer, the policy is built in, and each node is meant to hold one copy of every protection
+  /// group.
   private func isCriticalByNodes(_ machine: String) -> Bool? {
     guard groups > 0, instances.contains(where: { $0.role == "writer" && $0.state == "available" }),
       let policy = BuiltInPolicies.named(replication), nodes.count == policy.copies

@@ -83,7 +83,7 @@ final class EndpointDirectory: Sendable {
   let servesUntil = Atomic(UInt64.max)
   let isCutOff = Atomic(false)
   let multipleWriters: MultipleWriters?
-  /// The unused `CommitTicket`s, which identify attempts to commit tentative transactions and are reused.
+  /// The `CommitTicket`s that are free for reuse; a ticket identifies an attempt to commit a tentative transaction.
   let tickets = Guarded<[CommitTicket]>([])
   private let state: Mutex<State>
   private let balancing: any EndpointResolver

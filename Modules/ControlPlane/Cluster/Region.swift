@@ -56,8 +56,8 @@ public struct Link: ClusterPart, Hashable {
 
 /// The recovery point objective (RPO), which limits the commits that are lost if the primary Region fails.
 ///
-/// The primary delays new commits while an acknowledged commit that is older than `bound` has not reached any
-/// secondary. This rule takes effect once a secondary has copied all pages. With a bound of zero, every commit waits
+/// The primary delays new commits while an acknowledged commit that is older than `bound` has reached none of the
+/// secondaries. This rule takes effect once a secondary has copied all pages. With a bound of zero, every commit waits
 /// for a secondary.
 public struct RecoveryPoint: ClusterPart, Hashable {
   /// The maximum replication lag, which is zero or more.

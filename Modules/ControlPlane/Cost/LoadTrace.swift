@@ -19,7 +19,7 @@ public struct LoadTrace: Hashable, Sendable {
     public var connections: Int
     /// The seconds since the instance last had a client.
     ///
-    /// If it is nil, the instance counts as used whenever it has connections or uses at least a tenth of a processor.
+    /// If it is nil, the time since the instance last had connections or used at least a tenth of a processor applies.
     public var idleSeconds: Double?
     /// The billable writes per second.
     public var writeIOs = 0.0

@@ -68,6 +68,8 @@ extension InstanceRun {
 }
 
 /// An operation on a running engine; `EngineInstance` has a method for each case.
+///
+/// In these names, "handover" means a planned failover.
 package enum InstanceStep: Hashable, Sendable {
   case prepareHandover
   case drain(milliseconds: UInt64)

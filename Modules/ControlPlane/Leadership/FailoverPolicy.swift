@@ -175,8 +175,8 @@ public struct FailoverPolicy: Sendable {
 
   /// Chooses the eligible host with the lowest promotion tier, and rotates by name among equal ones.
   ///
-  /// Tiers are ignored after a failure to start the writer, so that every host gets a turn. The current host is chosen
-  /// only if there is no other.
+  /// Tiers are ignored if the reason is `.failed`, so that every host gets a turn. The current host is chosen only if
+  /// there is no other.
   private func successor(among hosts: [HostState], _ reason: Reason) -> String? {
     let current = roll.appointment?.host ?? ""
     func rank(_ host: HostState) -> (Int, Int, Int, String) {

@@ -51,8 +51,8 @@ public struct FailureDetector: Sendable {
   }
   /// Records that a host's process has terminated, as shown by its machine refusing connections.
   ///
-  /// The host counts as unreachable until its next heartbeat. `silence(of:now:)` reports the termination only for
-  /// `silence` nanoseconds from the last tick, because the process may have restarted after that.
+  /// The host counts as unreachable until its next heartbeat. Because the process may restart, `silence(of:now:)`
+  /// reports the termination only for `silence` nanoseconds, counted from the tick before this call.
   public mutating func noteEnd(of name: String) {
     for i in entries.indices where entries[i].state.name == name { entries[i].endedAt = tickedAt }
   }
@@ -81,7 +81,7 @@ public struct FailureDetector: Sendable {
   }
   /// Returns the nanoseconds without a heartbeat from a host while this process was running.
   ///
-  /// The result is nil if the host's process is known to have terminated.
+  /// The result is nil if `noteEnd` has recently recorded that the host's process has terminated.
   public func silence(of name: String, now: Instant) -> UInt64? {
     guard let entry = entries.first(where: { $0.state.name == name }) else {
       return now.nanoseconds(since: max(listeningSince, appointedAt))

@@ -55,7 +55,7 @@ package struct RoleController: Sendable {
     package var (isChanging, isSwitchingOver) = (false, false)
     /// Which of the other Regions are reachable.
     package var reach = Reach.allRegions
-    /// Whether a starting primary must reach another Region before it writes, instead of waiting only for `listening`.
+    /// Whether a starting primary must reach another Region before it writes, however long that takes.
     package var waitsForSecondary = false
 
     package init() {}

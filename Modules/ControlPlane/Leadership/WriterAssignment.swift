@@ -61,7 +61,8 @@ public struct HostState: Hashable, Sendable, Codable {
 
   /// Decodes the state of a host of any release.
   ///
-  /// Only the name is required. Missing fields and unknown values of `duty` get values that do not cause a failover.
+  /// Only the name is required. Missing fields and unknown values of `duty` get values that do not make the reporting
+  /// host appear to have failed.
   public init(from decoder: any Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
     name = try fields.decode(String.self, forKey: .name)

@@ -9,7 +9,7 @@ import BorealisCore
 /// - The cluster store still has the host's assignment. A new writer is assigned there before it starts.
 /// - The storage nodes of a write quorum have not promised an epoch above the writer's. A new writer needs a write
 ///   quorum at a higher epoch, which would include at least one of those nodes.
-/// - All other hosts that could run the writer report the same assignment.
+/// - The lease has not expired, other hosts could run the writer, and all of them report the same assignment.
 ///
 /// For a host that is not assigned the writer, the evidence is a recent report from the assigned host that it runs the
 /// writer or reaches a write quorum of storage nodes. Failover never waits for a lease, and no commit depends on one.

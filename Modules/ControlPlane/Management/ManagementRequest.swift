@@ -36,7 +36,7 @@ public enum ManagementRequest: Hashable, Sendable, Codable {
   /// Asks the cluster to stop; the reply comes before it has stopped.
   case stop
 
-  /// The members of a custom endpoint; nil keeps the current value, or means all instances for a new endpoint.
+  /// The members of a custom endpoint; a nil property keeps its current value, or does not restrict a new endpoint.
   public struct EndpointRule: Hashable, Sendable, Codable {
     /// The roles to which the endpoint routes.
     public var kind: CustomEndpoint.Kind?

@@ -86,8 +86,8 @@ package struct StatementDigest {
       at += 1
       while at < bytes.count, byte() != quote { (backslashes, at) = (byte() == 92 ? backslashes + 1 : 0, at + 1) }
       at += 1
-      // If a backslash precedes this quote, a session setting that is unknown here decides whether the string ends. The
-      // rest of the statement may be part of the literal, so omit it.
+      // In a server engine, a session setting that is unknown here decides whether a quote after an odd number of
+      // backslashes ends the string. The rest of the statement may be part of the literal, so omit it.
       guard syntax == .sqlite || backslashes % 2 == 0 else {
         output += [32] + Self.ellipsis
         return at = bytes.count

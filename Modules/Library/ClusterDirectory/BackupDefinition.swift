@@ -78,7 +78,7 @@ package struct BackupDefinition: Sendable {
     func relevant(_ definition: BackupDefinition) -> (ClusterFile, [String: String]) {
       var (file, secrets) = (definition.original, definition.secretFiles)
       // A failover changes the roles in `instances`, so the instances are compared through `settings`, which ignores
-      // roles.
+      // roles. The marker of an incomplete first start and the cached list of databases are not compared.
       (file.instances, file.isBegun, secrets["databases"]) = ([], nil, nil)
       return (file, secrets)
     }
@@ -94,7 +94,7 @@ package struct BackupDefinition: Sendable {
   /// Decrypts the secrets with the superuser's password of the original cluster; blocks.
   package mutating func unlock(password: String) throws(ControlError) {
     guard let sealed else { return }
-    // Version 1 of `SealedText` is not authenticated, so a wrong password can also yield a text that is not JSON.
+    // The older format of `SealedText` is not authenticated, so a wrong password can also yield text that is not JSON.
     guard let text = SealedText.open(sealed, password: password),
       let secrets: Secrets = try? StoredJSON.decode(text, at: "")
     else {

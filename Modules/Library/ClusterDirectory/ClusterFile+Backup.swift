@@ -89,10 +89,10 @@ extension ClusterFile {
   ///
   /// The spool starts forwarding at once, so only the process that runs the cluster may call this.
   public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
-    // A directory sink records the mount point of its file system at its first use, so that it later notices a missing
-    // mount. A host would not use the sink until it is assigned the writer, and the mount could be gone by then. This
-    // listing makes the sink record the mount point now. An error is ignored, because the next use of the sink reports
-    // a problem that persists.
+    // A directory sink records the mount point of its file system at its first use, so that it does not write to the
+    // wrong disk after an unmount. A host would not use the sink until it is assigned the writer, and the mount could
+    // be gone by then. This listing makes the sink record the mount point now. An error is ignored, because the next
+    // use of the sink reports a problem that persists.
     if host != nil, let sink = configuration.backup.place?.storedSink as? DirectoryBackupSink {
       Task { _ = try? await sink.list("histories/", after: nil, limit: 1) }
     }

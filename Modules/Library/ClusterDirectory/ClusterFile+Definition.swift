@@ -56,7 +56,7 @@ extension ClusterFile {
   package mutating func set(_ key: String, to value: String?) {
     guard let name = parameter(of: key) else {
       if key == self.key(of: "endpoints") { endpoints = [] }
-      // A value that only a later release can decode leaves the setting as it is.
+      // A value that only a later release can decode is ignored, which for `endpoints` leaves the list empty.
       try? setting(of: key)?.setJSON(value, &self)
       return
     }
@@ -66,7 +66,9 @@ extension ClusterFile {
     self[keyPath: path] = values.isEmpty ? nil : values
   }
 
-  /// Throws for settings with which the directory's cluster could not start; server parameters are not checked.
+  /// Throws for settings with which the directory's cluster could not start.
+  ///
+  /// The engine, its parameters, and a backup destination in S3 or in a directory are not checked.
   package func checkSettings(in directory: String) throws {
     if let backupTo, backupTo.contains("://"), !backupTo.hasPrefix("s3") { _ = try backup(in: directory) }
     var plain = self
@@ -99,6 +101,9 @@ extension ClusterFile {
     }
   }
   /// Takes the settings of `other` that the user has not specified for this new directory.
+  ///
+  /// `ClusterSetting.copy` selects them: a directory takes those that a restored cluster keeps, and more if it replaces
+  /// `other`. The custom endpoints are always taken, except for those that name an instance which this directory lacks.
   package mutating func inherit(from other: ClusterFile, except given: Set<String>) {
     let isReplacement = site == other.site
     for setting in ClusterSetting.all

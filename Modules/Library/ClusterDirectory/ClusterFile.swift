@@ -63,7 +63,7 @@ public struct ClusterFile: Sendable, Hashable {
     public var follow: String?
     /// The file with the key and certificates for connections to other Regions; nil to use `ClusterFile.bundle`.
     public var bundle: String?
-    /// Whether it waits for contact with a secondary Region when it starts as the primary; nil means false.
+    /// Whether it accepts no writes after a start as the primary until it reaches another Region; nil means false.
     public var waitsForSecondary: Bool?
 
     /// Describes a Region.
@@ -227,7 +227,7 @@ public struct ClusterFile: Sendable, Hashable {
   /// Makes the file accessible only to its owner, because it may hold credentials.
   ///
   /// An earlier release or an editor may have left it readable by others. The call also protects `cluster.json.edited`,
-  /// which keeps a user's version of the file that the cluster had to replace.
+  /// which keeps a user's edits that were invalid or conflicted with another machine's.
   package static func restrictAccess(in directory: String, warn: (String) -> Void) {
     for path in [path(in: directory), path(in: directory) + ".edited"] {
       var status = stat()

@@ -20,8 +20,8 @@ package struct DefinitionState: Codable, Equatable, Sendable {
 
   /// Creates the state of a directory that has none, because it is new or was written by an earlier release.
   ///
-  /// The file's values do not count as edits, so any revision overrides them. In a new directory (`isBegun`), however,
-  /// the settings that apply only to its own host or Region (`site`) do count as edits.
+  /// The file's values do not count as edits, so any revision overrides them. If the directory's first start is
+  /// incomplete (`file.isBegun`), however, the settings that apply only to its own host or Region do count as edits.
   package init(_ file: ClusterFile) {
     seen = file.settings.filter { file.isBegun != true || !$0.key.hasPrefix(file.site) }
   }

@@ -34,7 +34,7 @@ package final class RestoreTarget {
     }
     return URL(fileURLWithPath: path).resolvingSymlinksInPath().path
   }
-  /// Throws if a directory contains anything but `lost+found` and the files of an interrupted attempt.
+  /// Throws if a directory contains anything but `lost+found`, stale lock files and an interrupted attempt's files.
   package static func checkIsEmpty(_ directory: String) throws(ControlError) {
     var own = ["lost+found", stagingName] + movedNames(in: directory)
     // A `borealis up` that failed, for example in a systemd unit, leaves its lock files behind.

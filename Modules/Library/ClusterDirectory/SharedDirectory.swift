@@ -5,9 +5,9 @@ import Foundation
 /// The directory of a cluster whose volume is in shared storage, while this process has locked that storage.
 ///
 /// The storage holds a copy of the directory's settings and secrets (`DirectoryCopy`), with which another machine can
-/// take over. The local file `stored.json` records that copy as this machine last saw it. If the copy still equals that
-/// file at a start, the directory's files, including any local edits, take precedence. Otherwise another machine has
-/// changed the copy, and the copy takes precedence. All calls block.
+/// take over. The local file `stored.json` records that copy as this machine last saw it. At a start, each part of the
+/// copy that another machine has changed since then replaces the local version. For the other parts, the directory's
+/// files, including any local edits, take precedence. All calls block.
 package final class SharedDirectory: Sendable {
   /// The storage of the volume.
   package let storage: any SharedStorage

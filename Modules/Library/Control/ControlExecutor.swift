@@ -104,7 +104,7 @@ public final class ControlExecutor: SQLExecutor {
         }
       }
     } catch {
-      // The cluster's process has exited, or Ctrl-C has closed the connection.
+      // Unless an error reply has set `failure`, the cluster's process has exited, or Ctrl-C has closed the connection.
       failure = failure ?? unanswered(error, [sql])
     }
     if let failure { throw failure }

@@ -190,7 +190,8 @@ extension ControlSession {
   ///
   /// This lasts until the client sends COMMIT or ROLLBACK, or sends BEGIN after it has been told of the loss.
   ///
-  /// - Returns: True if the statement has ended the transaction, and false if it begins another one and must be run.
+  /// - Returns: True for ROLLBACK, and false for such a BEGIN, which must be run.
+  /// - Throws: `.connectionLost` for every other statement, including COMMIT.
   private func endLost(_ sql: String) throws -> Bool {
     let boundary = TransactionBoundary(sql)
     if boundary == .begin, transaction == .lost { return false }

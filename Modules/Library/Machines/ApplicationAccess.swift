@@ -35,7 +35,8 @@ struct ApplicationAccess: Sendable {
   static func storageNodes(promisedEpoch: @escaping @Sendable (NodeID) -> VolumeEpoch?) -> ApplicationAccess {
     ApplicationAccess { header, message, receiver in
       switch message {
-      // A node adopts a higher epoch from any message, even from a read, and that would fence the writer.
+      // A read with an epoch above the node's is refused, because the node would adopt that epoch and so fence the
+      // writer.
       case .readPage, .readPages: receiver.node.flatMap(promisedEpoch).map { header.volumeEpoch <= $0 } ?? false
       default: false
       }

@@ -72,8 +72,8 @@ public struct Deployment: Sendable {
 
   /// The endpoint of the writer, which follows failovers, including those between Regions.
   ///
-  /// With Regions this is `GlobalDatabase.writer`. A read is then certain to see the commits made through this endpoint
-  /// only if the read uses `.global` consistency.
+  /// If this process runs all Regions, this is `GlobalDatabase.writer`. A read is then certain to see the commits made
+  /// through this endpoint only if the read uses `.global` consistency.
   public var writer: ClusterEndpoint {
     switch running {
     case .cluster(let cluster): cluster.writer

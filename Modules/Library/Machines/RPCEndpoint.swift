@@ -37,9 +37,9 @@ final class RPCEndpoint: MessageReceiver {
     /// The probe rounds left until the call times out.
     ///
     /// Each `working` response resets it to `timeoutRounds`, and for a SQL call so does any notice from the peer.
-    /// `unconnected` counts the consecutive rounds without a connection.
     var rounds = 0
     var timeoutRounds = 0
+    /// The number of consecutive probe rounds without a connection.
     var unconnected = 0
     var isCancelled = false
     var isSent = false
@@ -271,8 +271,8 @@ final class RPCEndpoint: MessageReceiver {
         offer(request, to: call.peer)
       }
     }
-    // Probe only the calls whose request has been sent. The server would answer an earlier probe with `unknown`, which
-    // fails the call.
+    // Probe only the calls whose request has been sent. The server would answer a probe that precedes the request with
+    // `unknown`, which fails the call.
     for (number, call) in calls where call.isSent {
       let isOver = call.rounds < 0 || call.unconnected >= Self.reconnection || !call.isWanted()
       let isSent = send(call.head.answer(call.isCancelled || isOver ? .cancel : .probe, from: peer), to: call.peer)

@@ -22,6 +22,8 @@ struct CSVReader {
   /// Whether spaces at the start of a field are ignored, so that `a, "b"` has the fields `a` and `b`.
   var ignoresLeadingSpaces = false
 
+  /// Creates a reader at the start of the input.
+  ///
   /// - Parameters:
   ///   - separator: The field separator, or nil to detect it. Unless the first line declares one (`sep=;`), the
   ///     detected separator is whichever of comma, semicolon and tab occurs most often outside quotes in that line.

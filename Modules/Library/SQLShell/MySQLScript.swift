@@ -1,6 +1,6 @@
 /// Prepares a script for the mysql client, so that a user without the SUPER privilege can load an ordinary dump.
 ///
-/// It removes DEFINER clauses, the system databases of a dump, and the SET statements of dumps that need SUPER, such as
+/// It removes DEFINER clauses, the system databases of a dump, and a dump's SET statements that need SUPER, such as
 /// those that set GTIDs or disable the binary log. Only the first tokens of a statement are examined; all other bytes
 /// pass unchanged. A statement is passed on when it is complete, and keeps its line number for the client's error
 /// messages.
@@ -103,7 +103,7 @@ package struct MySQLScript {
     return Array(bytes[..<definer.lowerBound]) + [32] + bytes[definer.upperBound...]
   }
 
-  /// Returns whether a SET statement, given without spaces, is one of those in dumps that need SUPER.
+  /// Returns whether a SET statement, given without spaces, is one that dumps contain and that needs SUPER.
   private static func needsSuper(_ text: String) -> Bool {
     let patterns = [
       /set(?:global|@@global\.)(?:gtid_purged|gtid_slave_pos|innodb_stats_auto_recalc)=[^,]*/,

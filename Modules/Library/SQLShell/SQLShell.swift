@@ -80,7 +80,7 @@ public final class SQLShell {
     var reader = StatementReader(dialect)
     var lineNumber = 0
     var batch = Batch()
-    // The shell continues after an error if it is interactive, or after `.bail off`.
+    // The shell continues after an error in typed input, or after `.bail off`.
     var continuesAfterError: Bool { isTyped || !stopsAtErrors }
     while !isEnding {
       switch input.next(prompt: isTyped ? prompt(reader.isInside) : "") {

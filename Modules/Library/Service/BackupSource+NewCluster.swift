@@ -21,7 +21,7 @@ extension BackupSource {
   ///   - storage: The shared storage for the volume, or nil to use the location that `described` names.
   ///   - expires: When the hold on the backup expires, in nanoseconds since 1970.
   ///   - replaced: The original cluster's definition, if the new cluster replaces it and so takes over its secrets.
-  ///   - lost: Commits after `point` that the backup lacks, from files that storage nodes have saved.
+  ///   - lost: Commits after `point` that the backup lacks (see `LostCommitFiles`).
   /// - Returns: The new volume's origin. If the backup destination refused the hold and the cluster was created without
   ///   one, `rejection` is the destination's error.
   package func makeCluster(

@@ -117,9 +117,9 @@ package struct BackupSource: Sendable {
     directory = written
     end = status == nil ? Self.end(of: file, state, in: written) : .running
     if status != nil, let point {
-      // The cluster is asked to archive its latest commits. That must succeed only if the point is `.latest`, or if the
-      // reply is needed to identify the history. An earlier point may already be in the backup, so the request is then
-      // abandoned after three seconds, in case the archiver is stalled.
+      // The cluster is asked to archive its latest commits. A failure is an error only if the point is `.latest`, or if
+      // the reply is needed to identify the history. An earlier point may already be in the backup, so the request is
+      // then abandoned after three seconds, in case the archiver is stalled.
       let isNeeded = point == .latest || status?.backup?.history == nil && own == nil
       do {
         let archived = try Self.archive(in: written, seconds: isNeeded ? 0 : 3)

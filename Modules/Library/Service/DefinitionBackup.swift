@@ -35,8 +35,8 @@ actor DefinitionBackup {
   ///
   /// - Parameter isLast: Whether the cluster is stopping. If so, the delay after an earlier failure is ignored, and the
   ///   object of an unchanged definition is assumed to exist.
-  /// - Returns: True if this process has nothing to store at present. False if there is no backup, if a retry is not
-  ///   due yet, or if the call has adopted the backup's definition instead.
+  /// - Returns: True if the definition is now stored, or this process need not store it at present. False if there is
+  ///   no backup, if a retry is not due yet, or if the call has adopted the backup's definition instead.
   func update(isLast: Bool = false) async throws -> Bool {
     while let running { _ = await running.result }
     guard let place, isLast || SystemClock.now >= nextRetry else { return false }

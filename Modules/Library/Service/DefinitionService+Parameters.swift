@@ -102,7 +102,7 @@ extension DefinitionService {
     state.withLock { $0.checked = parameters }
   }
 
-  /// Checks the edits of parameters in `cluster.json`, the parameters that wait for a restart, and the password file.
+  /// Checks parameter edits in `cluster.json`, parameters that await a restart, the password file and the certificates.
   func reviewParameters() async {
     guard let engine else { return }
     // `serialized` only passes on errors of the closure, which throws none.

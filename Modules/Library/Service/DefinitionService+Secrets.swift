@@ -32,8 +32,8 @@ extension DefinitionService {
       }
       try Self.check(password: wanted)
       try await serialized { [cluster] in
-        // If a rotation schedule or an overlap was configured, `passwords` makes the change, so that it records the
-        // time of the rotation.
+        // If there is a writer, and a rotation schedule or an overlap was configured, `passwords` makes the change, so
+        // that it records the time of the rotation.
         guard let passwords, await passwords.rotation != nil, await cluster.writerState.writer != nil else {
           return try await engine.changePassword(to: wanted, in: cluster)
         }

@@ -96,7 +96,7 @@ final class DefinitionService: Sendable {
     // A process whose shared storage has been taken over no longer runs the cluster, so it stores nothing.
     guard fileWriter.shared?.storage.isTaken != true else { return }
     await apply()
-    // An unreachable backup must not delay the stop. The next start stores the definition again.
+    // An unreachable backup must not block the stop. The next start stores the definition again.
     _ = await withTimeout(milliseconds: 3000) { [backup] in try? await backup.update(isLast: true) }
   }
   private var receivers: [DefinitionReceiver] {
@@ -261,9 +261,9 @@ final class DefinitionService: Sendable {
   }
   /// Returns the part of a definition that this process exchanges with other Regions.
   ///
-  /// A multi-host Region exchanges only the server parameters that apply to all Regions. Unlike those of a Region with
-  /// a single process, its other keys do not contain the Region's name, so they would collide with another Region's
-  /// keys.
+  /// A Region with a single process exchanges everything, because its own keys contain its name. The keys of a
+  /// multi-host Region do not, and would collide with another Region's keys. Such a Region therefore exchanges only the
+  /// server parameters that apply to all Regions.
   private func betweenRegions(_ text: String) -> String {
     guard deployment.host != nil, let definition = try? ClusterDefinition(text, at: "") else { return text }
     return definition.sharedParameters.text

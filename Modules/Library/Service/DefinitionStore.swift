@@ -78,7 +78,8 @@ final class DefinitionStore: Sendable {
       // before `newest` is merged, so that the difference between the files is not mistaken for an edit.
       state.update(&file)
       state.definition.merge(newest)
-      // A full disk must not prevent the start, and `synchronize(_:)` saves the state later.
+      // An error such as a full disk is ignored here, because `synchronize(_:)` saves the state later. It prevents the
+      // start only if `cluster.json` has to change as well.
       if !isNew, state != saved, saved != nil { try? state.save(in: directory) }
       state.update(&file)
       warnAboutIgnoredOptions(file, differsFrom: described, given: given)

@@ -137,9 +137,9 @@ package struct DirectoryService: Sendable {
     let definition = DefinitionService(store, cluster, deployment, fileWriter, engine)
     let security = SecurityService(definition, access, audit) { [stopping] in stopping.raise() }
     do {
-      // This gives the folder with SQLite's logs a data key; a server engine does the same during its own start. The
-      // call comes after the volume has opened, which proves that the user's key is right, so no file is changed with a
-      // wrong key.
+      // This gives the folder with SQLite's logs a data key; a server engine does the same during its own start. No
+      // file may be changed with a wrong key, so the call follows the opening of the volume, which verifies the user's
+      // key.
       if engine == nil, file.key != nil { try file.keyring()?.protect(file.secretFolder(in: directory)) }
       try await serve(definition, security, server, onRunning: onRunning)
     } catch {
@@ -162,8 +162,8 @@ package struct DirectoryService: Sendable {
       configuration.engine = audited
     }
     try configuration.validate()
-    // A capacity range from 0 ACU asks for pausing. A cluster that cannot pause still scales, so it only gets a
-    // warning.
+    // A capacity range whose minimum is 0 ACU asks for pausing. A cluster that cannot pause still scales, so it only
+    // gets a warning.
     do { if file.instances.contains(where: { $0.size.contains(" 0-") }) { try file.require(.pause) } } catch {
       LineWriter.errors.add("warning: \(error)")
     }

@@ -6,9 +6,9 @@ import Foundation
 
 /// Merges the files of lost commits that storage nodes have saved, so that a restore can apply them.
 ///
-/// Commits are *lost* if a recovery has annulled them although they were acknowledged, which takes more failures than
-/// the quorum tolerates. A node that still has them saves their log records to a file, or page images if it has already
-/// coalesced those records.
+/// Commits are *lost* if a recovery has annulled them although they were acknowledged, because it relied on a disk that
+/// was rolled back to an older copy. A node that still has them saves their log records to a file, or page images if it
+/// has already coalesced those records.
 package struct LostCommitFiles {
   private struct Change {
     let header: RecordHeader

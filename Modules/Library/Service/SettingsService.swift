@@ -67,7 +67,8 @@ struct SettingsService: Sendable {
 
   /// Changes settings, and sends them to the other hosts.
   ///
-  /// `values` maps the name of each setting, as in `ClusterFile.values`, to its new value in JSON.
+  /// `values` maps the name of each setting, as in `ClusterFile.values`, to its new value in JSON. With `isChecked`,
+  /// the call also fails if the proxy does not start, or if a change of `accessSettings` is not confirmed.
   private func change(_ values: [String: String], isChecked: Bool = true) async throws {
     try await store(values, isChecked: isChecked)
     if values["iamCredentials"] != nil { await security.reviewWriter() }

@@ -68,6 +68,8 @@ public struct BackupObject: Hashable, Sendable {
   public init(name: String, size: Int) { (self.name, self.size) = (name, size) }
 
   /// Throws `.invalid` for a name or size that item 7 of the `BackupSink` contract forbids; call it in your own sink.
+  ///
+  /// It does not check whether the name is a folder of another name.
   public static func check(_ name: String, size: Int = 0) throws(BackupSinkError) {
     let parts = name.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
     let isPlain = name.utf8.allSatisfy { (97...122).contains($0) || (45...57).contains($0) }

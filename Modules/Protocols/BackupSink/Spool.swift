@@ -18,7 +18,7 @@ final class Spool: Sendable {
 
   private struct Entry: Equatable {
     let object: BackupObject
-    /// The sequence number of the write, or 0 for an object that was found without a marker.
+    /// The sequence number of the write, or 0 for an object in `near` that no spool wrote or whose marker was lost.
     let number: UInt64
   }
   private struct State {

@@ -104,7 +104,7 @@ extension InstanceConnection {
         return (state.thread, state.isLost)
       }
       // Either this is the first call, or the reader now follows a new writer. In the second case, an open transaction
-      // is lost, because the previous attachment no longer serves it.
+      // is lost, because without `keepsTransactions` the previous attachment no longer serves it.
       return (nil, state.isLost || state.isInTransaction)
     }
     if isLost {

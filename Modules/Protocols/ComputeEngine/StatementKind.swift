@@ -61,7 +61,8 @@ package enum StatementKind: Hashable {
   /// Returns whether statements that run one after the other may commit.
   ///
   /// Inside a transaction on a server engine, any statement whose first keyword is not listed in `safe` is assumed to
-  /// commit, because MySQL commits implicitly before statements such as DDL.
+  /// commit, because MySQL commits implicitly before statements such as DDL. The same is assumed of a text of the kind
+  /// `several`.
   package static func mayCommit(_ statements: [String], isInTransaction: Bool, isServer: Bool) -> Bool {
     statements.contains { sql in
       guard isInTransaction else { return mayCommit(sql, isInTransaction: false) }

@@ -65,7 +65,8 @@ public struct ProxyStart: Sendable {
   public let server: EngineAddress
   /// Chooses an instance for a direct connection that bypasses `server`, or returns nil if the pooler must retry later.
   ///
-  /// `revoke` is called when the connection must be closed, because its instance has failed or changed its role.
+  /// `revoke` is called when the connection must be closed, because its instance has failed or has changed between
+  /// writer and reader.
   package var lease: @Sendable (_ revoke: @escaping @Sendable () -> Void) -> ServerLease? = { _ in nil }
   /// Returns whether the cluster would still have enough free file descriptors after the pool accepts another client.
   package var hasFreeFiles: @Sendable () -> Bool = { true }

@@ -2,7 +2,7 @@
 public struct ProxySettings: Hashable, Sendable {
   /// For how long a client keeps a server connection.
   public enum Mode: String, Hashable, Sendable, Codable, CaseIterable {
-    /// For one transaction, or for as long as it has session state that cannot move to another connection.
+    /// For one transaction, or for as long as the client has session state that cannot move to another connection.
     case transaction
     /// Like `transaction`, but a custom pooler may pass a connection to the next client with its session state.
     ///

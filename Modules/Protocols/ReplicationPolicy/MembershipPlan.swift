@@ -182,7 +182,9 @@ extension GroupConfiguration {
     return next
   }
 
-  /// Adds a member or reuses its existing entry, and throws if it is already among `targetMembers`.
+  /// Adds a member or reuses its existing entry.
+  ///
+  /// It throws if the node is among `targetMembers` or has a different entry, or if the group has too many members.
   mutating func add(_ member: SegmentMember) throws(ReplicationPolicyError) -> MemberSet {
     if let index = index(of: member.node) {
       let bit = MemberSet(member: index)

@@ -34,10 +34,9 @@ extension ReplicationPolicy {
   ///
   /// The check covers the steady state, and the replacement of each member, of each pair, and of each member during
   /// another replacement. It also covers the loss of each zone, replacements while it is lost, its return, and its loss
-  /// during a replacement. Each transition is checked before it starts, while it is in progress (writes need the old
-  /// and the new rule, and recovery uses the old one), at the handover, and after it is *committed* (the new rule
-  /// stays) or *reverted* (the old rule stays). Errors name the members A, B, C and so on in the order of `slots`, and
-  /// replacements get the following letters.
+  /// during a replacement. Each change is checked in its transition, in its handover, and after it is *committed* (the
+  /// new rule stays) or *reverted* (the old rule stays). Errors name the members A, B, C and so on in the order of
+  /// `slots`, and replacements get the following letters.
   ///
   /// The whole check takes about 2^(copies + 2) · copies² / 2 steps, which is a few milliseconds for six copies.
   ///
@@ -173,13 +172,12 @@ extension ReplicationPolicy {
     let (oldWrites, oldReads) = (SubsetTable.writes(c.rule, count: count), SubsetTable.reads(c.rule, count: count))
     let (newWrites, newReads) = (SubsetTable.writes(pending, count: count), SubsetTable.reads(pending, count: count))
     let both = oldWrites.and(newWrites)
-    // A recovery with the old rule must find earlier writes and the proposal of the transition.
+    // A recovery with the old rule must find the transition's proposal, and the writes made before the handover.
     try requireOverlap(reads: oldReads, writes: oldWrites, step + ", begun")
-    // That recovery must also find the writes made during the transition, and the configuration that commits or reverts
-    // the transition.
+    // That recovery must also find whatever was stored on a write quorum of both rules.
     try requireOverlap(reads: oldReads, writes: both, step + ", in progress")
     try requireOverlap(writes: oldWrites, both, step + ", in progress")
-    // After the commit, the new quorums must cover later writes, hydrated data and the writes of the transition.
+    // After the commit, the new quorums must cover later writes, hydrated data and the writes of the handover.
     try requireOverlap(reads: newReads, writes: newWrites, step + ", committed")
     try requireOverlap(writes: newWrites, newWrites, step + ", committed")
     try requireOverlap(reads: newReads, writes: both, step + ", committed")
@@ -189,7 +187,7 @@ extension ReplicationPolicy {
     let bothReads = oldReads.and(newReads)
     try requireOverlap(reads: bothReads, writes: oldWrites, step + ", handed over")
     try requireOverlap(reads: bothReads, writes: newWrites, step + ", handed over")
-    // After a revert, the old write quorums must overlap those of the transition.
+    // After a revert, the old write quorums must overlap those that satisfy both rules.
     try requireOverlap(writes: both, oldWrites, step + ", reverted")
   }
 

@@ -69,8 +69,8 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 /// these calls.
 ///
 /// 10. A job that `begin` accepts has the same outcome as with `perform`, which runs the job with the mandatory calls.
-///     The `LogLane` that was passed to `begin` is notified exactly once. `close` waits for accepted jobs. Accepted
-///     jobs do not wait for one another.
+///     The outcome is reported exactly once, to the `LogLane` object that was passed to `begin`. `close` waits for
+///     accepted jobs. Accepted jobs do not wait for one another.
 /// 11. `findLoss` returns nil as long as reopening the storage would show what was written. It may be called
 ///     concurrently with every other call.
 /// 12. If `readIfReady` returns true, the buffer holds what `read` would have returned. The call never waits for a

@@ -16,7 +16,7 @@ struct PutCommand: ParsableCommand {
     let (handle, first) = try openSource()
     try checkDatabase()
     try MountedDirectory.with(directory) { files in
-      // As with `cp`, a destination that is a directory receives the file under its own name.
+      // As with `cp`, a destination that is a directory receives the file under the source's name.
       let isFolder = (try? files.attributes(at: path))?.type == .directory
       let path = isFolder ? "\(path)/\(URL(fileURLWithPath: source).lastPathComponent)" : path
       try checkReplaced(path, first, files)

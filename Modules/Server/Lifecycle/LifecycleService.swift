@@ -14,7 +14,7 @@ public final class LifecycleService: Sendable {
   public struct Options: Sendable {
     /// The path of the `borealis` program, which runs the clusters.
     public var program = SystemInfo.sibling(named: "borealis")
-    /// The memory that all instances of a fixed class may use together; instance classes are scaled down to fit.
+    /// The total memory for all instances that are not serverless; instance classes are scaled down to fit.
     ///
     /// On several machines, the budget is the sum of this setting over all machines except the one with the highest
     /// value, so that the instances still fit after the loss of any machine.
@@ -153,7 +153,7 @@ public final class LifecycleService: Sendable {
 
   /// Changes the catalog atomically and durably; if `body` throws, nothing is changed.
   ///
-  /// Changes run one at a time on a thread of their own, so `body` may block briefly and may call `state(of:)`.
+  /// Changes run one at a time on a thread of their own, so `body` may block briefly. It may also call `state(of:)`.
   @discardableResult
   package func change<Value: Sendable>(_ body: @escaping @Sendable (inout Catalog) throws -> Value) async throws
     -> Value

@@ -7,7 +7,7 @@ package struct LogTail: Sendable {
   /// A message with the lines that continue it.
   package struct Entry: Equatable, Sendable, Encodable {
     package let instance: String
-    /// The time in seconds since the Unix epoch; an entry without one has that of the entry before it.
+    /// The time in seconds since the Unix epoch; an entry without one has that of the entry before it, or else 0.
     package var time: Double
     package var text: String
     /// Whether the entry reports a slow statement.

@@ -57,8 +57,8 @@ package struct ArchiveCollection: Sendable {
   ///   - inProgress: The name prefixes of the parts of base backups that were being written during the listing.
   ///   - number: A number that makes the names of this collection's announcements unique.
   ///   - unusable: Listed objects that a restore cannot use. They never make an older object obsolete, and stay until
-  ///     they expire, because an operator may still repair them, for example by restoring them from an archive storage
-  ///     class of S3.
+  ///     they would be deleted even if usable, because an operator may still repair them, for example by restoring them
+  ///     from an archive storage class of S3.
   package init(
     of listed: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], inProgress: [String],
     number: UInt64, unusable: Set<String> = []

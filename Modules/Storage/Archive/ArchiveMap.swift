@@ -197,7 +197,7 @@ extension ArchiveMap {
   /// commits lie at most `span` nanoseconds apart, because the file cannot be deleted until its newest commit has left
   /// the retention period.
   ///
-  /// A file's size is its uncompressed size from `sizes`, or its stored size if `sizes` does not list its name.
+  /// A file's size is its uncompressed size from the argument `sizes`, or its stored size if it is not listed there.
   package func joinable(in run: UInt32, span: UInt64 = .max, sizes: [String: Int] = [:]) -> [LogLayer] {
     let (all, count) = (runs[run] ?? [], 12)
     let weights = all.map { sizes.isEmpty ? $0.size : sizes[$0.name] ?? $0.size }

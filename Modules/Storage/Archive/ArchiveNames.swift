@@ -102,7 +102,7 @@ package struct ArchiveCheckpoint: Hashable, Sendable {
 
 /// Builds and parses the object names within the folder of one history.
 ///
-/// Numbers have 16 hexadecimal digits, so that names sort in numeric order.
+/// Except in the names of holds, numbers have 16 hexadecimal digits, so that names sort in numeric order.
 package enum ArchiveName {
   package static let snapshots = "snapshots/"
   package static let holds = "holds/"

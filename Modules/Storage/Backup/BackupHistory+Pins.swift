@@ -79,8 +79,8 @@ extension BackupHistory {
   /// Like `origin(at:for:isCopied:expires:_:)`, but continues without a hold if the destination rejects writes.
   ///
   /// Without a hold, a running source cluster may delete objects that are still needed. Reads then fail with an error.
-  /// A clone that neither copies its pages nor expires would run that risk forever, so the call throws for such a
-  /// clone.
+  /// If `isCopied` is false and `expires` is `.max`, the volume would run that risk forever, so the call throws instead
+  /// of continuing.
   ///
   /// - Returns: The origin, and the reason why no hold was stored, if none was.
   package func readableOrigin(

@@ -111,7 +111,7 @@ extension BackupHistory {
   package func holders() async throws(BackupError) -> [String] {
     try await pins(in: ArchiveName.holds).map(\.pin.owner)
   }
-  /// Throws unless the history is in plaintext or the destination has keys.
+  /// Throws if the history is encrypted and no keys were specified for its destination.
   func checkKeys(for manifest: HistoryManifest) throws(BackupError) {
     guard manifest.isEncrypted, place.encryption == nil else { return }
     throw BackupError(

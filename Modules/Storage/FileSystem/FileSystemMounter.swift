@@ -32,8 +32,8 @@ public struct MountOptions: Sendable {
   public var isReadOnly = false
   /// Whether data may change other than through this mount.
   ///
-  /// If so, the kernel caches no data, and shared mappings are refused. This mode is automatic if the pages change with
-  /// the writer's commits (`PageSpace.isStill` is false).
+  /// If so, the kernel caches no data, and shared mappings are refused. This mode is automatic if the file system is
+  /// directly on a reader, whose pages change with the writer's commits (`PageSpace.isStill` is false).
   ///
   /// A PostgreSQL reader does not need this mode. Its view advances only over changes that the reader's own server has
   /// already replayed through the mount, so the kernel's cache stays valid.

@@ -19,7 +19,8 @@ final class LiveInode: Sendable {
     var last = LSN.zero
     /// A sequence lock counter, which `cut` increments before and after it removes pages, so that reads can retry.
     var cuts: UInt64 = 0
-    /// The number of ordinary writes and size changes that have begun.
+    /// The number of calls of `settle`, which operations such as `write` and `truncate` make before they change the
+    /// file.
     ///
     /// An engine's background work compares this number (through an `EngineLease`) to detect that another caller has
     /// changed the file.

@@ -5,10 +5,10 @@ import Synchronization
 // The operations with which `ViewFollower` and `ViewPreserver` move an overlay's base to newer read points.
 //
 // The *base* is the read point that supplies each page that the overlay lacks. A newer base also contains the writer's
-// later changes, and there are objects in which the view must not see those changes. Only the objects that are passed
-// to `follow`, the *followed* objects, therefore remain visible in the base, each up to a size that does not grow with
-// the writer's file. Other pages of the base are *hidden* and read as zeros. A page whose old contents are still needed
-// must first be copied into the overlay.
+// later changes, which the view may see only in files that its own WAL replay changes in the same way. Only the objects
+// that are passed to `follow`, the *followed* objects, therefore remain visible in the base, each up to a size that
+// does not grow with the writer's file. Other pages of the base are *hidden* and read as zeros. A page whose old
+// contents are still needed must first be copied into the overlay.
 extension OverlaySpace {
   /// Records that a file was truncated to `end` pages.
   ///

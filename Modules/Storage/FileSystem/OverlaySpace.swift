@@ -4,10 +4,10 @@ import Synchronization
 
 /// A copy-on-write view of a base page space, whose changes are private and never durable.
 ///
-/// A commit that would exceed `limit` fails with `VolumeError.isFull` and changes nothing. The base should be
-/// immutable, such as a `ReadPointSpace`; otherwise its changes are visible in all pages that the overlay has not
-/// changed. `ViewFollower` and `ViewPreserver` replace the base with newer read points, after copying the pages that
-/// must not change into the overlay.
+/// A commit that would grow the overlay beyond `limit` fails with `VolumeError.isFull` and changes nothing. The base
+/// should be immutable, such as a `ReadPointSpace`; otherwise its changes are visible in all pages that the overlay has
+/// not changed. `ViewFollower` and `ViewPreserver` replace the base with newer read points, after copying the pages
+/// that must not change into the overlay.
 public final class OverlaySpace: WritablePageSpace {
   /// The size and the counters of an overlay.
   public struct Statistics: Sendable, Hashable {
@@ -52,8 +52,8 @@ public final class OverlaySpace: WritablePageSpace {
     var object: ObjectID
     /// The pages below this index are visible.
     var end: UInt64
-    /// The visible pages at or after `end`, which were dropped from the overlay because the base has an equivalent
-    /// version.
+    /// The pages at or after `end` that are visible too, because the overlay has dropped them in favor of an equivalent
+    /// version in the base.
     var dropped = PageSet()
   }
   struct State: Sendable {

@@ -11,8 +11,8 @@ import Synchronization
 package final class PromisedSpace: Sendable {
   /// The length of an accounting period in seconds.
   ///
-  /// The zeros of a new page count as promised space in the period of its first write and in the next period. After
-  /// that, the page is assumed to be coalesced and included in the measured disk usage. The nodes do not report when
+  /// The zeros that remain in a page after its first nonzero write count as promised space in that period and the next.
+  /// The page is then assumed to be coalesced and included in the measured disk usage. The nodes do not report when
   /// they coalesce a page, but a reader's read point normally delays coalescing by at most 30 seconds.
   private static let coalescingSeconds: UInt64 = 60
   /// The minimum length in bytes of a run of zeros that is counted, because omitting a shorter run hardly shrinks a log
@@ -47,8 +47,8 @@ package final class PromisedSpace: Sendable {
 
   /// Creates an empty account for a volume with the given page size.
   ///
-  /// - Parameter reserved: Returns the additional space that compressed pages will need once changes make the nodes
-  ///   store them uncompressed.
+  /// - Parameter reserved: Returns the space that a node saves by compressing pages. It counts as promised, because a
+  ///   compressed page may take its full size again when it is changed.
   package init(pageSize: Int, reserved: @escaping @Sendable () -> UInt64 = { 0 }) {
     (self.pageSize, self.reserved) = (UInt64(pageSize), reserved)
   }

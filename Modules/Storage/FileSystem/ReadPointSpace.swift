@@ -2,7 +2,7 @@ public import BorealisCore
 public import BorealisVolume
 import BorealisVolumeHost
 
-/// A read-only view of a volume at one LSN.
+/// A read-only page space that shows a volume at one LSN.
 ///
 /// It stays readable for the lifetime of this object, or until later records amount to half of a storage node's log
 /// capacity (`logLimit`), after which reads can fail with `.readPointTooOld`.

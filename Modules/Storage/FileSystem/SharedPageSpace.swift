@@ -18,7 +18,7 @@ extension Volume: SharedPageSpace {
 extension VolumeFileSystem {
   /// A function that returns the free disk space that a local storage node sets aside for its compressed pages.
   ///
-  /// Those pages can need more space when they are changed.
+  /// A compressed page takes its full size again when it is changed.
   package var reservedBytes: @Sendable () -> UInt64 {
     guard let volume = target as? Volume else { return { 0 } }
     return volume.access.reservedBytes

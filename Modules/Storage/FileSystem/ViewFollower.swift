@@ -5,7 +5,7 @@ import Synchronization
 /// Moves a copy-on-write view to newer read points while it is in use, and drops private pages that become redundant.
 ///
 /// The view's read point is its *base*, and its private pages are those in the overlay. This type is for a server that
-/// replays the writer's WAL into a view of the writer's files, so that each replayed page matches what the writer has
+/// replays the writer's WAL into a view of the writer's files, and whose replayed pages match what the writer has
 /// written or will write. The files whose pages match in this way are *followed*: the view reads their unchanged pages
 /// from each new base. The other files that are still needed are copied into the overlay before the view leaves its
 /// first read point, so that a new base never changes them. Files that the writer and the replay both create later can
@@ -93,7 +93,7 @@ public final class ViewFollower {
   ///
   /// - Parameters:
   ///   - base: The new read point.
-  ///   - changed: At least the pages in which the two read points differ, except for those of removed files.
+  ///   - changed: A superset of the pages that differ between the two read points; removed files may be left out.
   ///   - isNeeded: Is called before each page, and ends the work if it returns false.
   /// - Returns: Whether the view has moved.
   /// - Throws: `.noSpace` if the copies do not fit, or `.volume`. The view then stays at its read point.

@@ -4,10 +4,10 @@ import BorealisVolume
 /// Moves a copy-on-write view to newer read points without changing a byte of what the view shows.
 ///
 /// This is for a server that follows the writer by logical replication. Such a server makes each change in its own
-/// pages, which therefore differ from the writer's later pages and cannot be mixed with them. The view's read point
-/// (its *base*) holds back garbage collection and eventually expires, so it must advance. The old version of each page
-/// that the writer has changed is therefore copied into the overlay before the view moves on. Pages that neither side
-/// changes stay shared.
+/// pages, which therefore differ from the writer's later pages and cannot be mixed with them. Yet the view's read point
+/// (its *base*) must advance, because it holds back garbage collection and eventually expires. To hide the writer's
+/// changes, the old version of each changed page is first copied into the overlay. Pages that neither side changes stay
+/// shared.
 ///
 /// Only one thread at a time may use this object, but other threads may use the view meanwhile.
 package final class ViewPreserver: @unchecked Sendable {

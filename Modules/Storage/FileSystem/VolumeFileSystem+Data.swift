@@ -233,7 +233,7 @@ extension VolumeFileSystem {
   ///   - size: The final size, beyond which pages are freed, or nil for the size that results from the writes.
   /// - Returns: The LSN of the mini-transaction.
   /// - Throws: The errors of `write`, or `.tooLarge` if the change exceeds the limit of a mini-transaction (512 MiB by
-  ///   default). Nothing is written in that case.
+  ///   default) or frees more than `FileSystemOptions.discardPagesMax` pages. Nothing is written in that case.
   public func writeAtomically(
     _ file: OpenFile, _ writes: [FileWrite], size: UInt64? = nil
   ) throws(FileSystemError) -> LSN {

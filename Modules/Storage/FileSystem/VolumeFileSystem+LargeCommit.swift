@@ -51,9 +51,9 @@ package enum LargeCommitBug: String, CaseIterable, Sendable {
   case mapReadTooEarly
   /// A later commit changes a page in the main object, and merging the shadow overwrites it.
   case movedHomeOverLaterChange
-  /// The new object is not listed as garbage.
+  /// The new object is not added to the deletion queue.
   case garbageKept
-  /// Pages beyond the end of the file are not listed as garbage.
+  /// Pages beyond the end of the file are not recorded as stale pages.
   case staleTailKept
   /// Replaced objects are freed without waiting for readers.
   case reclaimedUnderReader

@@ -6,8 +6,8 @@ import Synchronization
 ///
 /// A commit that an engine makes directly to the file's pages, without those calls, leaves the token valid.
 ///
-/// An engine's background work on a database file, such as freeing unused pages, can continue after the last connection
-/// to that database has closed, after which any caller may change the file. The work uses the lease to detect that its
+/// An engine's background work on a database file, such as freeing unused pages, can outlast the last connection to
+/// that database. Any caller may then change the file. The work uses this token, its *lease*, to detect that its
 /// knowledge of the contents is out of date.
 package struct EngineLease: Sendable {
   package let file: OpenFile

@@ -184,7 +184,7 @@ extension FileSystemCore {
       let found = try ranges(object, from: (size + page - 1) / page, to: (old + page - 1) / page)
       let pages = found.reduce(0) { $0 + $1.count }
       if size == 0, pages > options.discardPagesSmall {
-        // The file gives up its whole object, whose pages are freed later, so one mini-transaction is enough.
+        // The whole object moves to the deletion queue, to be freed later, so one mini-transaction is enough.
         try queueDeletion(object)
         attributes.object = 0
       } else {

@@ -137,7 +137,8 @@ struct LogMirror {
   ) throws(VolumeError) -> Bool {
     let end = commit.records.isEmpty ? commit.lsn : log.records[commit.records.lowerBound].lsn
     var extents = Self.unmappedExtents(of: log.records[commit.records], volume)
-    // A mini-transaction that changes no replicated page is the primary's response to a request for a gap.
+    // The primary answers a request for a gap with a mini-transaction that changes no replicated page. Its gap is
+    // opened even if no local write is pending, as I24 requires.
     var isOffered = commit.records.isEmpty
     if limits.plantedBug == .openGapAtWill { isOffered = needsGap(volume) }
     if volume.lastRecord == position, !extents.isEmpty || isOffered && end > position.advanced(by: limits.gap) {

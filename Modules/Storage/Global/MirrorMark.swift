@@ -49,7 +49,8 @@ package struct MirrorMark: Hashable, Sendable {
   func position(at vdl: LSN) -> LSN { ownRecords > 0 || vdl == lsn ? commit : vdl }
   /// Returns the number of LSNs that a recovery must void, or nil if it must void a whole LAL.
   ///
-  /// `next` is the next LSN that the writer of the recovered volume would assign.
+  /// The mark can be read only after a recovery, so the caller recovers again if too few LSNs were voided. `next` is
+  /// the next LSN that the writer of the recovered volume would assign.
   package func lsnsToVoid(vdl: LSN, next: LSN, allocationLimit: UInt64) -> UInt64? {
     // If `next` is more than the LAL above the VDL, an earlier recovery has voided the full LAL. The writer that
     // followed that recovery may have stopped mirroring and issued records of its own, which this recovery must void as
@@ -71,8 +72,9 @@ package struct MirrorMark: Hashable, Sendable {
   }
   /// A mini-transaction that writes the mark.
   ///
-  /// A time of 0 leaves the stored time unchanged. It is used for marks that may be issued again under the same LSN
-  /// after a recovery. Both records must then have the same bytes, but the exact time is no longer known.
+  /// A `time` of 0 is omitted, which leaves the stored time unchanged. Marks that may be issued again under the same
+  /// LSN after a recovery use 0, because the repeated record must have the same bytes, and the exact time is then no
+  /// longer known.
   var transaction: MirroredTransaction {
     var (bytes, transaction) = (head, MirroredTransaction())
     if time > 0 { bytes.appendInteger(time) }

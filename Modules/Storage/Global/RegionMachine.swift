@@ -268,9 +268,9 @@ package struct RegionMachine<Volume: RegionVolume> {
     try stopMirroring()
     guard var new = state else { return }
     if new.isPrimary { new.position = GlobalPosition(new.record.term, lsn: volume.vdl, time: wallClock) }
-    // The target of a switchover saves the record and begins its term in one commit. After a crash between two separate
-    // commits, the record would already be stored, so this method would ignore it as not newer, and the term would
-    // never begin.
+    // The target of a switchover saves `record` and begins its term in one commit. After a crash between two separate
+    // commits, `record` would already be stored, so this method would ignore it as not newer, and the term would never
+    // begin.
     if record.primary == name, let position = new.position, let fork = record.fork, fork.isOrderly, fork.holds(position)
     {
       return try begin(record)

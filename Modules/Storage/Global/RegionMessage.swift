@@ -28,7 +28,7 @@ package struct RegionMessage: Hashable, Sendable {
     case reset(needsComparison: Bool)
     /// The secondary asks the primary to skip LSNs.
     ///
-    /// Nil requests an LSN gap for a secondary that mirrors the log. A secondary that does not mirror yet sends its own
+    /// A secondary that mirrors the log sends nil to request an LSN gap. One that does not mirror yet sends its own
     /// next LSN. A volume's LSNs only increase, so that secondary cannot mirror records with lower LSNs. The primary
     /// therefore skips well beyond the LSN that it receives.
     case skipRequest(above: LSN?)

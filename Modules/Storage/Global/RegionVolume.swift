@@ -141,10 +141,10 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case commitBeforeReleaseIsDurable
   /// The primary enforces the RPO by the age of the latest unreplicated commit instead of the earliest.
   case gateForgetsEarliest
-  /// A secondary marks the start of an LSN gap when it has local records to write, not when the primary offers a gap.
+  /// A secondary opens an LSN gap (see `LogMirror`) depending on its pending local writes, not on the primary's log.
   ///
-  /// The mark is itself a record. After a crash, the secondary may decide differently, and so write different records
-  /// for the same part of the primary's log.
+  /// Opening a gap writes a record. After a crash, the pending writes may differ, so the secondary may write different
+  /// records for the same part of the primary's log.
   case openGapAtWill
   /// A recovery within an LSN gap voids nothing.
   case voidNothingInGap

@@ -10,8 +10,8 @@ import BorealisWire
 /// that is sent includes at least the changes of the records that were sent before it.
 ///
 /// To *announce* a commit is to tell the secondary that the changes sent so far make its pages equal to the primary's
-/// at that LSN. After a comparison, that holds only once the log has been sent up to the LSN at which the last page was
-/// read, so no earlier commit is announced.
+/// at that LSN. After a comparison, that holds only once the log has been sent up to the highest LSN at which a page
+/// was read, so no earlier commit is announced.
 struct ReplicationSource {
   /// The progress of the page comparison.
   private struct Comparison {

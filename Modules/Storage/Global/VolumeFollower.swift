@@ -8,9 +8,9 @@ import BorealisWire
 /// Normally the log is passed to a `LogMirror`, which stores the records under the primary's LSNs. A secondary that
 /// cannot catch up from the log starts a comparison: it sends lists of page digests, and the primary sends images of
 /// the pages that differ. Those images are in no log, so the volume writes them with its own LSNs, and resumes
-/// mirroring at the first commit of the primary whose LSN is far enough above the volume's own LSNs. Until then, each
-/// mini-transaction moves the volume from one state of the primary to a later one and stores the new *position*, which
-/// is the primary's term and LSN for that state.
+/// mirroring at the first commit of the primary whose LSN is above all that the volume needs for those writes. Until
+/// then, each mini-transaction moves the volume from one state of the primary to a later one and stores the new
+/// *position*, which is the primary's term and LSN for that state.
 ///
 /// Changes that are too large for one mini-transaction are collected in a staging object on the volume,
 /// `RegionState.spool`, which is unrelated to a backup's spool. They are applied once they are complete, and again if a
@@ -31,7 +31,7 @@ struct VolumeFollower {
   /// All later batches must have the same number, because a duplicate of `hello`, the message that opens the session,
   /// can make the primary start a second `ReplicationSource`.
   private var source: UInt64?
-  /// How many batches have been received, and how many of them have been acknowledged.
+  /// How many batches (the primary's messages with changes) have been received, and how many have been acknowledged.
   private var (batches, ackedBatches): (UInt64, UInt64) = (0, 0)
   /// How many digest lists were sent and compared, and the first page of the next list; nil without a comparison.
   private var comparison: (sent: UInt32, done: UInt32, cursor: PageID)?
@@ -163,7 +163,7 @@ struct VolumeFollower {
   )
     throws(VolumeError)
   {
-    // The readers' caches may hold changes of a former primary that the new pages do not contain.
+    // The readers are stopped, because their caches may hold changes of a former primary that the current one lacks.
     if !hasCommit, comparison != nil || state.position?.term != term { volume.stopReaders() }
     var next = state
     next.position = GlobalPosition(

@@ -56,8 +56,8 @@ extension StorageFleet {
 
   /// Saves the lost commits of the node with index `i`; it is called on that node's background thread.
   ///
-  /// The node is stopped if the commits cannot be saved, or if they have already been coalesced into its pages, from
-  /// which they cannot be removed.
+  /// The node is stopped if the commits cannot be saved, or if they may already have been coalesced into its pages,
+  /// from which they cannot be removed.
   func keep(_ lost: LostCommits, of i: Int) {
     guard disks.withLock({ $0[i].isWanted }), let host = host(lost.node) else { return }
     let problem: String

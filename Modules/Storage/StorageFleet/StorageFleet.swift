@@ -188,8 +188,9 @@ public final class StorageFleet: Sendable {
   func run(_ host: StorageNodeHost, _ i: Int) {
     setFailure(nil, of: i)
     disks.withLock { $0[i].loss = nil }
-    // Disk identities reveal a node that comes back with an empty or different disk. This node is given the known
-    // identities before it connects, so that it already has them when a message first names a group's members.
+    // Disk identities reveal a node that comes back with an empty or different disk. This node records them before it
+    // connects and learns of a group's members, because `learnDisks` takes a member without a recorded identity for one
+    // that an earlier release has formatted.
     learnDisks([host])
     host.remember(knownDisks.withLock { $0 })
     host.keepLostCommits { [weak self] in self?.keep($0, of: i) }
@@ -213,7 +214,7 @@ public final class StorageFleet: Sendable {
     try? remote?.setRunning(false, node)
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return }
     disks.withLock { $0[i].isWanted = false }
-    // The timeout avoids waiting for a restart that is blocked on a hanging disk.
+    // A restart that is blocked on a hanging disk holds the lock, so after ten seconds the node is stopped without it.
     if lifecycleLocks[i].withLock(within: 10_000, { _ in halt(i) }) == nil { halt(i) }
   }
   func halt(_ i: Int) {

@@ -17,8 +17,8 @@ import BorealisWire
 struct AheadVersionWriter: Sendable {
   /// The pages to check again at the next tick.
   ///
-  /// A page is added if its records are not settled yet, after an attempt to stage a version of it, or if the index of
-  /// a log chunk could not be read.
+  /// These are the pages whose records are not settled yet or could not be looked up in the log, and those for which
+  /// the node has just tried to stage a version.
   private var unsettledPages: [PageStore.Key] = []
 
   /// Whether pages are waiting to be checked for new versions.

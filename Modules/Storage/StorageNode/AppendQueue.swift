@@ -16,7 +16,8 @@ struct PendingBatch: Sendable, Equatable {
 
 /// Takes records from the writer and from peers, and tracks them until a flush has made them durable (protocol §3).
 ///
-/// A record counts toward its segment's SCL only after that flush, and only if it is neither void nor fenced by then.
+/// A record counts toward its segment's SCL only after that flush, and only if it is not void by then. A record from
+/// the writer is also dropped if the node has promised a higher volume epoch meanwhile.
 struct AppendQueue: Sendable {
   /// The result of staging a batch.
   enum Staging: Sendable, Equatable {

@@ -21,7 +21,8 @@ private struct Cleaning: Sendable {
 /// kept chunks exceed both their live bytes and half of the log's size limit.
 ///
 /// If the disk is nearly full, a read point is pinned or packs are disabled, the copies go to the page file instead,
-/// which stores them uncompressed. In the rules above, each live version then counts with the size of a whole page.
+/// which stores them uncompressed. In the rules above, each live version then counts with the size of a whole page. The
+/// page file can reuse freed space at once, and staging to a pack would not keep the older versions that a pin needs.
 struct ChunkCleaner: Sendable {
   private var cleaning: Cleaning?
   /// Whether a kept chunk may be worth cleaning.

@@ -184,8 +184,8 @@ struct ChunkScan {
           visit(header, base + UInt64(start + at))
           at += header.encodedSize
         } else {
-          // Skip the corrupt record by its length field. A corrupt length is harmless, because the bytes at the wrong
-          // position then fail their checksum too.
+          // Skip the corrupt record by its length field. A corrupt length yields no false record, because the bytes at
+          // the wrong position then fail their checksum too.
           let length = Int(UInt32(littleEndian: part.loadUnaligned(fromByteOffset: at + 4, as: UInt32.self)))
           guard length >= RecordHeader.encodedSize, length <= part.count - at else { return }
           at += length

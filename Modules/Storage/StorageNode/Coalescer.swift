@@ -165,8 +165,8 @@ struct Coalescer: Sendable {
   }
   /// Returns an upper bound on the LSNs of a segment's valid records in a chunk.
   ///
-  /// If the chunk's last records are void, `span.maxLSN` is the start of the truncation range. In a group without later
-  /// writes, that LSN stays above the SCL forever, so it is capped at the segment's highest record.
+  /// If the chunk's last records are void, `span.maxLSN` can be the VDL of the recovery that voided them. In a group
+  /// without later writes, that LSN stays above the SCL forever, so it is capped at the segment's highest record.
   private func end(of span: ChunkGroup, _ i: Int, _ state: ProtocolState) -> LSN {
     min(span.maxLSN, state.segments[i].chain.highest)
   }
@@ -282,8 +282,9 @@ struct Coalescer: Sendable {
         skipBudget -= 1
         continue
       }
-      // A full-page image of a bulk load can stay in the log file as the page's version, which costs no write. Such a
-      // page is not advanced to `reach`, because a later chunk may discard it before it ever has to be written.
+      // If the disk has enough space, a full-page image of a bulk load can stay in the log file as the page's version,
+      // which costs no write. Such a page is not advanced to `reach`, because a later chunk may discard it before it
+      // ever has to be written.
       let stays = store.log.freeSpace == .enough && passEntries.last.flatMap { store.log.placeToKeep($0) } != nil
       let newest =
         stays

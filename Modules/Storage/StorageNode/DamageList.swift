@@ -146,8 +146,8 @@ struct DamageList: Sendable {
       switch all[k].kind {
       case .record:
         let lsn = all[k].lsn
-        // If the GC point has passed the record meanwhile, reads use a stored version of its page instead. This request
-        // still asks for the record, but any further one asks for the page.
+        // If the GC point has passed the record since it was found corrupt, reads use a stored version of its page
+        // instead. This request still asks for the record, but any further one asks for the page.
         if lsn <= state.segments[i].gcPoint { all[k].kind = .page }
         state.send(
           .pull(after: LSN(lsn.value - 1), through: lsn, limit: UInt32(StorageNodeLimits.pullBytes)), to: .node(peer),

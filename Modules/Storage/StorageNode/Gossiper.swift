@@ -6,8 +6,8 @@ import BorealisWire
 ///
 /// After each change of its state (`GossipSchedule.Summary`), a segment sends its status to every peer once. It then
 /// *polls* the peers that are not known to have the same state, which means that it asks for their status. It polls at
-/// growing intervals until all of them agree. In addition, the node sends the status of one segment at a time at a
-/// slow, fixed rate, in case a peer that once agreed has since changed unnoticed.
+/// growing intervals until all of them agree; `gossipIfDue` describes when it polls more. In addition, the node sends
+/// the status of one segment at a time at a slow, fixed rate, in case a peer that once agreed has changed unnoticed.
 struct Gossiper: Sendable {
   private(set) var nextGossip: Instant
   private var nextIdleGossip: Instant = .zero
@@ -67,8 +67,8 @@ struct Gossiper: Sendable {
     if !state.segments[i].hasAnnounced || state.segments[i].hasPendingWork || holdsLog && !store.mayDeferCoalescing
       || state.segments[i].isBehind(truncationEpoch: state.truncation.epoch)
     {
-      // Once the change is announced, the segment polls, because a peer with the same SCL answers only a poll. A tail
-      // segment needs those answers, because it cannot discard records until it knows its peers' SCLs.
+      // The messages that follow the announcement are polls, because a peer with the same SCL answers only a poll. A
+      // tail segment needs those answers, because it cannot discard records until it knows its peers' SCLs.
       gossip(i, isPoll: state.segments[i].hasAnnounced, &state, store, damages, into: &out)
       state.segments[i].schedule.announcements += 1
       return nil

@@ -22,7 +22,9 @@ struct IncomingBaseline: Sendable {
   var hasStaged = false
   /// Whether the reply needs no more work, because its contents are durable or it is outdated.
   var isDone = false
-  /// Whether this node's version of a page in `unchanged` is missing or too old, so the range must be requested again.
+  /// Whether the reply is outdated, because this node's version of a page in `unchanged` is missing or too old.
+  ///
+  /// The reply's range of pages must then be requested again.
   var isOutdated = false
 
   /// Stages as many pages and removals as fit in the next job.

@@ -110,7 +110,7 @@ struct IndexRead: Sendable {
     return false
   }
 
-  /// Returns the first `count` bytes of the index; after an I/O error the result is empty, and so fails verification.
+  /// Returns the first `count` bytes of the index; after `.inputOutput` the result is empty, and fails verification.
   private func bytes(_ count: Int, _ backend: any StorageBackend) throws(StorageBackendError) -> [UInt8] {
     var bytes: [UInt8] = []
     do throws(StorageBackendError) { try backend.append(.log, at: position, count: count, to: &bytes) } catch {

@@ -56,7 +56,7 @@ package struct SegmentFacts: Hashable, Sendable {
 package enum JournalFact: Hashable, Sendable {
   /// The promised volume epoch, and the ID of the recovery attempt to which it was promised.
   case volumeEpoch(VolumeEpoch, OpeningID = .none)
-  /// The disk identities of the volume's nodes, ordered by node; replaces the previous list.
+  /// The disk identities (see `NodeDisk`) of the volume's nodes, ordered by node; replaces the previous list.
   case disks([NodeDisk])
   /// A group's configuration; replaces the previous one of that group.
   case configuration(GroupConfiguration)

@@ -66,8 +66,8 @@ extension LogStore {
 
   /// Caches the index that a read has loaded, or records its failure.
   ///
-  /// Returns false if the read is outdated, because the chunk was retired, or `takeLoss` reported it, after the read
-  /// began.
+  /// Returns false if the read is outdated, because the chunk was retired, or `takeLoss` reported its lost records,
+  /// after the read began.
   @discardableResult mutating func take(_ read: IndexRead) -> Bool {
     guard let i = chunks.firstIndex(where: { $0.sequence == read.sequence }),
       chunks[i].isLossHandled == read.isLossHandled

@@ -6,9 +6,9 @@ import BorealisWire
 //
 // Small commits go to slots of the log file that were filled with zeros in advance and are recycled. For a bulk load,
 // writing the zeros and copying each page out of the log would be wasted I/O. Its chunks therefore take *cold* slots,
-// which have no disk space yet, and coalescing leaves their images in place as the stored page versions. Such a chunk
-// is *kept* when it is retired. When its last version is removed, its disk space is released, and its slot is *hollow*
-// (a hole in the file) until a bulk load, a pack (`NodeStore+Packs`) or the log needs it.
+// which need no preallocation, and coalescing leaves their images in place as the stored page versions. Such a chunk is
+// *kept* when it is retired. When its last version is removed, its disk space is released, and its slot is *hollow* (a
+// hole in the file) until a bulk load, a pack (`NodeStore+Packs`) or the log needs it.
 
 /// The state of bulk load detection, and the slots of the log file that are not currently part of the log.
 struct LoadSlots: Sendable {

@@ -14,8 +14,8 @@ enum FreeSpaceLevel: Sendable {
 extension LogStore {
   /// Closes the active chunk early if coalescing its discard records would free at least one chunk's worth of pages.
   ///
-  /// Only a closed chunk can be coalesced. The chunk stays open if the log is at least half full, because such a log is
-  /// coalesced soon anyway. It also stays open if there is no free slot for the next chunk.
+  /// A chunk can be coalesced only once it is closed to appends. It stays open if the log is at least half full,
+  /// because such a log is coalesced soon anyway. It also stays open if there is no free slot for the next chunk.
   mutating func endChunkForDiscards() {
     guard flight == nil, let active, active.flushes > 0, !freeSlots.isEmpty,
       fullness < StorageNodeLimits.urgentLogFullness
@@ -63,8 +63,8 @@ extension LogStore {
   /// The number of slots that appends may use now.
   ///
   /// While space is reserved for coalescing, the log must not take more of the disk. The usual limit,
-  /// `slotsForAppends`, is then capped at one less than the log's slots that have disk space, or at four if that is
-  /// more.
+  /// `slotsForAppends`, is then kept below the number of the log's slots that already have disk space. It never falls
+  /// below four, which is the minimum for any log.
   var slotsForAppendsNow: Int {
     reservesSpace ? min(slotsForAppends, max(4, ownSlots - emptied.count - emptying.count - 1)) : slotsForAppends
   }

@@ -311,8 +311,8 @@ package struct LogStore: ~Copyable, Sendable {
 
   /// The durable end of the log.
   ///
-  /// While the log has no flush blocks, the value is `LogEnd()`, which stands for an unknown end. That is harmless,
-  /// because no SCL then depends on records in the log.
+  /// While the log has no flush blocks, no SCL depends on it, and the value is `LogEnd()`, which stands for an unknown
+  /// end.
   package var end: LogEnd {
     if let active, active.flushes > 0 { return LogEnd(chunk: active.sequence, blocks: active.flushes) }
     return chunks.last.map { LogEnd(chunk: $0.sequence, blocks: $0.flushes) } ?? LogEnd()

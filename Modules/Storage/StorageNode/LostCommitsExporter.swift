@@ -62,8 +62,8 @@ struct LostCommitsExporter: Sendable {
 
   /// Returns the next encoded records for the file of lost commits, or nil after the last ones.
   ///
-  /// A page into which lost commits were already coalesced is returned as an image record with the epoch 0. The call
-  /// reads the disk, and no background job may be in progress.
+  /// A page into which lost commits were already coalesced is returned as a record with the epoch 0: an image, or a
+  /// discard if the page is absent. The call reads the disk, and no background job may be in progress.
   mutating func nextLostRecords(_ state: ProtocolState, _ store: inout NodeStore) throws(StoreReadError) -> [UInt8]? {
     guard var export = lostCommits, export.segment < state.segments.count else { return nil }
     defer { lostCommits = export }

@@ -5,8 +5,8 @@ import BorealisWire
 /// The identity of a node's disk, which distinguishes it from any other disk used under the same node ID.
 ///
 /// A node that restarted without its data must not count toward quorums for records that it has lost. The nodes of a
-/// volume therefore record each other's disk identities in their journals. These records reveal a node that returns
-/// with a different disk.
+/// volume therefore record each other's disk identities in their journals. The stored identities reveal a node that
+/// returns with a different disk.
 public struct NodeDisk: Hashable, Sendable {
   /// The node that owns the disk.
   public var node: NodeID

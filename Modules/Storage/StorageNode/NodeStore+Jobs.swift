@@ -136,7 +136,7 @@ extension NodeStore {
         for fact in done.factsWithPages { journal.state.apply(fact) }
         outcome.retired = done.retired
       } else {
-        // Chunks that were staged for retirement meanwhile must stay, because their records may be needed for the page
+        // Cancel the retirements that were staged meanwhile, because those chunks' records may be needed for the page
         // versions that the failed job did not install.
         retires.removeAll()
       }

@@ -107,6 +107,7 @@ extension NodeStore {
   /// Closes the open pack if the disk is nearly full or the pack is sparse, so that cleaning can return its space.
   ///
   /// A pack is sparse if superseded versions take at least a third of its written bytes and a sixteenth of its slot.
+  /// The pack stays open while it has staged records or a page job is in progress.
   mutating func closeSparsePack() {
     guard let slot = pack.slot, pack.bytes.isEmpty else { return }
     pack.bytes = []

@@ -17,7 +17,7 @@ package struct NodeStoreConfiguration: Sendable, Hashable {
   package var logLimit: UInt64
   /// The size of the cache for the indexes of sealed chunks, in bytes.
   package var indexMemory: Int
-  /// The number of changes to a page after which another version of it is stored; at least 16.
+  /// The number of changes to a page after which it gets a version ahead of read points; at least 16.
   package var changesPerVersion: Int
   /// The journal is compacted when it exceeds both this number of bytes and twice the size of its live contents.
   package var journalLimit: Int

@@ -96,9 +96,9 @@ struct PageCopier: Sendable {
   ) {
     guard let copy = state.segments[i].hydration, copy.coalescedThrough == nil else { return }
     endHydration(i, &state)
-    // The copy continues with another source, even if no source has replied so far. A recovery's request to catch up
-    // names one source, so ending the copy here could make it begin again with the same unreachable source. If the copy
-    // is no longer needed, `receiveBaseline` ends it at the first reply.
+    // The copy continues with another source, even if no source has replied so far. If it ended here, a repeated
+    // `catchUp` from a recovery could begin it again with the same unreachable source. If the copy is no longer needed,
+    // `receiveBaseline` ends it at the first reply.
     guard store.health.logFailure == nil, let source = copy.alternative ?? nextSource(i, after: copy.source, state)
     else { return }
     state.segments[i].hydration = Segment.Hydration(source: source, lacksSource: !copy.isSourceBusy)
@@ -186,8 +186,8 @@ struct PageCopier: Sendable {
     guard batch.cursor == (baseline == copy.baseline ? copy.cursor : nil) else { return nil }
     state.segments[i].pace.received(bytes: bytes, now: now)
     if !state.segments[i].isHydrating, baseline <= state.segments[i].scl {
-      // The segment already has every record up to the baseline, because gossip has supplied them or because the source
-      // is empty too. Another source is tried only if a peer has discarded records that this segment lacks. Without
+      // The segment already has every record up to the baseline, for example because gossip has supplied them or the
+      // source is empty. Another source is tried only if a peer has discarded records that this segment lacks. Without
       // that condition, two new, empty members would keep asking each other.
       if wantsBaseline(i, state) {
         tryAnotherSource(i, now: now, &state, store, into: &out)
@@ -320,7 +320,8 @@ struct PageCopier: Sendable {
     for record in records {
       if store.pages.version(group, record.page) ?? .zero < record.lsn, !staged.contains(record.page) {
         guard staged.count < StorageNodeLimits.coalescePages * StorageNodeLimits.urgentCoalesceFactor else { break }
-        // This step retires no chunk, so a discarded page's records stay in the log, and a tombstone must hide them.
+        // No chunk is retired here, so a discarded page's records stay in the log. With `noChunk`, `coalescePage` hides
+        // them with a tombstone.
         switch pageCoalescer.coalescePage(
           i, record.page, through: through, chunk: CoalescingPass.noChunk, mayBeWhole: false, state, &store, &reader)
         {

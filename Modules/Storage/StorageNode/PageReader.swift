@@ -8,7 +8,7 @@ enum PageState: Sendable, Equatable {
   case present(lsn: LSN)
   /// The page was never written, or has been discarded.
   case absent
-  /// The version for the read point has been garbage-collected.
+  /// The page has been coalesced beyond the read point, and the read point is not pinned.
   case tooOld
   /// Required data is corrupt or currently unreadable.
   case damaged
@@ -241,9 +241,9 @@ struct PageReader: Sendable {
 
   /// Returns the LSN of the newest usable version ahead of read points in `(after, bound]`, if any.
   ///
-  /// A version at or below the GC point is unusable, because a later record, such as one that discarded the page, may
-  /// no longer be in the log. No version is usable while `Retention.visible` hides a part of the log, because the
-  /// version may contain hidden changes.
+  /// A version at or below the GC point is unusable, because the records between it and the GC point, such as one that
+  /// discarded the page, may no longer be in the log. No version is usable while `Retention.visible` hides a part of
+  /// the log, because the version may contain hidden changes.
   func aheadVersion(
     _ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN, _ state: ProtocolState, _ store: borrowing NodeStore
   ) -> LSN? {

@@ -181,7 +181,7 @@ extension PageStore {
     flight = nil
     if succeeded {
       for page in installs { if let place = page.record { kept.add(page.slot, at: place) } }
-      // Free slots are reused lowest first, so that the next job can write adjacent slots together.
+      // `table.allocate` reuses the lowest free slot first, so that the next job can write adjacent slots together.
       for slot in frees.sorted(by: >) {
         ensure(table.contents(slot) != nil, "a page version was freed twice")
         let place = table.record(slot)

@@ -96,8 +96,8 @@ struct ProtocolState: Sendable {
   /// until it is full. The recovery needs space in the log for the records that this node lacks, but the next writer
   /// could raise PGMRPL only after that recovery.
   ///
-  /// PGMRPL is not raised for a segment that lacks the truncation list of the previous epoch, because it may have void
-  /// records below the VDL.
+  /// PGMRPL is raised only for segments for which `isCurrent` is true in the previous epoch, because the others may
+  /// have void records below the VDL.
   mutating func promise(_ epoch: VolumeEpoch, of opening: OpeningID, _ store: inout NodeStore) {
     for i in segments.indices where isCurrent(volumeEpoch, segments[i]) {
       segments[i].raise(minReadPoint: settledVDL, of: volumeEpoch)

@@ -76,9 +76,10 @@ package struct ReadJob: Sendable {
   package var isDone: Bool { next == places.count + indexes.count }
   /// Whether the job is small enough for the driver to attempt it on the thread that delivered the request.
   ///
-  /// That thread then also runs the node's next step, which should not block. The node reads the disk synchronously
-  /// once the jobs of a request have used up their memory budget (`StorageNodeLimits.fetchedBytes`). One small job is
-  /// far below that budget, so if it is the request's first job, the step after it does not block on the disk.
+  /// That thread then also runs the node's next step, which should not block. A step reads the disk itself once the
+  /// jobs for its request have fetched as many bytes as their budget allows (`StorageNodeLimits.fetchedBytes`). One
+  /// small job is far below that budget, so if it is the request's first job, the step after it does not block on the
+  /// disk.
   package var isSmall: Bool {
     indexes.isEmpty && places.reduce(0) { $0 + $1.length } <= StorageNodeLimits.smallJobBytes
   }

@@ -115,7 +115,7 @@ struct ReadQueue: Sendable {
 
   /// Ends the wait of the next operation that depends on a completed job, and returns it; nil if none is left.
   ///
-  /// The operation that created the job has waited longest, so it comes first.
+  /// The operation that created the job is returned first, because it has waited longest.
   mutating func wakeNext(after job: ReadJob, _ store: inout NodeStore) -> ReadJob.Purpose? {
     if indexJob == job.id { indexJob = nil }
     guard let k = waiting.firstIndex(where: { $0.job == job.id }) else { return nil }

@@ -49,7 +49,7 @@ extension ScrubState {
 
 /// How much the scrubber reads in one step, and how long it waits between two steps.
 package struct ScrubPace: Sendable, Equatable {
-  /// The most bytes of pages in one step, because the node is locked while it verifies them.
+  /// The most bytes of pages in one step, which limits how long the node is locked to verify them.
   private static let stepBytesMax = 1 << 20
 
   package var slots = StorageNodeLimits.scrubsPerTick

@@ -3,6 +3,8 @@ import BorealisStorageBackend
 import BorealisWire
 
 /// Reads all page slots and log records of a node in turn, so that corruption is found before a read needs them.
+///
+/// A *pass* is one traversal of all page slots or of the whole log. The two kinds advance independently.
 struct Scrubber: Sendable {
   /// The divisor that turns `scrubPeriod` into the time until the progress is first saved in the journal.
   ///

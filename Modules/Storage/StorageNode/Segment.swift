@@ -153,7 +153,8 @@ struct Segment: Sendable {
 
   /// Returns whether the node is a new member that a transition is adding.
   ///
-  /// The result is false during a handover, in which `hydrationTarget` is `.max` and `pending` is the old rule.
+  /// The result is false during a handover, which a `hydrationTarget` of `.max` marks, because `pending` is then the
+  /// old rule.
   func isJoining(_ node: NodeID) -> Bool {
     guard let pending = configuration.pending, configuration.hydrationTarget < .max,
       let index = configuration.index(of: node)

@@ -29,7 +29,8 @@ extension StorageNode {
     counters.messagesReceived += 1
     let before = progressMark
     defer { noteActivity(message, since: before) }
-    // Messages are ignored while the driver saves a copy of acknowledged commits that a truncation list will void.
+    // Messages are ignored while the driver saves a copy of acknowledged commits that a truncation list will void. This
+    // happens only after a disk was rolled back; see `LostCommitsExporter`.
     guard unsavedLostCommits == nil else { return }
     switch message {
     case .append(let vdl, let minReadPoint, let batch):

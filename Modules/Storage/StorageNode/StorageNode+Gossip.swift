@@ -38,9 +38,9 @@ extension StorageNode {
     if !agrees || state.segments[i].peers != known || state.segments[i].minReadPoint != readPoint {
       activity.needsTick = true
     }
-    // Reply if the peer is behind, or asks for a reply by sending a membership epoch of 0. A peer that is behind gets
-    // no unrequested reply if it has a newer configuration that this node has not adopted. Each side then finds the
-    // other behind, so without this exception they would reply to each other forever.
+    // Reply if the peer is behind, or asks for a reply by sending a membership epoch of 0. If a peer that is behind has
+    // a newer configuration that this node has not adopted, each side finds the other behind. Such a peer gets no
+    // unrequested reply, because the two would otherwise reply to each other forever.
     if isPeerBehind && !configuration.supersedes(state.segments[i].configuration) || header.membershipEpoch == .zero {
       state.send(
         gossiper.gossipMessage(state.segments[i], state, store, reader.damages), to: header.sender, group: header.group,

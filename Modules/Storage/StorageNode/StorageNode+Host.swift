@@ -29,7 +29,9 @@ extension StorageNode {
     set { scrubber.wallClockSeconds = newValue }
   }
 
-  /// Whether the driver saves acknowledged commits that a recovery has voided; see `LostCommitsExporter`.
+  /// Whether the driver saves acknowledged commits that a recovery has voided.
+  ///
+  /// That happens only if a disk was rolled back to an older copy; see `LostCommitsExporter`.
   package var keepsLostCommits: Bool {
     get { lostCommitsExporter.keepsLostCommits }
     set { lostCommitsExporter.keepsLostCommits = newValue }

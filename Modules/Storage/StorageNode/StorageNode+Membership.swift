@@ -24,8 +24,8 @@ extension StorageNode {
         return
       }
       // A coalescing pass applies the records of a chunk and then retires the chunk. A pass in progress was planned
-      // without this segment, so `create` abandons it. That is no longer possible once the pass is retiring its chunk,
-      // in which case the writer has to retry.
+      // without this segment and would skip any old records of its group, so `create` abandons the pass. That is no
+      // longer possible once the pass is retiring its chunk, in which case the writer has to retry.
       guard !coalescer.isRetiringChunk else {
         reject(header, .busy, into: &out)
         return
@@ -68,8 +68,8 @@ extension StorageNode {
 
   /// Adopts a configuration if it supersedes that of the segment.
   ///
-  /// A configuration without this node removes the segment, unless it is a transition. Only after the transition does
-  /// the replacement hold all of the segment's data (P18 §4.1).
+  /// A configuration without this node removes the segment, except during a transition, because the new member holds
+  /// all of the segment's data only after the transition (P18 §4.1).
   ///
   /// A member that is joining the group ignores a removal whose ballot is below this node's promised volume epoch,
   /// unless the current writer sends it. Such a removal may be an earlier writer's proposal that was never decided and

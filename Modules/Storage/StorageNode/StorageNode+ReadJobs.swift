@@ -39,7 +39,7 @@ extension StorageNode {
       flushReplies(into: &out)
       // Results that are still unused belong to a removed segment or an abandoned recovery.
       reader.reads.discardResults(for: purpose)
-    // These operations resume in `nextJob` and `tick`.
+    // The operations of the following case resume in `nextJob` and `tick`.
     case .coalescing, .versionsAhead, .repair, .coalescingForCopy: break
     }
   }

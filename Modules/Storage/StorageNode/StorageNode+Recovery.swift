@@ -22,6 +22,7 @@ extension StorageNode {
   /// Returns the reply to `prepare`, with the segment's current status and the back-links of its records above the VDL.
   ///
   /// The result is nil while an index is being read or is unreadable, because a reply must never omit a record.
+  /// `StorageNodeLimits.linksMax` exceeds the number of records that a group can have above the VDL.
   mutating func preparedMessage(_ i: Int) -> Message? {
     let segment = state.segments[i]
     guard !segment.needsRebuild else { return nil }

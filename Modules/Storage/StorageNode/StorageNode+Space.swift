@@ -17,7 +17,7 @@ struct SpaceCheckSchedule: Sendable {
 //
 // A discard is an ordinary log record, so its page takes space until its chunk is coalesced. Three rules ensure that
 // this happens soon:
-// - A chunk whose discards free more than its own size is closed early, because an idle node would never fill it.
+// - A chunk whose discards free more than its own size is sealed early, because an idle node would never fill it.
 // - On a nearly full disk, coalescing is never deferred, and the log releases the space of its free slots.
 // - On such a disk, the log also leaves the space of one chunk unused while there is something to coalesce, so that
 //   coalescing can write its pages. The pages of a chunk take about as much space as the chunk. The chunk is freed
@@ -53,7 +53,7 @@ extension StorageNode {
     store.log.checkBulkLoad()
     if store.log.isQuiet || store.log.freeSpace != .enough { store.closeSparsePack() }
     coalescer.cleaner.resume()
-    // Only an idle node closes a chunk early for its discards, because under load the chunk fills up soon anyway.
+    // Only an idle node seals a chunk early for its discards, because under load the chunk fills up soon anyway.
     if coalescer.pace.appendPressure + coalescer.pace.appendedBytes <= configuration.busyBytes {
       store.log.endChunkForDiscards()
     }

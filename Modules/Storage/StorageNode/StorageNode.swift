@@ -149,8 +149,7 @@ public struct StorageNode: ~Copyable, Sendable {
       logJobStart = now
       // A flush block records the known VDL only if the journal, which holds the truncation list, is durable. Only that
       // list shows whether a VDL came from a recovery or from a writer. If a recovery's VDL survived a crash without
-      // the list, the node would take that VDL for a writer's, and so as proof that the commits up to it were
-      // acknowledged.
+      // the list, `LostCommitsExporter` would take it for a writer's, and so as proof of acknowledged commits.
       operations = store.beginPackWrite() ?? store.nextFlush(knownVDL: isJournalDurable ? state.knownVDL : .zero)
     case .background:
       guard backgroundJob == nil else { return nil }
@@ -170,7 +169,7 @@ public struct StorageNode: ~Copyable, Sendable {
     return StorageJob(id: jobNumber, lane: lane, operations: operations)
   }
 
-  /// Stages the next pages, and runs further steps of coalescing until the pack has enough data for one write.
+  /// Stages the next pages; successive calls continue coalescing until the pack has enough data for one write.
   ///
   /// The steps must be short, because the node cannot handle appends during a step.
   private mutating func stageBackgroundWork(now: Instant) {

@@ -74,8 +74,7 @@ enum StorageNodeLimits {
   static let fetchedBytes = 16 << 20
   /// The size in bytes up to which the thread that delivers a request may perform its read job itself.
   ///
-  /// Larger jobs go to a thread pool. The size covers a multi-page read with its records, and is far below
-  /// `fetchedBytes`.
+  /// Larger jobs go to a thread pool. The size covers a multi-page read with its records.
   static let smallJobBytes = 2 << 20
   /// The maximum number of operations that wait for read jobs; further requests are dropped, and their senders retry.
   static let waitingReadsMax = 256
@@ -97,7 +96,7 @@ enum StorageNodeLimits {
   static let baselineAttemptsWithoutComparison = 8
   /// The maximum number of segments for which a node fetches pages at once, and likewise for serving pages.
   static let copiesMax = 4
-  /// The factor by which one reply of a page copy may cover more pages than it may carry images.
+  /// The maximum number of pages that one reply of a page copy covers, as a multiple of the number that it may send.
   ///
   /// Skipping a page that the receiver already has takes only a comparison of LSNs in memory.
   static let comparedPagesFactor = 16

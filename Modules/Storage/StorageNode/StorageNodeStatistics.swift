@@ -66,8 +66,9 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var pageBytes: UInt64 = 0
   /// The bytes of log records that the node has not coalesced yet, or that a tail segment still needs.
   package var uncoalescedBytes: UInt64?
-  /// The memory that the node's page index takes (`indexBytes`), and the memory limit of its process; nil if unknown.
+  /// The memory that the node's page index takes; nil if unknown.
   package var indexBytes: UInt64?
+  /// The memory limit of the node's process; nil if unknown.
   package var memoryLimitBytes: UInt64?
   /// The disk space that the node's files take; nil if its backend does not report that.
   package var diskBytes: UInt64?

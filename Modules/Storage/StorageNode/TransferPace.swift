@@ -9,8 +9,7 @@ import BorealisCore
 /// could belong to either attempt.
 struct TransferPace: Sendable, Equatable {
   private static let (bytesMin, firstBytes) = (16 << 10, 64 << 10)
-  /// The largest reply, in bytes, whose timeout is the node's `requestTimeout`; larger ones get proportionally more
-  /// time.
+  /// The reply size in bytes for which one `requestTimeout` of the node is allowed; `timeout` has the whole formula.
   private static let bytesPerTimeout = 256 << 10
   /// The longest timeout, as a multiple of `requestTimeout`.
   ///

@@ -24,8 +24,8 @@ final class FilterJobs: Sendable {
   }
   /// The maximum number of remembered filters.
   ///
-  /// A node may drop a request without replying, and its filter would otherwise stay forever. The oldest filter is
-  /// forgotten first. If its request is still answered, the reply has unfiltered pages.
+  /// A node may drop a request without replying, and without a limit its filter would stay forever. The oldest filter
+  /// is forgotten first. If its request is still answered, the reply has unfiltered pages.
   private static let jobsMax = 256
 
   private let pageSize: Int

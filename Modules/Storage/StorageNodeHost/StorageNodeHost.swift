@@ -534,8 +534,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
     guard let work = mayWait ? node.withLock(report) : withNode(report) else { return false }
     if work.log {
-      // After a log job, the next log job does not start here, because it could not reuse the buffers that the callers
-      // still hold. It starts in `goOn`, or in `runLog` if the log thread performs all log jobs.
+      // After a log job, the next one does not start here, because `job` still holds the buffers that it should reuse.
+      // It starts in `goOn`, or in `runLog` if the log thread performs all log jobs.
       if job.lane != .log { startLogJob() } else if queuesLogJobs { wantsLog.store(true, ordering: .relaxed) }
     }
     if work.background, job.lane != .background { backgroundSignal.raise() }

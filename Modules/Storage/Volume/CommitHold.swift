@@ -36,7 +36,7 @@ struct CommitHold: Sendable {
     let time = min(nanoseconds, CommitHold.nanosecondsMax)
     quorumTime = quorumTime == 0 ? time : quorumTime - quorumTime / 8 + time / 8
   }
-  /// Starts a hold for `count` clients, and adjusts its duration to the result of the previous hold.
+  /// Adjusts `parts` to the result of the previous hold, and starts a hold for `count` clients if one is allowed.
   mutating func noteWoken(_ count: Int, now: Instant) {
     if expected > 0 {
       // The previous hold was worthwhile if at least half of the woken clients returned in time.

@@ -17,7 +17,8 @@ public enum MembershipPhase: String, Sendable, Hashable {
 /// The state machine with which the writer changes the members of one protection group (protocol §8).
 ///
 /// In this diagram, r is the original quorum rule and p is the proposed one. Braces show a configuration: first its
-/// rule in force (`rule`), and then its other rule (`pending`), if it has one:
+/// rule in force (`rule`), and then its other rule (`pending`), if it has one, which is the next ("then") or the former
+/// ("leaving") rule:
 ///
 ///     stable       {r}            -- propose --> proposing
 ///     proposing                   -- decided --> what was proposed
@@ -77,7 +78,7 @@ struct GroupMembership: Sendable {
   /// The SCL that the new members must reach before both rules count.
   ///
   /// It starts at zero, so that only `hydrationTarget` applies. Whenever counting by both rules times out, it is raised
-  /// to `countedAlone`.
+  /// to `countedAlone`, so that commits do not wait for the new members again until those have caught up that far.
   private var roundTarget = LSN.zero
   /// The time at which counting by both rules ends, or nil if only the rule in force counts.
   private var jointUntil: Instant?

@@ -37,8 +37,7 @@ public struct OpenedVolume: Hashable, Sendable {
   public var groups: [OpenedGroup]
   /// The truncation ranges that the segments store.
   public var truncation: TruncationList
-  /// The rules, stored by the segments, that say which records reads apply to pages and which old page versions to
-  /// keep.
+  /// The segments' rules for which records are visible and which old page versions are kept.
   public var retention: Retention
   /// Whether the volume has no records, so that its catalog has yet to be written.
   public var isNew: Bool

@@ -3,10 +3,10 @@ import BorealisCore
 /// Detects sequential scans and determines which pages to prefetch for them.
 ///
 /// It tracks a few sequences of accesses (`Stream`, unrelated to the log stream) and replaces the least recently used
-/// one. A stream counts as sequential after `threshold` accesses in ascending order. Small gaps, such as the inner
-/// pages of a B-tree, are ignored. The next `window` pages are then requested in runs of consecutive pages, and the
-/// window is refilled when half of it has been consumed. If read latency is high, the window of a long scan grows so
-/// that the scan does not use up its prefetched pages before the next ones arrive.
+/// one. A stream counts as sequential once `threshold` ascending accesses have followed its first. Small gaps, such as
+/// the inner pages of a B-tree, are allowed. The next `window` pages are then requested in runs of consecutive pages,
+/// and the window is refilled when half of it has been consumed. If read latency is high, the window of a long scan
+/// grows so that the scan does not use up its prefetched pages before the next ones arrive.
 ///
 /// Sequential overwrites of uncached pages are tracked in the same way, because the writer needs a page's old version
 /// to log only the changed bytes (a delta) instead of a full image. This matters when PostgreSQL sets hint bits after a
@@ -29,7 +29,7 @@ struct ReadAhead: Sendable {
     /// because the old versions do not make the records smaller.
     var unlike = 0
   }
-  /// The number of ascending accesses after which a stream counts as sequential.
+  /// The number of ascending accesses, not counting the first, after which a stream counts as sequential.
   private static let threshold: Int = 4
   /// The maximum number of pages that a sequential access may skip.
   private static let gapMax: UInt64 = 4

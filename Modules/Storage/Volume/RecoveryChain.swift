@@ -37,9 +37,8 @@ struct RecoveryAnswer: Sendable {
   /// Returns the group's last retained record at or below both `vdl` and the SCL, or nil if `links` do not reach it.
   ///
   /// The SCL is the LSN of a record of the group, or zero. The search starts there and follows the back-links past void
-  /// records and records above `vdl`. This is correct because a writer links each record to its predecessor: a retained
-  /// record links to a retained record, and the chain of void records ends at the last retained record below their
-  /// range.
+  /// records and records above `vdl`. It skips no retained record, because each record links to its predecessor in the
+  /// group, and the chain of void records ends at the last retained record below their range.
   func lastRecord(atOrBelow vdl: LSN, under list: TruncationList) -> LSN? {
     var lsn = status.scl
     while lsn > vdl || list.isVoid(lsn) {

@@ -58,8 +58,9 @@ struct RecoveryGroup: Sendable {
   }
   /// Whether enough nodes hold the new configuration that no recovery can complete with `predecessor`.
   ///
-  /// Such a recovery would need a write quorum of `predecessor`, but once a read quorum of `predecessor` holds the new
-  /// configuration, each write quorum has a member that reports the new configuration to that recovery.
+  /// Such a recovery would have to store its results on a write quorum of `predecessor`. Once a read quorum of
+  /// `predecessor` holds the new configuration, each write quorum has a member that reports the new configuration to
+  /// that recovery.
   var isPredecessorSuperseded: Bool {
     guard let predecessor else { return true }
     return predecessor.isOpeningQuorum(predecessor.set { configured.contains($0) })

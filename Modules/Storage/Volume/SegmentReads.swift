@@ -191,7 +191,7 @@ struct SegmentReads: Sendable {
       purpose: read.purpose, page: read.page, readPoint: read.readPoint, result: .success((lsn: lsn, image: image)))
   }
 
-  /// Handles a rejection by trying the next node, or fails the read if its read point is too old.
+  /// Handles a rejection: `.busy` resets the timeout, `.readPointTooOld` fails the read, and others cause a retry.
   mutating func receiveReject<G: ReadableGroup>(
     request: UInt64, from node: NodeID, reason: RejectReason, now: Instant, groups: [G], into sends: inout [Outgoing]
   ) -> Completion? {

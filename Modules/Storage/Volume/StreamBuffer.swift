@@ -20,7 +20,7 @@ package struct StreamBuffer: Sendable {
   private struct Slot: Sendable {
     var batch = RecordBatch([])
     var epoch = VolumeEpoch.zero
-    /// The number of the batch's records that have not been consumed.
+    /// The number of the batch's records that are in `waiting` or `ready`.
     var count = 0
   }
   private var slots: [Slot] = []

@@ -41,8 +41,8 @@ struct VolumeCatalog: Sendable {
     var state = State.free
     /// Whether this writer has written to the extent since `markDying` or `forgetRecords` last cleared this flag.
     ///
-    /// If it has not, a secondary Region may lack the extent in its own catalog. The next write must then follow an LSN
-    /// gap, in which the secondary can log the entry.
+    /// A secondary Region adds an extent to its own catalog when it receives a write to it. While this flag is clear,
+    /// it may not have done so, and the next write must follow an LSN gap in which it can log the entry.
     var hasRecords = false
   }
   let pageSize: Int

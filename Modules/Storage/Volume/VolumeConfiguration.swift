@@ -114,8 +114,8 @@ public struct VolumeReaderConfiguration: Sendable {
   package var idleReportInterval: UInt64 = 0
   /// Whether the reader also reports expired read points that are still open.
   ///
-  /// Such a read point can still read the pages that have not changed since, so the report lets the writer delay
-  /// freeing those pages.
+  /// Such a read point can still read the pages that have not changed since, unless they are freed. The report lets the
+  /// writer delay freeing them.
   package var reportsExpiredReadPoints = false
   /// The time after which an unanswered `attach` request is resent.
   public var attachRetryAfter: UInt64 = 200_000_000

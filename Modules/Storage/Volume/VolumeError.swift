@@ -10,7 +10,7 @@ public struct VolumeError: Error, Hashable, Sendable, CustomStringConvertible {
     case fenced
     /// The mini-transaction exceeds a fixed limit, such as the LSN allocation limit or `transactionBytesMax`.
     case tooLarge
-    /// No segment served the request before the timeout.
+    /// No segment served the request before the timeout, or the volume is full (`isFull`).
     case unavailable
     /// The read point is below the minimum read point (PGMRPL), so its page versions may have been removed.
     case readPointTooOld

@@ -105,7 +105,9 @@ public struct VolumeReader: ~Copyable, Sendable {
     sendAttach(now: now, into: &e)
   }
 
-  /// Stops the reader and frees its cache, because its driver may stay allocated long after it is closed.
+  /// Stops the reader.
+  ///
+  /// The cache is freed now, because the driver may keep a closed reader allocated for a long time.
   public mutating func close() {
     phase = .idle
     _ = pages.takeCache()

@@ -171,7 +171,7 @@ extension VolumeRecovery {
     }
   }
 
-  /// The nodes that are missing from the first group that has no quorum yet.
+  /// The nodes that are missing from the first group without a quorum or, in `learning`, that have sent no inventory.
   package var awaitedNodes: [NodeID] {
     guard phase != .learning else { return nodes.filter { !inventoried.contains($0) } }
     guard let id = groups.prefix(geometry).firstIndex(where: { !$0.isReady }),

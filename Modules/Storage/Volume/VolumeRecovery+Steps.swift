@@ -72,8 +72,8 @@ extension VolumeRecovery {
       let known = groups[id].answers.firstIndex(where: { $0.node == node })
     else { return }
     if status.truncationEpoch == epoch {
-      // The segment holds this recovery's list, so its SCL covers no void record. The completeness from before the
-      // truncation may be too high, so statuses are ignored until the `truncated` response has replaced that value.
+      // The segment holds this recovery's list, so its SCL covers no void record. It may have dropped records since its
+      // completeness was recorded, so statuses are ignored until the `truncated` response has replaced that value.
       guard groups[id].truncated.contains(node) else { return }
       groups[id].completeness[known] = max(groups[id].completeness[known], status.scl)
     } else if status.truncationEpoch > groups[id].answers[known].truncation.epoch {

@@ -53,7 +53,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     case truncating
     /// The volume may be written to: `outcome` is set.
     case opened
-    /// A newer epoch exists: `failure` is set.
+    /// Another attempt holds this epoch or a newer one: `failure` is set.
     case failed
   }
 
@@ -97,18 +97,17 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   var obstacle: RecoveredChain.Obstacle?
   /// The nodes that reject requests because their disks are full or have failed.
   package private(set) var refusals = DiskRefusals()
-  /// The highest volume epoch in any response, and its `opening`; only the test defect `sampleBeforeFencing` uses them.
+  /// The highest volume epoch in any response, and its `opening`; only the planted bug `sampleBeforeFencing` uses them.
   var highestEpochSeen = VolumeEpoch.zero
   var openingSeen = OpeningID.none
-  /// Whether the test defect `sampleBeforeFencing` has collected its responses and started fencing.
+  /// Whether the planted bug `sampleBeforeFencing` has collected its responses and started fencing.
   var isFencingSampled = false
   package var plantedBug: PlantedBug?
-  /// Whether to void another LAL of LSNs for each epoch between that of `found` and this epoch.
+  /// Whether to void another LAL of LSNs for each of up to three epochs between that of `found` and this epoch.
   ///
-  /// At most three such epochs are counted. Every successful recovery stores a truncation list, so such an epoch
-  /// normally belongs to a failed recovery, which issued no LSNs. If a node's disk was restored from an old copy,
-  /// however, the epoch may have had a writer whose truncation list this recovery has not found. That writer's LSNs
-  /// must not be reused.
+  /// Every successful recovery stores a truncation list, so an epoch in between normally belongs to a failed recovery,
+  /// which issued no LSNs. If a node's disk was restored from an old copy, however, the epoch may have had a writer
+  /// whose truncation list this recovery has not found. That writer's LSNs must not be reused.
   package var voidsUnknownWriters = false
 
   /// The current phase.

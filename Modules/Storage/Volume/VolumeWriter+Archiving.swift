@@ -52,9 +52,9 @@ extension VolumeWriter {
   /// also ends when a node reports a full or failed disk.
   ///
   /// The hold works by keeping the PGMRPL from advancing beyond `lsn`, so an `lsn` below the PGMRPL normally sets no
-  /// hold. However, if the PGMRPL is still at the VDL of this writer's recovery, the hold keeps the PGMRPL there. That
-  /// also protects the records between `lsn` and that VDL, which an earlier writer left unarchived, because a node with
-  /// free space postpones coalescing them until the PGMRPL advances beyond that VDL (see `Coalescer`).
+  /// hold. The exception is a PGMRPL that has not advanced since this writer's recovery, which the hold keeps where it
+  /// is. Until it advances, a node with free space postpones coalescing the records of earlier writers (see
+  /// `Coalescer`), so those that are still unarchived stay available.
   package mutating func holdLog(after lsn: LSN?) {
     tap.archive.hold = lsn.flatMap { $0 >= minReadPoint || minReadPoint < firstLSN ? max($0, minReadPoint) : nil }
     updateMinReadPoint()

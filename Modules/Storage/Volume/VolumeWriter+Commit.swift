@@ -3,8 +3,8 @@ import BorealisWire
 
 // A commit has two stages. *Planning* (`admit`) tentatively maps new extents in the catalog and checks all limits; it
 // can fail and be undone. *Issuing* cannot fail. It appends records to each group's *open batch*, the one that is still
-// being filled. A record is a full-page *image*, a *delta* with the changed bytes, or a *discard*, which zeroes the
-// page. A record is *sealed* by filling in its size and checksum.
+// being filled. A record is a full-page *image*, a *delta* with the changed bytes, or a *discard*, which deletes the
+// page so that it reads as zeros. A record is *sealed* by filling in its size and checksum.
 extension VolumeWriter {
   /// Assigns consecutive LSNs to a mini-transaction, applies it to the cache, and sends its records.
   ///
@@ -28,7 +28,7 @@ extension VolumeWriter {
   }
   /// Commits a mini-transaction after an LSN gap of at least `wanted`.
   ///
-  /// The gap counts toward the LAL together with the records, so callers keep it within half of the LAL.
+  /// The gap and the records must fit in the LAL together, so callers leave half of the LAL for the records.
   package mutating func commit(
     _ mtr: borrowing MiniTransaction, afterGap wanted: UInt64, isAwaited: Bool, timestamp: UInt64, now: Instant,
     into e: inout VolumeEffects
@@ -410,7 +410,8 @@ extension VolumeWriter {
     let lsn = nextLSN
     ensure(lsn > lastRecord, "an LSN would be issued twice")
     ensure(groups[group].lastIssued <= lastRecord, "the log of a protection group is ahead of the log of the volume")
-    // A page that was discarded and is written again may now be in another group, which has no older version of it.
+    // A page that was discarded and is written again may have changed its group. If `previous` is above this group's
+    // last record, it belongs to the former group, so the link is omitted.
     let previousOfPage = previous <= groups[group].lastIssued ? previous : .zero
     var header = RecordHeader(
       lsn: lsn, previousInVolume: lastRecord, previousInGroup: groups[group].lastIssued, previousOfPage: previousOfPage,

@@ -69,9 +69,9 @@ extension VolumeWriter {
 
   /// Sends the VDL and the PGMRPL to the members of an active group.
   ///
-  /// All members get both LSNs if `hasUnsentPositions` is true, or if the group has batches above the VDL. Otherwise, a
-  /// member gets them once per round, and only while it has not acknowledged the group's last record or has an
-  /// unanswered heartbeat.
+  /// Nothing is sent within `heartbeatInterval` of `positionsSentAt`. After that, all members get both LSNs if
+  /// `hasUnsentPositions` is true, or if the group has batches above the VDL. Otherwise, a member gets them once per
+  /// round, and only while it has not acknowledged the group's last record or has an unanswered heartbeat.
   mutating func heartbeat(_ group: Int, isRound: Bool, now: Instant, into e: inout VolumeEffects) {
     guard now.nanoseconds(since: groups[group].positionsSentAt) >= configuration.heartbeatInterval else { return }
     // Heartbeats continue while batches are outstanding, because a member that has restarted does not know where to

@@ -78,8 +78,8 @@ extension VolumeWriter {
   /// All earlier records must be durable. The commit has no timestamp, so it is not a restore point.
   ///
   /// - Parameters:
-  ///   - recordsMax: The maximum number of records, which must not exceed the number of LSNs that a recovery within
-  ///     this gap would void. Otherwise, a crash could lead to different local records with the same LSN.
+  ///   - recordsMax: The maximum number of records, which must not exceed the number of LSNs that recovery would void
+  ///     after a crash in this gap (see `MirrorMark`). Otherwise, different local records could get the same LSN.
   ///   - mapsOnly: Whether to map the extents of the pages without changing the pages.
   /// - Throws: The same errors as `commit`.
   package mutating func commitInGap(
@@ -109,8 +109,8 @@ extension VolumeWriter {
   /// Returns the number of LSNs to skip before the mini-transaction that was last passed to `admit`.
   ///
   /// A secondary Region has its own catalog, so it may need LSNs to log an entry for each extent that is written for
-  /// the first time, or for the first time since `resetGaps`. It also needs one LSN per second for a record of its own
-  /// that stores the primary's commit time.
+  /// the first time, or for the first time since `resetGaps`; see `VolumeWriterConfiguration.gap`. It also needs one
+  /// LSN per second for a record of its own that stores the primary's commit time.
   func gap(before mtr: borrowing MiniTransaction, isNewSecond: Bool) -> UInt64 {
     guard configuration.gap > 0 else { return 0 }
     var (extents, last): (UInt64, Int32) = (0, -1)

@@ -43,7 +43,8 @@ extension VolumeWriter {
 
   /// Registers a reader and starts its stream at the VDL.
   ///
-  /// Batches above the VDL that were already sent to storage are streamed immediately, and later ones as they are sent.
+  /// Batches above the VDL that were already sent to storage are streamed immediately unless too much is in flight, and
+  /// later ones as they are sent.
   private mutating func attach(_ peer: PeerID, now: Instant, into e: inout VolumeEffects) {
     guard isOpen else { return }
     let deadline = now.advanced(byNanoseconds: configuration.readerDeadline)
@@ -63,10 +64,10 @@ extension VolumeWriter {
     send(
       .attached(vdl: vdl, lowest: held ?? vdl, tails: tails, configurations: configurations),
       to: peer, into: &e)
-    // A very large mini-transaction can exceed `bytesInFlightMax`. Its batches are skipped, because they could overflow
-    // the reader's buffer, after which the reader would attach again and receive the same batches. The reader can serve
-    // reads at the current VDL without them. When they become durable, the reader notices that they are missing and
-    // attaches once more.
+    // A very large mini-transaction can exceed `bytesInFlightMax`. All sent batches are then skipped, because they
+    // could overflow the reader's buffer, after which the reader would attach again and receive the same batches. The
+    // reader can serve reads at the current VDL without them. When they become durable, the reader notices that they
+    // are missing and attaches once more.
     guard bytesInFlight <= configuration.bytesInFlightMax else { return }
     for group in activeGroups {
       for i in 0..<groups[group].sentCount where groups[group].batches[i].last > vdl {

@@ -145,12 +145,12 @@ extension VolumeWriter {
         becomeFenced(by: header.volumeEpoch, into: &e)
         return false
       }
-      // `opening` is the random ID of the attempt with which this writer opened the volume. A rejection that names an
-      // older epoch or this attempt is a delayed message. Otherwise another attempt was given the same epoch, and
-      // obtained this node's promise but not a quorum of promises. The node accepts this writer once it receives the
-      // truncation list of this writer's recovery (`StorageNode.follow`). A newly created volume has had no recovery
-      // and has no such list, so its writer stops as if it were fenced, and the volume must be opened again with a
-      // higher epoch.
+      // Two attempts to open the volume can get the same epoch if the metadata store was restored from an older copy.
+      // `opening` identifies this writer's attempt. A rejection that names an older epoch or this attempt is a delayed
+      // message. Otherwise the node has promised the epoch to the other attempt. It accepts this writer once it
+      // receives the truncation list of this writer's recovery, which proves that this attempt has won a quorum. A
+      // newly created volume has had no recovery and has no such list, so its writer stops as if it were fenced, and
+      // the volume must be opened again with a higher epoch.
       guard header.volumeEpoch == epoch, header.opening != opening else { return false }
       if openedIsNew {
         becomeFenced(by: epoch, into: &e)

@@ -46,7 +46,8 @@ extension VolumeWriter {
   /// Every member flushes its log for each batch. Without the delay, a bulk load would send a small batch as soon as
   /// the previous batch is acknowledged.
   private func isDeferred(_ group: Int, now: Instant) -> Bool {
-    // A commit that was refused with `.wouldBlock` (`isBlocked`) or a waiting page read may also depend on the batch.
+    // A commit that was refused with `.wouldBlock` (`isBlocked`) or a waiting page read may also depend on the batch. A
+    // mirroring writer never defers a batch.
     groups[group].openFirst > awaited && !isBlocked && !isMirroring && pages.pending.waitingCount == 0
       && now.nanoseconds(since: groups[group].lastSentAt) < Self.deferralNanoseconds
   }

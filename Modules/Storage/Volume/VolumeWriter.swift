@@ -82,8 +82,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   package internal(set) var isMirroring: Bool
   /// The time of the last commit in whole seconds.
   ///
-  /// In a global database, the first commit of each second follows an LSN gap, which leaves a secondary Region an LSN
-  /// for a record of its own that stores the commit time.
+  /// In a global database, the first commit of each second follows an LSN gap. A secondary Region uses that gap to log
+  /// the commit time.
   var lastSecond: UInt64 = 0
 
   // State

@@ -32,7 +32,7 @@ struct WriterMember: Sendable {
   var latency: UInt64 = 0
   /// The batch whose acknowledgement time is being sampled; the next sample starts only after it is acknowledged.
   var timed: (last: LSN, sentAt: Instant)?
-  /// The number of those samples and their total duration.
+  /// The number and the total duration of the sampled acknowledgements.
   var timing = Timing()
   /// Whether the member's last status reported corruption.
   var isDamaged = false
@@ -64,7 +64,7 @@ struct WriterGroup: ReadableGroup, Sendable {
   private var covered = 0
   /// The number of batches at the end of `batches` that are unsent.
   ///
-  /// Batches stay unsent while the bytes in flight are at their limit, the *send window*.
+  /// Batches stay unsent while they do not fit in the *send window*, which is the limit on the bytes in flight.
   private(set) var queued = 0
   /// The total size of the batches in flight.
   private var inFlightBytes = 0

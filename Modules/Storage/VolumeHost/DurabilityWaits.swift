@@ -27,8 +27,8 @@ final class DurabilityWaits: Sendable {
   }
   /// Calls `body` once: with nil when a commit is stored and has passed the gate, or with the error that ends the wait.
   ///
-  /// If there is a gate, `volume` is retained until the commit is stored. Without that reference, the volume could be
-  /// deallocated meanwhile, which would close it and fail the wait.
+  /// Deallocating `volume` closes it and fails the wait. This call retains it only if there is a gate, and only until
+  /// the commit is stored.
   func call(
     _ body: @escaping @Sendable (VolumeError?) -> Void, for lsn: LSN, retaining volume: Volume,
     _ begin: (WaiterID) throws(VolumeError) -> Bool

@@ -49,7 +49,7 @@ public struct VolumeAccess: Sendable {
   /// Returns the disk space that a node reserves for its compressed pages, without blocking.
   ///
   /// The result is the largest reserve among the nodes in this process. The reserve is needed because a compressed page
-  /// takes its full size again when it is changed. `freeBytes` has already subtracted the reserve, but a caller that
+  /// may take its full size again when it is changed. `freeBytes` has already subtracted the reserve, but a caller that
   /// measures a disk's free space itself must subtract it.
   package var reservedBytes: @Sendable () -> UInt64 = { 0 }
   /// The read timeout in nanoseconds for a storage backend that can stall longer than a disk, or nil for the default.

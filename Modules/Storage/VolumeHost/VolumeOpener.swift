@@ -37,7 +37,7 @@ struct VolumeOpener: Sendable {
       groupPages: groupPages, policy: options.policy.name, allocationLimit: options.allocationLimit)
     metadata.isBeingCreated = true
     // A new volume gets this release's highest format level, unless the transport knows the cluster's level. Such a
-    // transport reaches storage nodes on other machines, which may run an earlier release.
+    // transport reaches storage nodes on other machines, which may run an earlier release without the newest formats.
     if !(access.transport is any FormatLevelSource) { metadata.formatLevel = FormatLevel.supported }
     let epoch: VolumeEpoch
     let first: GroupConfiguration

@@ -62,7 +62,8 @@ public final class VolumeReaderHost: MessageReceiver {
     try self.init(
       rawOn: access, following: epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds,
       isWanted: isWanted)
-    // This object holds the header page that names the volume's origin. Without that page, nothing is inherited.
+    // The object `firstReserved` holds the header page that names the volume's origin. Without that page, nothing is
+    // inherited.
     guard try pagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
     inheritedSlot.set(
       try InheritedPageReader.find(on: access) { page, buffer throws(VolumeError) in
@@ -96,8 +97,8 @@ public final class VolumeReaderHost: MessageReceiver {
     step { reader, effects in reader.start(now: SystemClock.now, into: &effects) }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     while !reader.withLock({ $0.isAttached }) {
-      // Do not wait for the timeout. The calling thread may be the one that must start the next writer, so waiting
-      // would delay the failover.
+      // If the writer has stopped, fail immediately. The calling thread may be the one that must start the next writer,
+      // so waiting for the timeout would delay the failover.
       if hasWriterEnded {
         close()
         throw VolumeError(.unavailable, operation: "attach", detail: "the writer has stopped")

@@ -295,7 +295,7 @@ public final class VolumeWriterHost: MessageReceiver {
   /// The volume durable LSN (VDL), at or below which everything is durable and visible.
   public var vdl: LSN { driver.withWriter { $0.vdl } }
 
-  /// Calls `body` once, from the next tick after the VDL has passed `lsn` or the writer was fenced.
+  /// Calls `body` once, during the first tick after the VDL has passed `lsn` or the writer was fenced.
   ///
   /// `body` replaces any function that was registered with the same `owner`, and must not block.
   package func whenVDLPasses(_ lsn: LSN, owner: String, _ body: @escaping @Sendable () -> Void) {

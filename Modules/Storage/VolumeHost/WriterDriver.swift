@@ -8,9 +8,9 @@ import Synchronization
 /// Runs the `VolumeWriter` state machine of a `VolumeWriterHost`, with a lock, a clock, a transport and threads.
 ///
 /// Each call, message or timer tick is one *step*: the state machine runs under the lock and returns `VolumeEffects`,
-/// such as messages to send and callers to wake. The driver performs them after it has released the lock. It reads and
-/// writes pages as the storage nodes hold them; `VolumeWriterHost` adds the pages that a clone still reads from a
-/// backup.
+/// such as messages to send and callers to wake. The driver performs them after it has released the lock. The driver
+/// reads and writes pages as the storage nodes hold them; `VolumeWriterHost` adds the pages that a clone still reads
+/// from a backup.
 final class WriterDriver: MessageReceiver {
   let backPressure: BackPressure
   let observers: VDLObservers = VDLObservers()
@@ -86,8 +86,8 @@ final class WriterDriver: MessageReceiver {
   private func surrenderCache(to successor: VolumeEpoch) -> SurvivingCache {
     var effects = VolumeEffects()
     let cache = writer.withLock { $0.surrenderCache(to: successor, into: &effects) }
-    // The effects fail the waiters and report the fencing. A closed driver has no waiters left, and its fencing is
-    // expected.
+    // The effects fail the waiters and report the fencing. A closed driver has no waiters left, and its replacement
+    // needs no report.
     if !isClosed.load(ordering: .acquiring) { perform(effects) }
     return cache
   }

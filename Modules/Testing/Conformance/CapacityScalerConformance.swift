@@ -45,7 +45,7 @@ struct LoadGenerator {
   mutating func passTime() {
     now = now.advanced(byMilliseconds: random.within(1...(random.chance(1, in: 20) ? 86_400_000 : 90_000)))
   }
-  /// Generates a cluster with up to fifteen readers, in which instance `i0` has the given capacity, role and tier.
+  /// Generates a cluster with up to fifteen readers, whose instance `i0` has this capacity, role and promotion tier.
   mutating func cluster(_ capacity: InstanceCapacity, role: InstanceRole, tier: PromotionTier) -> ClusterLoad {
     let quiet = random.chance(1, in: 3)
     var instances = [instance(0, role, tier, capacity, quiet)]

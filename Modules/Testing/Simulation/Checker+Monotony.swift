@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-/// I2: VDL, VCL, PGCL, SCL and epochs never decrease, and VDL is a consistency point.
+/// I2: VDL, VCL, SCL and epochs never decrease, and VDL is a consistency point.
 struct MonotonyChecker {
   private struct Writer {
     var epoch: VolumeEpoch
@@ -40,8 +40,8 @@ struct MonotonyChecker {
     let hasRot = fleet[node].hasRot
     fleet.update(node, group) { segment in
       let hasSameList = status.truncationEpoch == segment.truncationEpoch
-      // A segment counts as new if the node had none, or if its SCL has fallen after the node was removed from the
-      // group. The history of the previous segment then no longer applies.
+      // A segment counts as new if the node had none, or if its SCL has fallen without a new truncation list after the
+      // node was removed from the group. The history of the previous segment then no longer applies.
       if !segment.exists || (hasSameList && status.scl < segment.scl && wasReleased()) {
         // If the simulator has flipped bits in the files of the node (`hasRot`), the SCL may have fallen although the
         // segment is still the same. Its earlier acknowledgements (`highest`) are therefore kept, and still count

@@ -80,9 +80,9 @@ struct QuorumChecker {
 
   /// Checks that when the pending rule takes effect, a write quorum of it holds every record announced as durable.
   ///
-  /// The pending rule normally takes effect at a handover, which a `hydrationTarget` of `.max` marks. A member counts
-  /// only for the records of its current segment, and not for those of a segment of the same group that its node
-  /// dropped earlier.
+  /// The pending rule takes effect at a handover, which a `hydrationTarget` of `.max` marks. A change that skips the
+  /// handover is checked too. A member counts only for the records of its current segment, and not for those of a
+  /// segment of the same group that its node dropped earlier.
   private func checkHydration(
     from old: GroupConfiguration, to new: GroupConfiguration, tail: LSN, fleet: FleetHistory,
     _ verdicts: inout ViolationLog
@@ -90,8 +90,8 @@ struct QuorumChecker {
     guard let pending = old.pending, old.hydrationTarget < .max,
       new.pending == nil ? new.rule != old.rule || new.members != old.members : new.hydrationTarget == .max
     else { return }
-    // A membership change that was rolled back is not checked. After a rollback, `new.rule` has the members of the old
-    // rule instead of those of the pending rule.
+    // A change is not checked if `new.rule` has the same members as the old rule, as after a rollback, or other members
+    // than the pending rule.
     func named(_ rule: QuorumRule, _ c: GroupConfiguration) -> [NodeID] {
       let set = rule.write.joined().reduce(into: MemberSet()) { $0.formUnion($1.members) }
       return c.members.indices.filter { set.contains(MemberSet(member: $0)) }.map { c.members[$0].node }.sorted()

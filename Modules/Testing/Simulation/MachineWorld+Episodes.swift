@@ -25,7 +25,7 @@ struct Episode {
   var began: Instant
   /// The writer at the beginning.
   var writer: SimulatedWriter?
-  /// The highest value that `moves`, the total number of writer assignments, may reach, and when that limit expires.
+  /// The highest allowed total of writer assignments (`MachineWorld.moves`), and when that limit expires.
   ///
   /// If `until` is nil, the limit applies to the whole episode.
   var limit: (moves: Int, until: Instant?)?

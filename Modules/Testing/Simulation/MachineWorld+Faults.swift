@@ -62,7 +62,7 @@ extension MachineWorld {
   func pause(_ process: SimulatedProcess?, _ name: String, for time: UInt64) {
     guard let process else { return }
     // A host that resumes may answer waiting clients before it learns that its writer was replaced, so check for stale
-    // reads at that moment.
+    // reads at that moment, if the pause lasted over a second.
     fault("\(name) is paused", for: time) { [self] in
       if let host = process as? SimulatedHost, host.isAlive, time > 1000 { checkReads(on: host, tolerating: 0) }
     }

@@ -13,7 +13,8 @@ package struct RegionCampaign {
     package var (resumptions, comparisons, logsLost) = (0, 0, 0)
     /// Replication spools that secondaries applied, and extents that they freed.
     package var (spools, releases) = (0, 0)
-    /// Steps in which a primary was at its limit of unacknowledged data, and steps in which the RPO delayed a commit.
+    /// Steps in which a primary could send no more until a secondary acknowledged its batches, and steps in which the
+    /// RPO delayed a commit.
     package var (fullWindows, gateWaits) = (0, 0)
     /// Volume operations that failed because of an injected fault.
     package var failedCalls = 0

@@ -31,7 +31,8 @@ package final class ScaleSimulation {
 
   /// Creates a volume of at least two groups, and writes one page into each of them except the last.
   ///
-  /// The writer adds that last group by itself, when the others are fully allocated.
+  /// The writer adds that last group by itself, when the others are fully allocated. One page suffices for that in
+  /// each, because an extent is as large as a group here.
   package init(
     groups: Int, nodes: Int, policy: any ReplicationPolicy = AuroraPolicy(), repairs: Bool = true, seed: UInt64 = 1
   ) throws {

@@ -113,8 +113,8 @@ final class SimulatedArchiver {
   var base: PendingBase?
   /// One in this many of the writer's batches is not passed to the archiver, which must then pull it from the nodes.
   ///
-  /// Some runs start with 1, which withholds every batch. The value returns to 30 once the run's first log file is
-  /// stored.
+  /// Some archiver runs start with 1, which withholds every batch. The value returns to 30 once the run's first log
+  /// file is stored.
   var batchesPerLoss: UInt64 = 30
   /// Whether the archiver has made the commit that gives its run a log file even if no client writes.
   ///

@@ -37,7 +37,7 @@ final class SimulatedRegion {
   /// The writer assignment in the Region's cluster store; `policy` acts as the failover controller that changes it.
   var assignment: WriterAssignment
   var policy = FailoverPolicy(now: .zero)
-  /// Whether the volume has been opened and not yet closed; closing it simulates a recovery.
+  /// Whether the volume has been opened and not yet closed by `RegionWorld.close`.
   var isOpen = false
   /// Another Region's description of the global database that has a later term than this primary's.
   ///

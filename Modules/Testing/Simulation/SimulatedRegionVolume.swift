@@ -103,7 +103,7 @@ final class SimulatedRegionVolume: RegionVolume {
   var waitingWrite: PageWrite?
   /// Whether each extent has been written since it was last released and since the last `resetGaps`.
   ///
-  /// The primary leaves an LSN gap before the first such write, in which a secondary can allocate the extent.
+  /// Before the first such write, the primary leaves an LSN gap, in which a secondary can allocate the extent.
   private var hasRecords: [Bool]
   /// The index of the first record that the log still has, and of the first one that `holdLog` asked it to keep.
   private var (floor, hold): (Int, Int?) = (0, nil)

@@ -149,7 +149,7 @@ extension Simulation {
   /// The pages come from the oracle instead of the storage nodes. That suffices, because the simulator checks page
   /// reads separately.
   private func continueBase(_ archiver: SimulatedArchiver, of writer: SimulatedWriter) {
-    // A base backup is usable only if its run has a log file.
+    // Wait until this run has a log file, because a restore finds a base backup only through the log files of its run.
     guard archiver.archived.run == archiver.run else { return }
     if archiver.base == nil, !archiver.isRestorable || phase == .safety && archiveChance.chance(1, in: 20) {
       let base = ArchiveBase(begin: writer.vdl, end: .zero, run: archiver.run, time: 0)
@@ -189,9 +189,9 @@ extension Simulation {
       return archiver.collection = (machine, start, sink.all)
     }
     var machine = begun
-    // An earlier archiver may have finished a base backup after the collection listed the sink. The collection need not
-    // keep a commit without a hold that only this base backup makes restorable. The check below, that commits stay
-    // restorable, therefore omits the commits of earlier runs that could not be restored from the listed objects.
+    // The check below requires that the commits in `before` stay restorable. An earlier archiver may finish a base
+    // backup after the collection has listed the sink, and so make more commits restorable. The collection need not
+    // keep those without a hold, so a commit of an earlier run counts only if the listed objects can restore it.
     let before = archives.offers(in: sink, sink.map, upTo: archiver.archived).filter {
       $0.position.run == archiver.run || listed.plan(to: $0.position) != nil
     }

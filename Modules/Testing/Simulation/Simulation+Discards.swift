@@ -19,7 +19,8 @@ extension Simulation {
   ///
   /// It first discards the object's extents. If the object inherits pages, it then marks the object as inheriting none,
   /// so that reads no longer find them in the backup, and discards any extents that were allocated in the meantime. The
-  /// object's contents are undefined until the last step. Nothing is deleted while a clone or a backtrack is pending.
+  /// object's contents are undefined until the last step. Nothing is deleted while the writer has yet to clone or
+  /// backtrack the volume to `writer.destination`.
   func delete(_ object: ObjectID, steps: Int, on writer: SimulatedWriter) {
     guard writer.destination == nil else { return }
     // `shown` has one additional page for each object, whose first byte is 1 while that object is being deleted.

@@ -83,7 +83,7 @@ extension Simulation {
     }
     // `keepOnlySurvivors` stops all but a minimal set of nodes, to test recovery and commits on that set. The volume
     // must already exist, because an interrupted creation would start over instead of being recovered. Multi-host runs,
-    // in which `machines` is set, skip this test.
+    // in which `machines` is set, skip this test, as do runs that need a repair before they can commit.
     if metadata.isCreated, machines == nil, faultChance.chance(1, in: 2), canCommitUnrepaired { keepOnlySurvivors() }
     superviseSoon()
   }
@@ -253,7 +253,7 @@ extension Simulation {
     return now.nanoseconds(since: since) >= (isPending ? 2_000_000_000 : 100_000_000)
   }
 
-  /// Returns whether every member's SCL equals its group's tail, and every reader has reached the VDL.
+  /// Returns whether every surviving member's SCL equals its group's tail, and every reader has reached the VDL.
   private func copiesAgree() -> Bool {
     guard let writer = newestWriter else { return false }
     for group in configurations(of: writer) {

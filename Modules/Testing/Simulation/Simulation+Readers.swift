@@ -171,8 +171,9 @@ extension Simulation {
         now.nanoseconds(since: read.begun) >= Self.readTimeout, .machine,
         "\(reader.peer) is attached but abandons a read of \(page) at \(point) before the timeout")
     case .readPointTooOld:
-      // Storage may discard the page versions of a read point that is unprotected, or whose writer has been superseded
-      // by a higher epoch. In all other cases this error is a violation, even if the reader has reattached meanwhile.
+      // Storage may discard the page versions of a read point that is closed or unprotected, or whose writer has
+      // stopped or been superseded by a higher epoch. At any other read point this error is a violation, even if the
+      // reader has reattached meanwhile.
       guard let point = read.point, reader.points.contains(where: { $0.lsn == point && $0.isLive }),
         let writer = newestWriter, writer.peer == reader.writer, writer.epoch == metadata.highest
       else { break }

@@ -13,7 +13,7 @@ extension Simulation {
   /// Returns the indexes of a random minimal set of nodes on which the volume must be available.
   ///
   /// For every group, and for the next two that growth would add, the set contains a write quorum of each configuration
-  /// that a recovery could find in force.
+  /// that a recovery could find in force, unless too many of its members are lost.
   ///
   /// A tail segment discards records once two full segments have coalesced them. One of those two must remain
   /// available, because they may be the only members that have those changes. In a group with tail segments, the set

@@ -46,8 +46,8 @@ extension Simulation {
       archiver.verified = (report, head, begin)
       verdicts.require(report.lost.isEmpty || losesObjects, .i20, "\(report.lost) are reported lost, but nothing was")
       if losesObjects {
-        // If a loss has made the head unrestorable, the archiver must make another commit of its own, so that a new log
-        // file is written even if no client writes.
+        // If a loss has made the head unrestorable, the archiver must repeat the commit with which it began its run, so
+        // that a new log file is written even if no client writes.
         if archiver.isRestorable, report.plan == nil { archiver.hasInitialCommit = false }
         archiver.isRestorable = report.plan != nil
       }

@@ -30,8 +30,8 @@ enum SimulationEvent {
   case closePoint(PeerID, LSN)
   /// All page reads of a `DatabaseTask`, which is a transaction or a read of the whole database, have completed.
   case databaseTask(Int)
-  /// A `DatabaseTask` reads a page again at its read point, because the version that it first got may be newer than
-  /// that read point.
+  /// A `DatabaseTask` reads a page at its read point, because the latest version, which it read first, may have changed
+  /// since that read point.
   case databaseRead(task: Int, page: Int)
   /// A `DatabaseTask` reads the whole database again, at a read point that it has kept open.
   case databaseSnapshot(Int)

@@ -81,9 +81,10 @@ final class SteppedRegionVolume: RegionVolume {
 
   /// Opens the volume as `Volume.open` does.
   ///
-  /// A volume that mirrors must void as few LSNs as possible, because the primary's next records need those LSNs. The
-  /// volume's `MirrorMark` tells how many must be voided, but can be read only after a recovery. The first recovery
-  /// therefore voids none, and is repeated if more must be voided.
+  /// A volume that mirrors voids only the LSNs that records of its own may have used in an LSN gap. The other LSNs must
+  /// stay usable, because the primary resends identical records under them. The volume's `MirrorMark` tells how many to
+  /// void, but can be read only after a recovery. The first recovery therefore voids none, and is repeated if
+  /// necessary.
   func open() throws(VolumeError) {
     var voided: UInt64? = isCreated ? 0 : nil
     while let count = voided {

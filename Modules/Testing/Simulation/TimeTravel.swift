@@ -42,7 +42,7 @@ struct Destination {
 
 /// A snapshot or hold that is being created, as in `BackupHistory.hold`.
 ///
-/// Its commit may inherit pages from other backup histories, so the steps are repeated in each of them.
+/// Its commit may inherit pages from other backup histories, so `steps` are repeated in each of those histories.
 struct PendingHold {
   enum Purpose {
     case snapshot, clone, backtrack

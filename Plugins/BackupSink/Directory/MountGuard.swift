@@ -2,8 +2,9 @@ import BorealisSystem
 
 /// Records the mount point of a directory's file system, and detects when that file system is unmounted.
 ///
-/// An empty or missing directory does not prove that its disk is unmounted, because the disk may have been emptied or
-/// replaced instead. `problem()` blocks while it accesses the disk, and `warning` waits for such a call.
+/// It compares mount points because an empty or missing directory does not prove that its disk is unmounted: the disk
+/// may have been emptied or replaced. `problem()` blocks while it accesses the disk, and `warning` waits until any
+/// running call of `problem()` has returned.
 package final class MountGuard: Sendable {
   private struct State {
     var mountPoint: String?

@@ -58,8 +58,8 @@ extension ObjectTree {
     // An ancestor of the root may later also hold the files of a database server that runs under another account. Other
     // accounts are therefore allowed to traverse the ancestors, but not to list them.
     guard mkdir(directory, directory == root ? 0o700 : 0o711) == 0 else {
-      // A concurrent write has created the directory, but may not have flushed its entry yet, so it is flushed here
-      // too. A failure of this flush is ignored, because the other write makes the same flush and reports its failure.
+      // On EEXIST, a concurrent write has created the directory but may not have flushed its entry yet, so it is
+      // flushed here too. A failure is ignored, because the other write makes the same flush and reports its failure.
       if errno == EEXIST {
         try? Files.syncDirectory(of: directory)
         return

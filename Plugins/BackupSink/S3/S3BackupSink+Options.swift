@@ -68,7 +68,8 @@
       var renewal: (lease: AWSLease, source: AWSCredentialCache.Source)?
       /// Whether the AWS Region is part of the destination's address (`?region=`).
       ///
-      /// Setting `AWS_REGION` then has no effect, so the error about a wrong Region also asks for a new address.
+      /// That value overrides `AWS_REGION`, so the error about a wrong Region also advises removing it from the
+      /// address.
       var isRegionSaved = false
       /// The number of times that a request is sent before its error is thrown.
       public var attempts = 5

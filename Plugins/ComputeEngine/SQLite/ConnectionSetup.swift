@@ -3,7 +3,7 @@ import CBorealisSQLite
 
 /// Applies the pragmas that a connection to a volume needs before the application uses it.
 enum ConnectionSetup {
-  /// Sets up a connection that was just opened, if its main database is on a volume.
+  /// Sets up a new connection from within `sqlite3_open`, if its main database is on a volume.
   static func opened(_ connection: OpaquePointer) {
     guard handle(of: "main", connection) != nil else { return }
     // A SQLite library that is built with SECURE_DELETE, such as Debian's, zeroes every freed page, so DROP TABLE would
@@ -13,8 +13,8 @@ enum ConnectionSetup {
       sqlite3_exec(connection, "PRAGMA secure_delete = FAST", nil, nil, nil)
     }
     boundJournals(connection)
-    // The empty statement clears any error of the pragmas, which would otherwise fail the open. If the file is not a
-    // database, the application's first statement reports that.
+    // The empty statement clears any error of the pragmas, which `sqlite3_open` would otherwise return. If the file is
+    // not a database, the application's first statement reports that.
     sqlite3_exec(connection, "", nil, nil, nil)
   }
 

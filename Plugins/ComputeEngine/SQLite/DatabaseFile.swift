@@ -132,7 +132,7 @@ final class DatabaseFile: Sendable {
   ///
   /// A commit that is being submitted may belong to the snapshot, so this waits briefly for its version to be recorded.
   /// The wait can time out, because under backpressure a submission lasts until other transactions are durable. The
-  /// file's layout at the snapshot is then read from the volume.
+  /// `FileLayout` at the snapshot is then read from the volume.
   func version(at snapshot: Snapshot) throws(FileSystemError) -> Version {
     let lsn = snapshot.lsn
     while true {
@@ -172,7 +172,7 @@ final class DatabaseFile: Sendable {
     }
   }
 
-  /// Records the header's free page count, unless a commit has already supplied it.
+  /// Records the header's free page count, unless the latest version's `stamp` has already supplied it.
   func noteFreePages(_ count: UInt32) {
     state.withLock { if $0.versions.last?.stamp == nil { $0.freePages = count } }
   }

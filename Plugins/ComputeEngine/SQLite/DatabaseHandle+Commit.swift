@@ -113,8 +113,8 @@ extension DatabaseHandle {
     let isSweepDue = stamp.map {
       file.maintenance.isSweepDue(free: $0.freePages, pageSize: databasePageSize, keeping: vfs.options.freeBytesKept)
     }
-    // Maintenance merges the shadow pages and frees the stale pages of large commits (`isUnsettled`). It also discards
-    // SQLite's free pages once there are enough of them (`isSweepDue`).
+    // Maintenance merges the shadow pages and frees the stale pages (`isUnsettled`) that large commits and truncations
+    // leave. It also discards SQLite's free pages once there are enough of them (`isSweepDue`).
     if isLarge || isSweepDue == true || attributes.isUnsettled && isShorter {
       file.maintenance.request(for: file, after: lsn, vfs)
     }

@@ -42,8 +42,8 @@ extension DatabaseHandle {
     if vfs.origin.hasEnded { throw VolumeError(.closed, operation: "lock") }
     if let file, scope.intent == .write, !isTentative {
       guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
-      // Refuse if the connection reads another database file at an LSN before this file's last change. If a commit
-      // after that LSN had moved rows from that file to this one, the connection would see them in both files.
+      // Refuse if the connection reads another database file at an LSN before this file's last change. A commit after
+      // that LSN may have moved rows from the other file to this file, and the connection would see them in both.
       if scope.handles.contains(where: {
         $0 !== self && $0.level > Level.none && $0.readLSN ?? .max < file.head.changed
       }

@@ -32,10 +32,10 @@ import Synchronization
 /// | unlocked | `lock` | reading; staging, even at SHARED, if the connection has declared to write |
 /// | reading | `lock` to RESERVED, with no commit since the snapshot | staging |
 /// | staging | the first phase of a commit (`prepare`) | staging, with `isPrepared` if something is staged |
-/// | staging, final | `commitPhaseTwo`, while a prepared file is yet to come | postponed |
+/// | staging, final | `commitPhaseTwo`, before another file that `isPrepared` has reached that phase | postponed |
 /// | staging, final | `commitPhaseTwo` in the last file, which submits for all | final |
-/// | postponed | `unlock` | postponed: the level is only noted |
-/// | postponed | the last file commits or gives up | as `unlock` to the noted level; staging if that is no lower |
+/// | postponed | `unlock` | postponed: the unlock is deferred |
+/// | postponed | the last file commits or gives up | staging; reading or unlocked if a deferred unlock lowers `level` |
 /// | staging, final | `unlock`, which drops what is still staged | reading or unlocked |
 /// | reading | `unlock` to NONE | unlocked |
 ///

@@ -49,7 +49,7 @@ final class FileMaintenance: Sendable {
       return free > state.leastFree && Int(free - state.leastFree) * state.pageSize >= bytes
     }
   }
-  /// Schedules maintenance, after a grace period for the transactions with read points before `lsn`.
+  /// Schedules maintenance after the current grace period or, if there is none, after one for read points before `lsn`.
   func request(for file: DatabaseFile, after lsn: LSN, _ vfs: SQLiteVFS) {
     guard let files = vfs.fileSystem, case .writer(let volume) = vfs.origin else { return }
     let isRunning = state.withLock { state in

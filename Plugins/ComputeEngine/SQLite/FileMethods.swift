@@ -87,8 +87,9 @@ enum FileMethods {
     let code = perform(file, .read) { handle in
       let target = UnsafeMutableRawBufferPointer(start: buffer, count: Int(count))
       isShort = try handle.read(at: UInt64(offset), into: target) < Int(count)
-      // A cleanly closed WAL database is complete without its WAL, so SQLite can safely be shown the rollback-journal
-      // format (1) instead of the unsupported WAL format (2) in header bytes 18 and 19.
+      // In header bytes 18 and 19, SQLite is shown the rollback-journal format (1) instead of the unsupported WAL
+      // format (2). That is safe if the WAL was empty when the file was copied to the volume, which `borealis fs`
+      // checks.
       if offset <= 18, offset + Int64(count) >= 20 {
         for place in 18...19 where target[place - Int(offset)] == 2 { target[place - Int(offset)] = 1 }
       }
@@ -187,7 +188,7 @@ enum FileMethods {
     }
     // With `.changing`, Borealis itself is setting the mode in `ConnectionSetup`, so the pragma is left to SQLite.
     guard strcasecmp(name, "journal_mode") == 0, handle.journal != .changing else { return SQLITE_NOTFOUND }
-    // Always report `memory` instead of failing. SQLite also responds to an unsupported mode without an error.
+    // Report `memory` instead of failing, just as SQLite itself ignores a request for a mode that it cannot use.
     arguments[0] = borealis_sqlite_text("memory")
     return SQLITE_OK
   }

@@ -53,8 +53,8 @@ struct FreePageSweep {
     var budget = 1
     if plannedAt != head.changed {
       guard let found = try walk(list, read) else { return end() }
-      // A commit between two steps forces another walk of the chain. A step then handles 1/512 of the trunks, so that a
-      // sweep needs at most about 512 walks, however long the chain is.
+      // A commit between two steps forces another walk of the chain. The step that repeats the walk handles an extra
+      // 1/512 of the trunks, so that a sweep needs at most about 512 walks, however long the chain is.
       if plannedAt != nil { budget += trunks / 512 }
       (plan, plannedAt) = (found, head.changed)
     }

@@ -336,8 +336,8 @@ public final class SQLiteSession {
   package var lastCause: String? { error(SQLITE_FULL, "").cause }
   private func error(_ code: Int32, _ sql: String) -> SQLiteError {
     let cause = SQLiteError.volumeError(in: scope?.lastError)
-    // The volume also reports an unknown outcome if a wait for another connection's commit fails. This statement's
-    // outcome is therefore unknown only if this connection has submitted a transaction.
+    // The volume reports an unknown outcome even if the failed wait was for another connection's commit. This
+    // statement's outcome is unknown only if this connection has submitted a transaction.
     let isUnknown = scope?.hasSubmitted == true && cause?.outcome == .unknown && code & 0xFF == SQLITE_IOERR
     return SQLiteError(
       code: code, message: String(cString: sqlite3_errmsg(handle)), sql: sql, isOutcomeUnknown: isUnknown,
@@ -388,7 +388,7 @@ public final class SQLiteSession {
     }
     return result
   }
-  /// Prevents a commit through the raw `handle` from being mistaken for a rollback.
+  /// Prevents `isRolledBack` from mistaking a commit through the raw `handle` for a rollback.
   private func noteCommitByHandle() { if isRolledBack, scope?.hasSubmitted == true { isBegun = false } }
   private func rolledBack(_ sql: String) -> SQLiteError {
     SQLiteError(

@@ -171,7 +171,7 @@ public final class SQLiteVFS: Sendable {
       if let file = try databaseFile(open, fileSystem) { return DatabaseHandle(self, path: path, file: file) }
     }
   }
-  /// Returns the file's shared state, or nil if the file is not open yet and its last change is not durable.
+  /// Returns the file's shared state, or nil if that is missing or outdated and the file's last change is not durable.
   private func databaseFile(_ open: OpenFile, _ fileSystem: VolumeFileSystem) throws(FileSystemError) -> DatabaseFile? {
     try files.withLock { files throws(FileSystemError) -> DatabaseFile? in
       if let file = files[open.inode], !file.isOutdated {

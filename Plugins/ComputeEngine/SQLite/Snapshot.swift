@@ -74,8 +74,8 @@ final class Snapshot: Sendable {
   func read(_ page: PageID, at readLSN: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     let last =
       if let readLSN, case .writer(let volume) = origin, readLSN == lsn {
-        // This returns the version at `readLSN` or the latest one. Insisting on the latest version could block: it may
-        // belong to a commit that is too large for the cache, and storage serves it only once that commit is durable.
+        // This returns the version at `readLSN` or the latest one. Insisting on the latest version could block: after a
+        // large write it may not be cached, and storage serves it only once it is durable.
         try volume.read(page, atOrAfter: readLSN, into: buffer)
       } else {
         try origin.space.read(page, into: buffer)

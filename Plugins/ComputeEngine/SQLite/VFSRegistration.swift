@@ -67,9 +67,9 @@ final class VFSRegistration: @unchecked Sendable {
   ) -> Int32 {
     guard let owner = owner(vfs), let file else { return SQLITE_MISUSE }
     file.pointee.pMethods = nil
-    // SQLite uses a super-journal to commit several local databases atomically. It is refused, because this VFS could
-    // store it only on the volume or in a temporary file, where the crash recovery of those databases would not find
-    // it.
+    // SQLite uses a super-journal to commit atomically to several attached databases that are outside the volume. That
+    // file is refused, because this VFS could store it only on the volume or in a temporary file, where the crash
+    // recovery of those databases would not find it.
     if flags & SQLITE_OPEN_SUPER_JOURNAL != 0 { return SQLITE_CANTOPEN }
     // SQLite's own temporary files cannot be encrypted, so a process that must encrypt temporary data stores sorts and
     // temporary tables in a `JournalFile`, which encrypts what it writes to disk.

@@ -199,7 +199,7 @@ package final class Keyring: DataEncryption {
   }
   /// Whether the current key is a file, so that checking it needs no network request and can be done often.
   var isLocal: Bool { state.withLock { $0.key is FileKey } }
-  /// Checks that a key works, and returns a wrapped random key that only the same key unwraps.
+  /// Checks that `key` works, and returns a random data key in a wrapped form that only `key` can unwrap.
   package static func probe(_ key: any KeyProvider) throws(KeyProviderError) -> [UInt8] {
     try wrap(Crypto.random(32), with: key)
   }

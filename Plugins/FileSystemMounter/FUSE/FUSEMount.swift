@@ -198,8 +198,8 @@ final class FUSEMount: MountedFileSystem {
   private func end() {
     session.end()
     prefetcher?.stop()
-    // The kernel sends no release requests for the files that are open when a connection ends. An error here loses at
-    // most their latest timestamps, or leaves the deletion of an unlinked file to the next mount.
+    // The kernel sends no release requests for the files that are open when a connection ends. A failure to close one
+    // loses at most its latest timestamps, or leaves the deletion of an unlinked file to the next mount.
     for file in handles.withLock({ $0.removeAll() }).map(\.file) + removed.forgetAll() { try? files.close(file) }
     localFiles?.removeAll()
     state.withLock { $0.isOver = true }

@@ -85,7 +85,8 @@ extension FUSEMount {
   }
   /// Retries `body` while pages are unavailable, so that the caller blocks as it would on a slow local disk.
   ///
-  /// Retrying is safe, because a change that failed to read a page was rolled back completely.
+  /// Retrying is safe, because a change that failed to read a page was rolled back completely. There is no retry if
+  /// storage is full or the mount has ended.
   func retrying<T>(_ body: () throws(FileSystemError) -> T) throws(FileSystemError) -> T {
     while true {
       do throws(FileSystemError) { return try body() } catch {

@@ -57,8 +57,9 @@ final class PendingRequests: Sendable {
   ///
   /// The kernel does not end a process that waits for a FUSE reply, even on SIGKILL.
   ///
-  /// A sync fails with EINTR. A synchronous write has already been applied, so it reports success. If it reported an
-  /// error, the kernel would keep the old file size although the file may have grown.
+  /// A sync fails with EINTR. A synchronous write has been applied but may not be durable. It reports success, which
+  /// the killed process cannot act on. After an error, the kernel would keep the old size of a file that may have
+  /// grown.
   func interruptIfKilled(after checks: Int, _ caching: KernelCaching) {
     let old = state.withLock { state in
       for i in state.entries.indices { state.entries[i].checks += 1 }

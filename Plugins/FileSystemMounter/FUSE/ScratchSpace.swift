@@ -55,8 +55,8 @@ final class ScratchSpace: Sendable {
   ///
   /// - Throws: `.noSpace`.
   func allocate(_ size: UInt64) throws(FileSystemError) -> UInt64 {
-    // Only files of 1 MiB or more use the largest extents. Only their growth is refused when the disk is nearly full,
-    // because the statements with which a user frees space may need small temporary files.
+    // Only files larger than 1 MiB use the largest extents. Smaller extents are granted even when the disk is nearly
+    // full, because the statements with which a user frees space may need small temporary files.
     if size == Self.extentMax, refusesGrowth?() == true {
       throw FileSystemError(
         .noSpace, operation: "write", detail: "the local disk has no free space for temporary files")

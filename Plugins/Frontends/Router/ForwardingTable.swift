@@ -154,8 +154,8 @@
     /// Returns the server at an address, registering it with the kernel if necessary, or nil if it has just exited.
     private mutating func server(at address: IPv4Address, _ socket: ListeningSocket) throws(RouterError) -> Server? {
       if let known = servers[address] { return known }
-      // Numbers are assigned cyclically, because an address that has not been updated yet may still refer to a number
-      // that was just freed.
+      // Numbers are assigned cyclically to delay their reuse. An address that has not been updated yet may still refer
+      // to a number that was just freed, and must not reach another server through it.
       let (all, taken) = (SocketLookup.numbers, Set(servers.values.map(\.number)))
       guard let number = [lastNumber + 1..<all.upperBound, all].joined().first(where: { !taken.contains($0) }) else {
         throw SocketLookup.cannot("the limit of \(SocketLookup.numbers.count) servers is exceeded")

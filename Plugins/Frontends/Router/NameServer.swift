@@ -125,7 +125,7 @@
       case notOurs
     }
     func resolve(_ name: [String], wantsAddress: Bool) -> Answer {
-      /// Returns a single address, as Aurora's endpoints do, so that load is balanced across successive queries.
+      /// Returns a single address, as Aurora's endpoints do; the endpoint chooses an instance for each query.
       func first(_ endpoint: ClusterEndpoint) -> Answer { wantsAddress ? address(of: endpoint) : .addresses([]) }
       guard name.count >= domain.count, Array(name.suffix(domain.count)) == domain else { return .notOurs }
       let own = Array(name.dropLast(domain.count))

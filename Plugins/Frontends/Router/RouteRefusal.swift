@@ -10,7 +10,7 @@
   }
 
   extension Route {
-    /// How a route refuses a client for which it has found no instance.
+    /// How a route refuses a client that is not allowed, or for which it has found no instance.
     package struct Refusal: Sendable {
       /// Prepares the dialogue with one client; if it returns nil, the connection is closed without a reason.
       package var dialogue: @Sendable () async -> (any RefusalDialogue)?

@@ -113,7 +113,7 @@
         case .failure(let failure):
           reasons[member] = failure.reason
           next = firstToServe(.probe(key), on: connections, after: member, before: end, &reasons)
-          // The member is reachable but slow, so it would exceed the short timeout again.
+          // If the same member answers first, it is reachable but slow, and would exceed the short timeouts again.
           if next == member { connections.usesFullTimeout = true }
         case nil: next = nil
         }

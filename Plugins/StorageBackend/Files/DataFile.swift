@@ -15,7 +15,7 @@ final class DataFile: Sendable {
 
   let file: StorageFile
   let descriptor: Descriptor
-  /// A separately opened descriptor through which `reserve` writes and flushes zeros, or else `descriptor`.
+  /// The separately opened descriptor through which `reserve` writes and flushes zeros; `descriptor` if none was given.
   ///
   /// Linux reports a writeback error once per open file, so a flush that `reserve` made through `descriptor` could
   /// receive an error that the flush of a concurrent commit would then miss.
@@ -145,8 +145,8 @@ final class DataFile: Sendable {
   /// ext4 skips that flush for a file that has not changed for 2^31 commits of ext4's journal; see
   /// `Descriptor.renewAsDeviceFile`.
   ///
-  /// A failure is ignored, because the call is repeated every hour and needs to succeed only once in that many commits,
-  /// which take 50 days at 500 per second.
+  /// A failure is ignored, because the call is repeated every hour and needs to succeed only once in 2^31 journal
+  /// commits, which take 50 days at 500 per second.
   func renewDeviceFile() { try? direct?.device?.renewAsDeviceFile() }
 
   // MARK: Writes through a queue

@@ -32,9 +32,9 @@ extension Descriptor {
   /// - If ext4 has a journal, the result is the file `lock`, because a regular file is needed. For a directory, ext4
   ///   only commits the journal, and skips the device flush if there is nothing to commit.
   /// - Without a journal, the result is the file system's top directory. The file `lock` would be slower, because ext4
-  ///   first writes a file's inode block if that is dirty. `lock` shares that block with logs, whose timestamps change
-  ///   every few milliseconds. Before Linux 6.5 the result is nil, because ext4 without a journal then flushes the
-  ///   device only for a file that has changed.
+  ///   first writes a file's inode block if that is dirty. The inode of `lock` shares its block with the logs' inodes,
+  ///   whose timestamps change every few milliseconds. Before Linux 6.5 the result is nil, because ext4 without a
+  ///   journal then flushes the device only for a file that has changed.
   ///
   /// - Parameter directory: The backend's directory, which contains the lock file, `lock`.
   func deviceFile(in directory: Descriptor) -> Descriptor? {

@@ -190,9 +190,9 @@ public final class FileStorageBackend: StorageBackend {
   }
   /// Checks whether any file was deleted, moved, replaced or truncated.
   ///
-  /// The call also recreates a deleted `lock` file, and changes that file's length about once an hour. The change is
-  /// needed on ext4 with a journal, where the backend syncs `lock` in order to flush the disk's write cache. ext4
-  /// eventually skips that flush for a file that never changes.
+  /// The call also recreates a deleted `lock` file, and changes that file's length about once an hour. On ext4 with a
+  /// journal, the backend syncs `lock` in order to flush the disk's write cache. Without the change, ext4 would skip
+  /// that flush once its journal's commit numbers wrap around (see `DeviceFileRenewal`).
   public func findLoss() -> StorageBackendError? {
     guard use.enter() else { return nil }
     defer { use.leave() }

@@ -14,9 +14,8 @@ import Synchronization
 /// six logs durable then took 205 us, compared with 480 us for a separate flush of each. Each device has its own
 /// thread, so a stalled device does not delay others.
 ///
-/// When the queue is idle, a committing client flushes on its own thread, and is then called the leader
-/// (`FlushLeadership`). Each write has a lane (`LogLane`), which is the object that receives the write's outcome on
-/// behalf of the storage node.
+/// When the queue is idle, a committing client flushes on its own thread. In this file, that thread is the *leader*
+/// (`FlushLeadership`), and a *lane* (`LogLane`) is the object that receives a write's outcome for its storage node.
 final class FlushQueue: FlushLeadership {
   /// The queues by device number, with nil if io_uring is unavailable.
   private static let queues = Mutex<[UInt64: FlushQueue?]>([:])

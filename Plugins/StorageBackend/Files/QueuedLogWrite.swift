@@ -54,7 +54,8 @@ final class QueuedLogWrite: @unchecked Sendable {
     bytes.withUnsafeBytes { buffer.copyMemory(from: $0) }
     direct.evictCache(offset)
     // `direct.unflushed` is a descriptor without O_DSYNC, whose writes rely on the device flush. It is used only if the
-    // range can be overwritten without changing the file's metadata, which a device flush would not make durable.
+    // range can be overwritten without changing the file's metadata, because a device flush would not make such a
+    // change durable.
     let unflushed = file.isWritten(offset..<(offset + UInt64(bytes.count))) ? direct.unflushed : nil
     pending = PendingWrite(
       file: file, direct: direct, job: job, lane: lane, offset: offset, length: bytes.count,

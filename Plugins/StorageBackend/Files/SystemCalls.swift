@@ -107,8 +107,8 @@ struct Descriptor: Sendable {
   var isInMemory: Bool { borealis_is_in_memory(number) == 1 }
   /// Fills `buffer` from the page cache, or returns false if some of the data is not cached.
   ///
-  /// Unlike `read`, it does not supply zeros beyond the end of the file, but returns false. On Linux 5.9 and 5.10, a
-  /// read of 0 bytes can mean either the end of the file or uncached data.
+  /// Unlike `read`, it does not supply zeros beyond the end of the file, but returns false. The reason is that on Linux
+  /// 5.9 and 5.10, a read of 0 bytes can mean either the end of the file or uncached data.
   func readCached(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
     borealis_read_cached(number, buffer.baseAddress, buffer.count, offset) == Int64(buffer.count)
   }

@@ -24,7 +24,7 @@
     ///
     /// The notes are the state from the cluster directory that another machine needs in order to take over the cluster.
     private static let (notesObject, notesBytesMax) = ("directory", 1 << 20)
-    /// A read timeout that outlasts the 30 s in which Ceph detects a failed OSD, and the recovery after that.
+    /// A read timeout that outlasts the 30 s in which Ceph detects a failed OSD, and Ceph's failover after that.
     private static let readTimeoutNanoseconds: UInt64 = 120_000_000_000
     /// The time that `release` waits for Ceph.
     private static let releaseMilliseconds: UInt64 = 5000
@@ -74,7 +74,7 @@
 
     // MARK: The lock
 
-    /// Acquires the volume's lock unless it is already held, and fences a dead or unresponsive holder.
+    /// Acquires the volume's lock unless this object already holds it, and fences a dead or unresponsive holder.
     ///
     /// - Throws: `.locked` if the current holder responds.
     package func hold() throws(StorageBackendError) {

@@ -9,8 +9,8 @@
   ///
   /// 1. No object exists beyond the last one in the header: the header is updated first when growing, and last when
   ///   shrinking. A crash leaves a size between the old and the new one, and truncated bytes never reappear.
-  /// 2. Only extending an object can fail on a full pool. Extensions are sent at once, so that the caller gets the
-  ///   error.
+  /// 2. Ceph is told to accept changes even in a full pool, except those that extend an object. Extensions are sent at
+  ///   once, so that the caller gets the error.
   /// 3. Other writes stay in the cache until the next sync sends one change per object, because even a small change
   ///   takes milliseconds.
   final class StripedFile: Sendable {
@@ -232,7 +232,7 @@
       let changes = state.buffered.map { (object: name($0.key), change: $0.value) }
       (state.buffered, state.bufferedBytes) = ([:], 0)
       do throws(RADOSFailure) { try objects.perform(changes) } catch {
-        // The writes are lost even if the pool was only full, so no later sync may report them as durable.
+        // Even if Ceph only reports a full pool, despite rule 2, the writes are lost, so no later sync may succeed.
         state.failure = error.isFull ? RADOSFailure(number: EIO, subject: error.subject) : error
         throw error
       }

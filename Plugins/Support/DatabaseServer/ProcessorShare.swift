@@ -31,7 +31,7 @@ package final class ProcessorShare: Sendable {
   private let state = Mutex(State())
   private let setNice: @Sendable (_ nice: Int) -> Void
 
-  /// - Parameter setNice: Sets the session's nice value, if that is possible.
+  /// Creates a share that calls `setNice` to set the session's nice value, if that is possible.
   package init(setNice: @escaping @Sendable (_ nice: Int) -> Void) { self.setNice = setNice }
 
   /// Sets the session's nice value, except that a negative value is ignored for ten minutes after a reset.

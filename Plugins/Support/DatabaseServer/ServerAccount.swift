@@ -54,7 +54,7 @@ package struct ServerAccount: Sendable {
     } else if let closed = SystemFiles.firstInaccessibleParent(note, for: user) {
       obstacle = "other users cannot enter \(closed) (run 'chmod o+x \(closed)' and restart the cluster)"
     } else {
-      // Only operators read the file, so a full disk must not prevent the start.
+      // A failed write, as on a full disk, is ignored, because only operators read this file.
       if SystemFiles.text(of: note) != "\(id)\n" { try? SystemFiles.write("\(id)\n", to: note, mode: 0o644) }
       return ServerAccount(user: user, named: named)
     }

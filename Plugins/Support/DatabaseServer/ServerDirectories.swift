@@ -135,7 +135,7 @@ package final class ServerDirectories: Sendable {
   /// `isNew` is true while the database may not have that password; `passwordIsSet` ends this state. The text is empty
   /// if the caller must not set a password. That is the case if the database has a password that Borealis does not
   /// know, for example because it was restored without its secrets. It is also the case after a backtrack if
-  /// `keptLogins` returns SQL statements, which the writer runs instead to restore the current password hashes.
+  /// `keptLogins` returns SQL statements, with which the writer restores the passwords from before the backtrack.
   package func password(of cluster: String) throws(ServerError) -> (text: String, isNew: Bool) {
     try secretsLock.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/superuser-password"
@@ -234,7 +234,7 @@ package final class ServerDirectories: Sendable {
     }
     return new
   }
-  /// Returns a free port on `options.host`, preferring one that no other instance of the cluster has had.
+  /// Returns a free port on `options.host`; within `options.ports`, it prefers one that is stored for no instance.
   private func freeAddress(_ cluster: String, _ options: any ServerOptions, _ taken: [EngineAddress]) -> EngineAddress?
   {
     guard let ports = options.ports else {

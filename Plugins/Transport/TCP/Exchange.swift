@@ -99,7 +99,7 @@ final class Exchange: Sendable {
 
   // MARK: Connections
 
-  /// Registers a new connection, or returns false if the transport is stopped or has too many connections.
+  /// Registers a connection, or returns false if the transport is stopped or an incoming one exceeds `connectionsMax`.
   func enter(_ outlet: Outlet, dialled: TCPAddress?) -> Bool {
     state.withLock { state in
       guard !state.isStopped, dialled != nil || state.connections.count < Self.connectionsMax else { return false }
@@ -268,8 +268,8 @@ final class Exchange: Sendable {
 
   /// Delivers messages that arrived together, and flushes their log records on this thread to avoid a thread switch.
   ///
-  /// This requires storage nodes in this process that share a disk; otherwise the nodes flush on their own threads. The
-  /// acknowledgements that the flush produces on this thread are sent through `outlet` with one system call.
+  /// The flush runs here only if this process's storage nodes share a disk; otherwise they flush on their own threads.
+  /// The acknowledgements that the flush produces on this thread are sent through `outlet` with one system call.
   func deliver(_ messages: [Outgoing], from outlet: Outlet) {
     guard messages.contains(where: { EnvelopeKind(of: $0.bytes) == .append }), let flusher = flusher.withLock({ $0 })
     else { return local.send(messages) }

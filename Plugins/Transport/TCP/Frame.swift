@@ -125,8 +125,8 @@ enum Lane: UInt8, CaseIterable, Sendable {
 
   /// Selects the bulk lane for pages, page requests and data that storage nodes copy from each other.
   ///
-  /// Page requests use the bulk lane although they are small. On the express lane, they would have to wait whenever its
-  /// receiving thread flushes log records to disk.
+  /// Page requests use the bulk lane although they are small. The thread that receives log records on the express lane
+  /// may also flush them to disk (see `Exchange.deliver`), and requests on that lane would have to wait meanwhile.
   init(of message: [UInt8]) {
     switch EnvelopeKind(of: message) {
     case .readPage, .pageImage, .readPages, .pageRun, .records, .baseline, .comparedBaseline: self = .bulk

@@ -89,7 +89,7 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// The listening address, the routes and the authentication of a `TCPTransport`.
+/// The listening address, the peers' addresses and the authentication of a `TCPTransport`.
 public struct TCPOptions: Sendable {
   /// How connections are authenticated and encrypted.
   ///

@@ -89,7 +89,7 @@ public final class TCPTransport: Transport {
 
   /// Starts to maintain connections to an address, as for a configured route, and returns immediately.
   ///
-  /// There is one connection for each `Lane`, so that bulk transfers do not delay urgent messages.
+  /// There is one connection for each class of traffic (`Lane`), so that bulk transfers do not delay urgent messages.
   public func dial(_ other: TCPAddress) {
     guard other != address, let dialler = exchange.beginDialling(other) else { return }
     for lane in Lane.allCases {

@@ -180,8 +180,8 @@ final class OptimisticConnection: SQLBatchConnection {
     else { return false }
     do {
       try await pooled.connection.execute(sql)
-      // The writer records a `CommitTicket` in the database before it replays the statements. Recording one here too
-      // lets the statements start from the same connection state in both places.
+      // Before it replays the statements, the writer stores a row that identifies the commit (`CommitTicket`). Storing
+      // one here too gives the statements the same initial state in both places, such as the result of `changes()`.
       try await pooled.connection.transaction(.write) { try CommitTicket.tentative.claim(in: $0) }
     } catch {
       pooled.connection.close()

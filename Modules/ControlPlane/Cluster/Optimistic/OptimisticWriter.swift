@@ -18,7 +18,7 @@ final class OptimisticWriter: Sendable {
   /// The number of conflicts after which a transaction runs directly on the writer, and the number of lost connections
   /// after which it fails.
   static let (attemptsMax, lossesMax) = (3, 20)
-  /// The timeout for resolving an unknown outcome while the cluster has no writer.
+  /// The timeout for resolving an unknown outcome, for example while the cluster has no writer.
   private static let outcomeTimeout = Duration.seconds(600)
 
   /// An endpoint that runs statements directly on the writer.
@@ -129,8 +129,8 @@ final class OptimisticWriter: Sendable {
   /// accepted.
   ///
   /// It throws after `lossesMax` lost attempts. A ticket consists of a client ID and an attempt number. The database
-  /// stores only the last attempt of each client ID, so an ID is reused only if the outcome of its last attempt is
-  /// known.
+  /// stores only the last attempt of each client ID, so reusing an ID erases its last outcome. An ID is therefore
+  /// reused only once that outcome is known.
   private func attempting(_ attempt: (CommitTicket) async throws(SQLError) -> Verdict) async throws(SQLError) -> Bool {
     var losses = 0
     while true {

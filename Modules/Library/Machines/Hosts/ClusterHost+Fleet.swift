@@ -65,9 +65,9 @@ extension ClusterHost {
     let reports = (others + [(peer: link.rpc.peer, report: own)]).filter { $0.report.state.isCandidate }
     let nodes = replies[name]?.nodes ?? []
     let remote = link.rpc.transport.remoteProcesses
-    // Maps each certificate name to the machines that use it. A failover controller has no listening address, but
-    // shares its certificate with the other processes of its machine. If only one machine uses that certificate, the
-    // controller runs on that machine.
+    // Maps each certificate name to the machines that use it. A failover controller has no listening address that would
+    // identify its machine, but shares its certificate with that machine's other processes. If only one machine uses
+    // the certificate, the controller runs there.
     var owners: [String: Set<String>] = [:]
     for machine in link.recentReports().values {
       guard let certificate = remote[machine.peer]?.certificateName else { continue }

@@ -304,9 +304,9 @@ public final class ClusterHost: Sendable {
         state.report.state.reachesQuorum = reachesQuorum
         state.detector.hear(state.report.state, now: now)
         state.report.state.hearsWriter = state.detector.hearsWriter(now: now)
-        // `hearsWriter` says whether the assigned host is reachable, so the report must name the same assignment. The
-        // report's `duty`, which is this host's role, may still reflect the previous assignment, until the role driver
-        // has run.
+        // `hearsWriter` says whether the host of the detector's assignment is reachable, so the report must name that
+        // assignment. The report's `duty`, which is this host's role, may still reflect the previous assignment, until
+        // the role driver has run.
         state.report.state.appointment = state.detector.appointment
         state.report.sessions = state.remotes.flatMap(\.sessions)
         state.nodesAgree = nodesAgree

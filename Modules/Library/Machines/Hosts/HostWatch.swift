@@ -45,7 +45,8 @@ final class HostWatch: Sendable {
 
   /// The last report of each host, sorted by name.
   ///
-  /// If several processes have the same name, the oldest reachable one is chosen, or else the one that reported last.
+  /// Of several processes with the same name, it uses the reachable one that started first, or else the one that
+  /// reported last.
   var hosts: [Received] {
     let now = SystemClock.now
     func rank(_ one: Received) -> (Int, UInt64) {

@@ -114,7 +114,7 @@ extension NodeLink {
     for address in addresses { try check(key, at: address) }
     return [key]
   }
-  /// Checks this process's key against the volume's keys, and distributes it to the machines if it is new.
+  /// Checks this process's key, and rotates to it if it is new and the keyring also has one of the volume's keys.
   ///
   /// A process that only reads pages needs no key: the storage nodes decrypt the pages, and the process stores only
   /// temporary files, which it encrypts with random keys.

@@ -89,10 +89,9 @@ final class NodeLink: Sendable {
       for store in state.stores { store.use(endpoints: etcd.endpoints) }
     }
     let members = roster.members.compactMap { try? TCPAddress(roster.machines[$0].address) }
-    // Until machines are added or removed, dial the user's addresses, which may be proxies for those in the roster. If
-    // the volume has been created (`metadata` is set) and the user's list contains all of the roster's addresses, no
-    // proxies are in use. Any other address in that list then belongs to a machine that is not in the roster yet, and
-    // is skipped.
+    // Until `roster.hasChanged`, dial the user's addresses, which may be proxies for those in the roster. If the volume
+    // has been created (`metadata` is set) and the user's list contains all of the roster's addresses, no proxies are
+    // in use. Any other address in that list then belongs to a machine that is not in the roster yet, and is skipped.
     let isListed = roster.metadata != nil && members.allSatisfy(seeds.contains)
     let wanted = roster.hasChanged ? members : isListed ? seeds.filter(members.contains) : seeds
     for address in state.addresses where !wanted.contains(address) {
@@ -165,7 +164,8 @@ final class NodeLink: Sendable {
   /// Returns the address at which this process reaches a machine of the roster.
   ///
   /// The first choice is the address from which that machine has reported, and the second is its address in the roster.
-  /// The last is the address of a machine in the same zone that has not joined a volume.
+  /// The last is the address of a machine in the same zone that has not joined a volume, because that may be the same
+  /// machine after it has lost its data.
   func address(ofMachine machine: Int, in roster: Roster) -> TCPAddress? {
     let reports = state.withLock { $0.reports }
     let seen = addresses.first { address in

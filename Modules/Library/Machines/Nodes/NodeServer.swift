@@ -146,8 +146,8 @@ public final class NodeServer: Sendable {
     _ = WorkerThread(name) { [self] in
       while !rpc.isClosed {
         body()
-        // `options.reportInterval` may be longer than the default. While no host is connected, the default is used,
-        // because the first host to start has to wait for this machine's next report.
+        // While no host is connected, `Self.interval` replaces the possibly longer `options.reportInterval`, because
+        // the first host to start has to wait for this machine's next report.
         ThreadSignal().wait(milliseconds: state.withLock { $0.hosts.isEmpty } ? Self.interval : options.reportInterval)
       }
     }

@@ -103,7 +103,7 @@ final class RollbackWatch: Sendable {
       return state.detector
     }
     // A failed write leaves older positions in the file, which can hide a rollback after this process restarts. The
-    // error is ignored, because the storage nodes on the same disk report a failure of that disk.
+    // error is ignored, because a failure of this disk is already reported by the storage nodes that use it.
     if let due { try? Files.write(String(decoding: due.json, as: UTF8.self) + "\n", to: file, mode: 0o644) }
   }
 }

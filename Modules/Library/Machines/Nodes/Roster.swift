@@ -41,7 +41,7 @@ struct Roster: Hashable, Sendable, Codable {
     /// other.
     fileprivate var rank: (Int, Int, Int) { (state == .removed ? 1 : 0, revision ?? 0, state == .draining ? 1 : 0) }
   }
-  /// The client addresses of the etcd members, which are recorded only after a member has moved to another machine.
+  /// The client addresses of the etcd members; the roster has them only once a member has moved to another machine.
   struct Etcd: Hashable, Sendable, Codable {
     var endpoints: [String]
     var revision: Int

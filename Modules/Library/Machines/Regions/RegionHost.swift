@@ -28,7 +28,8 @@ public final class RegionHost: Sendable {
     public var security: TCPOptions.Security
     /// The `host:port` addresses of Regions in the global database that an empty volume joins as a secondary.
     ///
-    /// If the list is empty, a standalone volume keeps its data and becomes the primary of a new global database.
+    /// If the list is empty, a volume that belongs to no global database keeps its data and becomes the primary of a
+    /// new one.
     public var following: [String] = []
     /// The directory in which a Region writes instructions for reading its commits that a failover has discarded.
     ///

@@ -246,16 +246,16 @@ final class Replicator: Sendable {
       }
     cluster.logEvent("Region \(name) skips part of the log after LSN \(position?.lsn ?? 0): \(reason)", .warning)
   }
-  /// Updates the gate and `view` from the state machine; `epoch` is passed only if that machine was just created.
+  /// Updates the `CommitGate` and `view`; `epoch` is passed only if the state machine was just created.
   private func publish(_ machine: Machine, _ epoch: VolumeEpoch? = nil) {
     var next = view
     let (state, before, wasReadable) = (machine.state, next.state, next.isReadable)
     gate.update { gate in
       // The gate delays commits to enforce the recovery point objective. It knows only the commits that this process
-      // has acknowledged. If this process has just started (`before` is nil) or the Region has other hosts, another
-      // process may have been the writer. The gate must then assume that every commit up to the VDL was acknowledged,
-      // although the secondaries may lack some of them. Otherwise the gate keeps its state, except that it starts empty
-      // in a new term, in which no commit has been acknowledged yet.
+      // has acknowledged. When a primary's state machine is created, another process may have been the writer if there
+      // is no earlier state or the Region has other hosts. The gate must then assume that every commit up to the VDL
+      // was acknowledged, although the secondaries may lack some. Otherwise the gate keeps its state, except that it
+      // starts empty in a new term, in which no commit has been acknowledged yet.
       if before == nil || hasOtherHosts, machine.isPrimary, epoch != nil {
         gate = RecoveryGate(after: next.vdl)
       } else if state?.record.term != before?.record.term {

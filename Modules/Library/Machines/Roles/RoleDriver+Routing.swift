@@ -229,7 +229,7 @@ extension RoleDriver {
   }
   /// Waits for another host's secrets if this host has none, so that it does not generate a new password.
   ///
-  /// If no reachable host has secrets, the call returns after a warning, so that the cluster can start without them.
+  /// If no reachable host has secrets, the call returns after a warning, so that the cluster starts with new ones.
   ///
   /// - Throws: `.refused` if no host supplies secrets and some host has secrets that it cannot read, because newly
   ///   generated secrets would overwrite those. The error is also thrown if the secrets cannot be saved here.

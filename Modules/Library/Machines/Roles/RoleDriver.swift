@@ -74,7 +74,7 @@ actor RoleDriver {
     if let region {
       inputs.region = observe(region)
       // The replicator sometimes reopens the volume itself. That fences the previous epoch, but is not a failure.
-      // `isReopening` is checked twice, because the replicator runs on another thread.
+      // `isReopening` is checked twice, because the replicator's thread may begin to reopen after the first check.
       if controller.state == .holding, !region.replicator.isReopening {
         let (volume, view) = (cluster.openedVolume, region.replicator.view)
         isFenced = volume?.isFenced == true && !region.replicator.isReopening && volume === cluster.openedVolume

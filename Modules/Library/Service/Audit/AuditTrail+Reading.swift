@@ -18,7 +18,7 @@ struct AuditChainCheck {
 
   /// Begins a check.
   ///
-  /// `head` has the number and hash of the chain's last record, which are saved only in the cluster directory that the
+  /// `head` has the number and hash of the chain's last record, and is available only in the cluster directory that the
   /// chain belongs to. Without `head`, records that are missing at the end cannot be detected.
   init(head: AuditHead?) { self.head = head }
 

@@ -119,8 +119,8 @@ extension AuditTrail {
     guard let text = Files.text(of: sending, bytesMax: 4 * Self.pendingBytesMax) else {
       throw ControlError("cannot read \(sending); check its owner")
     }
-    // Lines in the local file may be encrypted, and this call throws if their key is unavailable. The loop below would
-    // otherwise discard every encrypted line as damaged.
+    // Lines in the local file may be encrypted, and opening an empty text checks that their key is available. Without
+    // the key, the loop below would discard every encrypted line as damaged.
     _ = try secrets.opened(lines: "")
     var records: [AuditRecord] = []
     for line in text.utf8.split(separator: 10) {

@@ -40,7 +40,7 @@ extension BlueGreen {
     }
     private var format = 1
     private var revision = 0
-    /// The absolute path of the cluster that takes writes; once a switch has changed it, the switch is not rolled back.
+    /// The absolute path of the cluster that takes writes; a switch that has changed this path is not rolled back.
     package var production: String
     package var standby: String
     /// Whether the standby has been created and has begun to replicate from production.

@@ -126,7 +126,7 @@ final class ActivitySampler: Sendable {
       state.isFailing = !isWritten
     }
   }
-  /// Returns the increase of each total, except for totals that are new or have been reset.
+  /// Returns the increase of each total, except for totals that are new, are unchanged or have been reset.
   private static func increments(from old: [String: Timing], to new: [String: Timing]) -> [String: Timing] {
     var increments: [String: Timing] = [:]
     for (name, now) in new {

@@ -4,7 +4,7 @@ import BorealisMetrics
 import BorealisSystem
 import Foundation
 
-/// Samples the metrics of a cluster once a second, or every 30 s while it is paused, and adds them to its history.
+/// Samples a cluster's metrics into its `MetricHistory` once a second, or every 30 s while the cluster is paused.
 package struct MetricSampler: Sendable {
   /// The operation whose result `samples` is the JSON array of the current `MetricSample` values.
   package static let operation = ManagementOperation("current-metrics")

@@ -15,7 +15,7 @@ final class AccessService: Sendable {
     var file: ClusterFile
     var machines: [String] = []
     var keys: AccessKeys?
-    /// The addresses of the cluster's machines, the names that they belong to, and when they are looked up again.
+    /// The names and the addresses of the cluster's machines, and the time after which the names are resolved again.
     var own: (names: [String], ranges: [NetworkRange], until: Instant) = ([], [], .zero)
     /// Whether a server still delegates the logins of a role whose password overlap has ended.
     var hasStaleOverlap = false

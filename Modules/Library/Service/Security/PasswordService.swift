@@ -114,7 +114,7 @@ actor PasswordService {
       throw ManagementError(.refused, "two passwords cannot be valid, because \(reason); use --overlap 0")
     }
   }
-  /// Gives the superuser a generated password, and returns the hosts that have not received it.
+  /// Gives the superuser the pending password or else a generated one, and returns the hosts that lack it.
   ///
   /// - Parameters:
   ///   - overlap: The seconds for which the previous password stays valid, or nil for the schedule's overlap. Without a

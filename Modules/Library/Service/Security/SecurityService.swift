@@ -100,7 +100,7 @@ final class SecurityService: Sendable {
     var problems = accessProblems + [audit.problem, await passwords?.problem].compactMap(\.self)
     problems += await keys?.problems ?? []
     // `security.problems` has the other hosts' problems, each prefixed with the host's name. Every host reports the
-    // problems of the storage machines, so those that this host has already listed are dropped.
+    // storage machines' problems, so such a problem is dropped if this host has already listed it.
     problems += (security.problems ?? []).filter { theirs in
       !problems.contains { theirs.hasSuffix($0) && $0.hasPrefix("storage") }
     }

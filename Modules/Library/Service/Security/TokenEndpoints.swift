@@ -48,7 +48,7 @@ extension TokenEndpoints {
       guard network.service == nil else {
         // This is an API service on several machines, which accepts the connection proxy's clients itself, on port
         // 5432. The valid hosts are the names in the servers' certificates, which include the proxy's addresses. The
-        // machines' names are left out, because all clusters share them.
+        // machines' names (`machines` and `knownServerNames`) are left out, because all clusters share them.
         let own = engine.engine.serverNames(of: engine.cluster).filter { !file.knownServerNames.contains($0) }
         groups = [Group(hosts: own.filter { !machines.contains($0) }, ports: [network.port, 5432])]
         return

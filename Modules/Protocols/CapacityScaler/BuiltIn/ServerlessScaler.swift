@@ -4,8 +4,8 @@ public import BorealisCore
 /// A scaler that grows an instance immediately, shrinks it gradually and can pause it, like Aurora Serverless v2.
 ///
 /// The *demand* is the capacity that the load would fill, by CPU or by memory. An instance may use more CPU than its
-/// current capacity provides, so the measured use is not cut off at that capacity, and one measurement shows how far it
-/// must grow.
+/// current capacity provides, so the measured use is not cut off at that capacity, and one measurement shows how far
+/// the instance must grow.
 ///
 /// - When the demand exceeds 90 % of the capacity, the instance grows until the demand is 70 %.
 /// - After a minute in which the demand was at most 56 % of the capacity, the instance shrinks by about an eighth every

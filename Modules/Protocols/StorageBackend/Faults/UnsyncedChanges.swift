@@ -281,7 +281,7 @@ struct UnsyncedChanges {
       let buffer = UnsafeMutableRawBufferPointer(rebasing: raw[position..<position + length])
       do throws(StorageBackendError) { try base.read(file, at: offset, into: buffer) } catch { return error }
       if unlessZero, let first = buffer.baseAddress {
-        // All are zero when the first one is and each equals the next.
+        // All bytes are zero if the first byte is zero and each byte equals the next.
         isZero = buffer[0] == 0 && memcmp(first, first + 1, length - 1) == 0
       }
       return nil

@@ -66,9 +66,9 @@
       }
     }
     func path(of instance: InstanceRecord, in cluster: ClusterRecord) -> String {
-      // In a service on several machines, this code runs on the leader. Its folders of the instances are only copies,
-      // which it fetches from the hosts and deletes at a failover. The file is therefore kept directly in the cluster's
-      // directory.
+      // In a service on several machines, this code runs on the leader, which has only copies of the instances'
+      // folders. It fetches them from the hosts and deletes them at a failover. The file is therefore kept directly in
+      // the cluster's directory.
       guard service.options.machine == nil else { return "\(service.directory(of: cluster))/os-metrics-\(instance.id)" }
       return service.folder(of: instance, in: cluster) + "/os-metrics"
     }

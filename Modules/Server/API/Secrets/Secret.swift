@@ -77,7 +77,8 @@
       }
       versions.append(version)
       // A secret's first version gets AWSCURRENT even if `stages` lacks that label. Moving AWSCURRENT also moves
-      // AWSPREVIOUS to the formerly current version. It is done first, so that an AWSPREVIOUS in `stages` prevails.
+      // AWSPREVIOUS to the formerly current version. AWSCURRENT is moved first, so that an AWSPREVIOUS in `stages`
+      // prevails.
       if versions.count == 1 || stages.contains(Self.current) { try move(Self.current, to: version.id) }
       for stage in stages { try move(stage, to: version.id) }
     }

@@ -121,7 +121,7 @@ extension Catalog {
     update(machine: machine) { if $0.state != .removed { $0.garbage.append(volume) } }
   }
 
-  /// Returns whether a cluster may pause, which ends all its processes until a client connects.
+  /// Returns whether a cluster may pause, which on several machines ends all its processes until a client connects.
   func canPause(_ cluster: ClusterRecord) -> Bool {
     cluster.serverless?.minimum == 0 && cluster.phase == .created && cluster.commands.isEmpty
       && cluster.pendingPassword == nil && cluster.isRecovering != true && !cluster.instances.isEmpty

@@ -159,9 +159,9 @@ struct FleetDriver: Sendable {
 
   /// Sends one machine its orders and new events, until this process stops leading.
   ///
-  /// It also sends the catalog replica to an agent that has an older one. Once per agent process is enough, because
-  /// `Fleet.publish` distributes all later replicas. A failed send of orders or of the replica is retried within a
-  /// second. Events are not retried, because they are only informational.
+  /// It also sends the catalog replica to an agent that has an older one. It does so only once per agent process,
+  /// because `Fleet.publish` distributes all later replicas. A failed send of orders or of the replica is retried
+  /// within a second. Events are not retried, because they are only informational.
   private func send(to name: String, _ signal: ThreadSignal) {
     var sent: (peer: PeerID?, orders: String?, replica: String?)
     while !fleet.hasEnded {

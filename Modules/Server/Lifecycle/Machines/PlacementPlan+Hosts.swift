@@ -33,7 +33,7 @@ extension PlacementPlan {
     let hasSuccessor = staying.contains { view.report(of: $0)?.ports?.hasInstance == true }
     placement.hosts = placement.hosts.filter { staying.contains($0) || $0 == writer && !hasSuccessor }
     // A removed host that runs the writer passes the writer role to another host when it stops, and must not choose a
-    // host that is still starting. New hosts are therefore added only after the removed ones have exited.
+    // host that is still starting. If an instance can take over, new hosts therefore wait for the removed ones to exit.
     guard !hasSuccessor || !hasFormerHost(cluster, besides: placement.hosts) else { return }
     // No host is added during a failover either, because its start would slow down the promotion.
     let isPromoting = writer == nil && staying.contains { view.report(of: $0)?.ports != nil }

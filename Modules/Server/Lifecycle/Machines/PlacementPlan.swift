@@ -69,8 +69,8 @@ struct PlacementPlan {
     let departing = catalog.machines.filter(isDeparting).map(\.name)
     let isSettled = departing.isEmpty && catalog.machines.allSatisfy { $0.state != .draining }
     for index in catalog.clusters.indices {
-      // Skip a stopped cluster unless a client wants it or a machine's instances or copies must move. This saves time
-      // in a large service, where most clusters are stopped.
+      // Skip a stopped cluster unless a client wants it, or instances or copies must leave any machine of the service.
+      // This saves time in a large service, where most clusters are stopped.
       let isStopped = catalog.clusters[index].placement?.activity == .stopped
       if isStopped, isSettled, !used.contains(catalog.clusters[index].network) { continue }
       let cluster = catalog.clusters[index]

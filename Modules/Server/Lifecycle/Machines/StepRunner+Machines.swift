@@ -42,7 +42,8 @@ extension StepRunner {
     var file = ClusterTarget(current, in: catalog).newFile(replication: placement.replication)
     file.nodes = catalog.nodeAddresses(of: placement)
     file.bundle = driver.fleet.reports.bundle
-    // An interrupted attempt may have left holds on the source backup, for a volume that has now been discarded.
+    // An interrupted attempt may have left holds on the source backup, for a volume that has now been discarded. They
+    // are released unless this call restores a lost volume.
     for hold in try found.source.summary().holds where hold.owner.hasSuffix("/" + record.id) && !placement.isLost {
       found.source.release(hold: hold.name)
     }

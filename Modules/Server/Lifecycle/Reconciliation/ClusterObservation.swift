@@ -23,7 +23,7 @@ struct ClusterObservation: Sendable {
   var isLost = false
   /// Whether the directory is marked as a part of a blue/green deployment.
   var isInDeployment = false
-  /// The instances that have been in the state `failed` for more than a minute.
+  /// The instances that have been in the state `failed` for more than a minute, or whose host reports a failure.
   var failedInstances: Set<String> = []
   /// The restorable window of a cluster that is not running, in nanoseconds since 1970.
   var storedWindow: ClosedRange<UInt64>?

@@ -123,8 +123,8 @@ struct ClusterPlan {
       // A killed cluster starts once even if it is not needed, to remove its stale mounts and archive its last commits.
       steps.append(.start)
     }
-    // The following steps wait for the step chosen above, unless such a step is failing. A cluster that cannot start
-    // can therefore still be deleted.
+    // The following steps wait for the step chosen above, unless the subject `.start` or `.directory` is failing. A
+    // cluster that cannot start can therefore still be deleted.
     let isSettled = steps.isEmpty || isStartFailing
     if isSettled, !(needsProcess && !isStartFailing) { steps += dependencies.snapshots.map(ClusterStep.snapshot) }
     if isSettled {

@@ -42,7 +42,7 @@ struct ClusterTarget: Equatable, Sendable {
         machines: machines.filter { $0.state != .removed }.map(\.address),
         hosts: record.placement?.hosts.map(\.name) ?? [])
     }
-    // On several machines, the gateways enforce the security groups, so the list is empty. A host then admits only the
+    // On several machines, the gateways enforce the security groups, so `allow` is empty. A host then admits only the
     // service's machines, which need no entry.
     allow = service == nil ? catalog.allowedNetworks(of: record).map { $0 + standby } : []
     isPaused = catalog.isPaused(record)

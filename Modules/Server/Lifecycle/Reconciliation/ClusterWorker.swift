@@ -92,7 +92,8 @@ final class ClusterWorker: Sendable {
     let state = plan.state
     let statuses = [state.status] + state.instances.map(\.status)
     if !plan.steps.isEmpty || statuses.contains(where: \.isTransitional) { return .milliseconds(250) }
-    // On several machines, a change of a host triggers `refresh`, so polling can be slower.
+    // On several machines, a change of a host triggers `refresh`, so a cluster whose copies are all intact needs no
+    // frequent polling.
     if supervisor.views != nil, plan.target.record.placement?.isDegraded == false { return .seconds(5) }
     return plan.seen.isAbsent || plan.seen.status?.isPaused == true ? .seconds(20) : .seconds(2)
   }

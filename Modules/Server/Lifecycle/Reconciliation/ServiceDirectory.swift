@@ -164,7 +164,7 @@ final class ServiceDirectory: Sendable {
     return !Files.exists(ClusterFile.path(in: directory(of: cluster.id)))
       || cluster.phase == .created && !hasVolume(cluster)
   }
-  /// Returns whether the directory of a cluster has storage nodes, or the record of its volume in Ceph.
+  /// Returns whether the directory of a cluster may have storage nodes, or the record of its volume in Ceph.
   func hasVolume(_ cluster: ClusterRecord) -> Bool { Self.mayHaveVolume(in: directory(of: cluster.id)) }
   /// Returns false only if a cluster directory is known to have no volume.
   ///

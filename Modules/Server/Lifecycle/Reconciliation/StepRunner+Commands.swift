@@ -53,7 +53,8 @@ extension StepRunner {
   /// - Returns: The reason of a failure, or nil.
   private func backtrack(_ id: String) throws -> String? {
     guard let entry = record.backtracks.first(where: { $0.id == id }) else { return "its record is missing" }
-    // Any other status means that an earlier attempt was interrupted. The cluster's events show whether it succeeded.
+    // A status other than `pending` means that an earlier attempt was interrupted. The cluster's events show whether it
+    // succeeded.
     guard entry.status == .pending else {
       awaitChanges()
       let events = try ManagedEvents(process.perform(ManagedOperation.events(after: entry.created))).entries

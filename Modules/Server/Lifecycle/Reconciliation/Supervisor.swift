@@ -44,7 +44,8 @@ final class Supervisor: Sendable {
   ///
   /// The call waits only for a limited time for the workers' current steps, because an interrupted step can be repeated
   /// when the service next runs. In a service on one machine, the directory stays locked if a thread is still running
-  /// after that time, so that a new service cannot start while that thread is still making changes.
+  /// after that time, so that a new service cannot start while that thread is still making changes. On several
+  /// machines, the call first closes the connections through which such a thread would reach the machines.
   func stop(withClusters: Bool) async {
     let workers = state.withLock { state in
       state.isStopped = true

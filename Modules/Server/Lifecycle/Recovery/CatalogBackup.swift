@@ -114,8 +114,9 @@ extension CatalogBackup {
       (identity.id, identity.generation) = (copy.service.id, copy.service.generation + 1)
     }
     let (own, stored) = (local?.revision ?? 0, copy?.revision ?? 0)
-    // An earlier release writes the catalog without a revision. After a downgrade to such a release, the local catalog
-    // is therefore current, although its revision counts as 0 and so is below that of the backup.
+    // An earlier release writes the catalog without a revision. If the directory already has an identity, such a
+    // catalog indicates a downgrade. It is then preferred to the backup, provided that it lists all clusters in the
+    // directory.
     let wasDowngraded = known != nil && local.map { $0.revision == nil && layout.unlistedClusters($0).isEmpty } == true
     let newer = try local == nil || stored > own && !wasDowngraded ? copy?.contents(keyring) : nil
     if known == nil { try identity.save(in: layout.path) }

@@ -9,8 +9,7 @@ struct ServiceIdentity: Codable, Equatable, Sendable {
   var id = String(UInt64.random(in: 1 << 60...UInt64.max), radix: 16)
   /// The number of times that the service was rebuilt from its backup.
   ///
-  /// If the generation in a service's directory is lower than that in the backup, a rebuilt service has replaced that
-  /// service. The service in the old directory must then change nothing.
+  /// A service that finds a higher generation in its backup has been replaced, and must change nothing.
   var generation: UInt32 = 0
 
   private static func path(in directory: String) -> String { directory + "/service.json" }

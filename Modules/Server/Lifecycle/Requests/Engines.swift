@@ -69,10 +69,10 @@ public struct InstalledEngine: Equatable, Sendable {
 
   /// Validates a requested engine version, and returns the version to record for the cluster; may block.
   ///
-  /// `current` is the version recorded so far, if any. Any other PostgreSQL version must not be newer than the
-  /// installed one. Nor may it be older than `current`, unless the installed version is older than `current` too. A
-  /// major version alone, such as `15`, means `current` if `current` has that major version, and otherwise the
-  /// installed version.
+  /// `current` is the version recorded so far, if any, and is always accepted. A different PostgreSQL version must not
+  /// be newer than the installed one. Nor may it be older than `current`, unless the installed version is older than
+  /// `current` too. A major version alone, such as `15`, means `current` if `current` has that major version, and
+  /// otherwise the installed version.
   static func version(_ requested: String?, of rdsEngine: String, replacing current: String?) throws(LifecycleError)
     -> String
   {

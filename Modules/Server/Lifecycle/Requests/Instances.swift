@@ -139,7 +139,8 @@ extension LifecycleService {
         throw instance.stateError("is already rebooting. Wait until it is available.")
       }
       cluster.commands.append(.reboot(instance: instance.id))
-      // As in RDS, the cluster that a blue/green switch has replaced stays read-only until a reboot.
+      // As in RDS, the cluster that a blue/green switch has replaced stays read-only until a reboot. A cluster that
+      // still belongs to a deployment stays read-only even then.
       if catalog.deployment(of: cluster) == nil { cluster.isReadOnly = nil }
       _ = try catalog.store(cluster)
     }

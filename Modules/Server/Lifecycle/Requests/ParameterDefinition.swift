@@ -86,8 +86,8 @@ extension ParameterDefinition {
     guard fields.count >= 8, fields[1] != "internal" else { return nil }
     self.init(name: fields[0].lowercased(), isStatic: fields[1] == "postmaster", description: fields[7])
     dataType = ["BOOLEAN": "boolean", "INTEGER": "integer", "REAL": "float"][fields[3]] ?? "string"
-    // Only the defaults of strings are used, because the program prints zero or false instead of the real default of a
-    // number or a Boolean.
+    // Only the defaults of strings and enumerations are used, because the program prints zero or false instead of the
+    // real default of a number or a Boolean.
     if dataType == "string", !fields[4].isEmpty { defaultValue = fields[4] }
     if !fields[5].isEmpty { allowedValues = "\(fields[5])-\(fields[6])" }
     // Most string parameters that ordinary users cannot set are commands or paths, which would give access to the

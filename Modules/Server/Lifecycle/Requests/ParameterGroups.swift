@@ -39,7 +39,7 @@ extension Catalog {
   {
     let group = try parameterGroup(name, kind: kind, region: cluster.region)
     // `majorVersion` is nil except for PostgreSQL, so a cluster of aurora-mysql accepts every family of that engine.
-    // One installed server runs all its versions, so those families have the same parameters.
+    // One installed server runs all versions of aurora-mysql, so those families have the same parameters.
     let family = InstalledEngine.rdsName(of: cluster.engine) + (cluster.majorVersion.map(String.init) ?? "")
     guard group.family.hasPrefix(family) else {
       throw LifecycleError(

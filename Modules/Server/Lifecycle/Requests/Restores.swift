@@ -13,8 +13,8 @@ extension LifecycleService {
     try await submit { [self] catalog in
       let snapshot = try catalog.available(snapshot)
       // An empty snapshot was taken before its cluster had a database. It is restored as a new database, which needs a
-      // master password. A secondary cluster has no master password of its own, and earlier releases stored none in its
-      // empty snapshots.
+      // master password. That password is missing if an earlier release took the snapshot of a secondary cluster, which
+      // has no master password of its own.
       guard !snapshot.isEmpty || snapshot.source.pendingPassword != nil else {
         throw LifecycleError(
           .invalidState, .snapshot,

@@ -84,9 +84,8 @@ struct ArchiverContext: Sendable {
   }
   /// Commits the volume's record of its backup history and archiver runs.
   ///
-  /// The current time is appended, so that the commit produces a log record even if `lineage` is unchanged. A base
-  /// backup needs a log file that contains its first LSN. If the latest log file is lost or has expired,
-  /// `BaseBackupWriter` calls this method only to make a commit that goes into a new one.
+  /// The current time is appended, so that the commit produces a log record even if `lineage` is unchanged.
+  /// `BaseBackupWriter` relies on this to begin a base backup in a new log file when the latest is lost or has expired.
   func write(_ lineage: VolumeLineage) async throws(BackupError) {
     let bytes = lineage.encoded + withUnsafeBytes(of: SystemClock.wallClock.littleEndian) { Array($0) }
     try await onThread(throwing: { [volume] () throws(BackupError) in

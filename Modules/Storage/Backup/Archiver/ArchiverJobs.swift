@@ -32,7 +32,7 @@ final class ArchiverJobs {
 
   /// Runs a job until it returns, and restarts it after each failure.
   func run(_ job: Job, _ body: () async throws(BackupError) -> Void) async {
-    // An error means that the archiver or its writer has stopped, and the next writer's archiver continues the work.
+    // `retrying` throws only once the archiver or its writer has stopped; the next writer's archiver then takes over.
     try? await retrying(job, body)
   }
   /// Retries `body` with exponential backoff; throws only if the task is cancelled or the writer has ended.

@@ -150,7 +150,7 @@ final class BackupMaintenance {
   /// continue.
   ///
   /// Older base backups are deleted first, then the log since the newest base backup, and then that base backup.
-  /// Nothing is deleted if a new base backup would still not fit. If the sink has no capacity of its own, the newest
+  /// Nothing is deleted if a new base backup would still not fit. If the sink has no size limit of its own, the newest
   /// base backup is always kept, because other files on its disk might take the freed space before a new base backup is
   /// complete.
   private func startOverIfStuck(_ stuck: ArchiverRun) async throws(BackupError) {

@@ -114,8 +114,8 @@ final class BaseBackupWriter {
         context.status.withLock { $0.fullCopyBytes = bytes }
       }
       // The pages were read through a reader, which may lag behind the writer, but pages that the writer had already
-      // freed were skipped. The base backup therefore becomes consistent only when the log has been applied to it up to
-      // the writer's current VDL.
+      // freed were skipped. This mix of states becomes consistent only when the log has been applied to it up to the
+      // writer's current VDL.
       (base.end, base.time) = (context.volume.vdl, SystemClock.wallClock)
       return list
     } catch {

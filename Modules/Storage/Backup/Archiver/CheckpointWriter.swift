@@ -28,8 +28,8 @@ final class CheckpointWriter {
   }
   /// Writes a checkpoint, and deletes those that it replaces.
   ///
-  /// Unless `isForced` is set, it does nothing while the last checkpoint belongs to this archiver run and is less than
-  /// `checkpointInterval` old.
+  /// It does nothing if the writer is fenced, or until this archiver run has archived log and marked it complete.
+  /// Unless `isForced` is set, it also does nothing within `checkpointInterval` of this run's last checkpoint.
   func write(isForced: Bool) async throws(BackupError) {
     guard let run = progress.run, run.archived.run == run.number, run.completeAt > 0, !context.volume.isFenced else {
       return

@@ -55,7 +55,7 @@ final class CloneSourceCopier {
     }
   }
 
-  /// Writes, repairs or deletes the copy of the source, and returns whether any restorable commit still inherits from
+  /// Writes, repairs or deletes the copy of the source, and returns whether restorable commits may still inherit from
   /// the source.
   private func checkSource(of history: BackupHistory) async throws(BackupError) -> Bool {
     if let (origin, source) = context.inherited, origin.history != history.number {

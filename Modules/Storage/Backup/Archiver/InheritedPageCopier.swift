@@ -89,9 +89,9 @@ final class InheritedPageCopier {
       left -= min(left, UInt64(portion.pages.count))
       jobs.setProblem(nil, of: .copy)
       // The copied pages are logged, and the nodes retain only a limited amount of unarchived log. The copy therefore
-      // waits for the archiver, to avoid a backup gap. It does not wait while archiving fails, because a source backup
-      // that has no hold may expire meanwhile. The error is ignored here, because the job that archives the log reports
-      // it.
+      // waits for the archiver, to avoid a backup gap. It does not wait while archiving fails, because the source
+      // backup may expire meanwhile if no hold could be stored in it. An archiving error is ignored here, because the
+      // job that archives the log reports it.
       if settings.isOn, let committed { unarchived.append(committed) }
       if unarchived.count > Self.unarchivedPortionsMax {
         try? await progress.waitForLog(upTo: unarchived.removeFirst(), returnsOnProblem: true)

@@ -136,8 +136,8 @@ package actor LogArchiverHost {
       let end = volume.vdl
       // `warnIfIncomplete` reports a failure to archive the log or to forward the spool.
       _ = await withTimeout(milliseconds: 30_000) { try? await self.waitForLastLog(upTo: end) }
-      // A backup cannot be restored without a base backup. That of a small volume takes only milliseconds, so wait
-      // briefly if one is in progress.
+      // A backup cannot be restored without a base backup. For a small volume, a base backup takes only milliseconds,
+      // so wait briefly if one is in progress.
       for _ in 0..<100 where !verification.isRestorable && progress.baseInProgress != nil {
         try? await Task.sleep(for: .milliseconds(5))
       }

@@ -22,7 +22,7 @@ struct SQLCrashTransaction: Equatable {
     case createTable = 5
     /// Drops the table that transaction `a` made.
     case dropTable = 6
-    /// Compacts the ledger by removing the client's transactions up to `a`, with their batches and tables.
+    /// Compacts the ledger by removing the client's transactions up to `a`, their batches, and all its tables.
     ///
     /// The amounts that those transactions transferred are added to `accounts.base`, the balance from which the
     /// remaining ledger starts.

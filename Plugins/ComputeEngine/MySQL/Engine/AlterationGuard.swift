@@ -25,7 +25,7 @@
     /// Installs the guard in the options of a reader's mount.
     ///
     /// The guard uses the mount's protection against a full disk: all growth is refused with `ENOSPC` unless
-    /// `alwaysGrows` allows it. Logs and system tablespaces (`isEssential`) may always grow.
+    /// `alwaysGrows` allows it. Nonempty files, logs and system tablespaces (see `isEssential`) may always grow.
     func install(in options: inout MountOptions, of data: DataDirectory) {
       options.growingFreely = ByteCount(0)
       options.refusesGrowth = { true }

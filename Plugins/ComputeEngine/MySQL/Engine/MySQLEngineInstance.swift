@@ -88,9 +88,9 @@
     }
 
     func connect() async throws(SQLError) -> any SQLConnection {
-      // When a reader's server is replaced, the connection opens a new session and restores its SQL mode with this
-      // statement. `setMode` becomes nil once the client has set any other session state, because such state cannot be
-      // restored. If the client sets only the SQL mode, the client's statement becomes the value of `setMode`.
+      // When a reader's server is replaced, the connection opens a new session and restores its SQL mode by running
+      // `setMode`. A statement of the client that sets only the SQL mode replaces that value. Other session state
+      // cannot be restored, so setting it makes `setMode` nil permanently.
       let setMode = Guarded<String?>("SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'ANSI_QUOTES')")
       return try await ServerConnection(to: self, state) {
         [name = engine.options.database] attachment, onCommitSent throws(SQLError) in

@@ -64,7 +64,7 @@
     var failure: String? { state.withLock { $0.failure } }
     /// Whether the read point has expired, so that only private pages can be read.
     var isExpired: Bool {
-      // `lowestReadPoint` ignores expired read points, so it can exceed the view's open one only if that has expired.
+      // `lowestReadPoint` includes the view's read point until it expires, so a higher value shows that it has expired.
       let kept = reader.lowestReadPoint
       return reader.isAttached && readPoint < kept
     }

@@ -27,10 +27,10 @@
       /// The writer's count of `RESET` statements, and when that was seen to change.
       var resets: SQLValue?
       var resetAt: Instant?
-      /// Whether the reader has applied all events that it has received.
+      /// Whether a MariaDB reader has applied all events that it has received.
       ///
-      /// A reader that lags far behind normally gets a new server. That would not help in this state, so `condition`
-      /// then reports no backlog.
+      /// A reader that lags far behind normally gets a new server. In this state, a new server would wait for the same
+      /// events, so `condition` reports no backlog.
       var isWaitingForEvents = false
 
       var failure: (error: String, since: Instant)? { resetAt.map { ("RESET was run on the writer", $0) } ?? stop }

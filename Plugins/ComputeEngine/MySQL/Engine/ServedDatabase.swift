@@ -173,7 +173,7 @@
       guard engine.directories.folder(of: start.cluster).isEncrypted else { return nil }
       let name = FileName(ServerConfiguration.encryptedTemporaryFolder)
       // Any error of the lookup is taken to mean that the folder is missing. If the folder does exist, `makeDirectory`
-      // throws, so a failed lookup makes the start fail.
+      // throws and the start fails.
       if (try? files.lookup(name, in: .root)) == nil {
         let user = account?.named
         _ = try files.makeDirectory(

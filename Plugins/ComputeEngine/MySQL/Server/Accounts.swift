@@ -31,7 +31,7 @@
     /// Creates or resets an account with a limit of `connections`; 0 selects the server's `max_user_connections`.
     private func create(_ account: String, password: String, connections: Int = 100_000) -> [String] {
       let identified = "IDENTIFIED BY \(BoundStatement.quoted(password))"
-      // The account is exempt from the limits on password reuse, because the same password is set at every start.
+      // The limits on password reuse are turned off, because `ownStatements` sets the same password at every start.
       let policy = flavor == .mysql ? " PASSWORD HISTORY 0 PASSWORD REUSE INTERVAL 0 DAY" : ""
       return [
         "CREATE USER IF NOT EXISTS \(account) \(identified)",

@@ -71,7 +71,7 @@
     var pid: Int32 { process.pid }
     var isRunning: Bool { process.ending == nil }
     var flavor: MySQLFlavor { configuration.settings.flavor }
-    /// Whether the server has loaded the `AccessLibrary`, which enforces the allow-list and checks IAM tokens.
+    /// Whether the server has loaded the `AccessLibrary`, which checks clients' IP addresses and IAM tokens.
     var hasAccessControl: Bool { log.withLock { $0.hasAccessControl } }
     /// The last lines of the server's log, formatted to be appended to an error message.
     var logExcerpt: String {

@@ -12,8 +12,9 @@
 
     /// The values that are passed on the command line, where they override everything else.
     var fixed: [String: String] {
-      // MariaDB does not recover a prepared XA transaction from the binary log, so its writer must flush InnoDB's redo
-      // log at every commit.
+      // MySQL syncs only the binary log, which on the volume also makes all earlier writes durable. MariaDB does not
+      // recover a prepared XA transaction from the binary log, so its writer must flush InnoDB's redo log at every
+      // commit.
       let redoFlush = isReader ? "0" : flavor == .mariadb ? "1" : "2"
       var all = [
         "sync_binlog": isReader ? "0" : "1", "innodb_flush_log_at_trx_commit": redoFlush,

@@ -92,7 +92,7 @@
         + procedure("rds_reset_external_source", "", onWriter + "STOP REPLICA; RESET REPLICA ALL;")
     }
 
-    /// The rules that make queries of `innodb_read_only` return `read_only`.
+    /// The rules that make queries of `innodb_read_only` return the value of `read_only`.
     ///
     /// Clients recognize Aurora's readers by `innodb_read_only`. A reader here cannot enable that variable, because it
     /// must write to InnoDB to apply the writer's binary log.

@@ -104,8 +104,8 @@ package struct ConnectionTarget: Hashable, Sendable {
   ///
   /// A session for a user's statements gets none of these options. The search path is fixed because internal
   /// connections have superuser privileges, so user-defined functions and operators must not shadow built-in ones. The
-  /// isolation level is fixed because a standby rejects serializable transactions. Preload libraries are disabled
-  /// because a misspelled name would prevent every login. Statement logging is off because the cluster's own
+  /// isolation level is fixed because a reader's server rejects serializable transactions. Preload libraries are
+  /// disabled because a misspelled name would prevent every login. Statement logging is off because the cluster's own
   /// statements, about ten per second, would fill the server's log.
   private var ownOptions: String {
     guard let use = OwnConnection(rawValue: application), use != .session else { return "" }

@@ -14,8 +14,8 @@ struct PQOpening {
 
   /// Connects to the target, and tries its fallback databases and roles after a refusal.
   ///
-  /// - Throws: `.unavailable` if the server is unreachable or not ready; otherwise the server's error with its
-  ///   SQLSTATE.
+  /// - Throws: `.unavailable` if the server is unreachable or not ready; otherwise libpq's own error, or the server's
+  ///   error with its SQLSTATE.
   func open(_ target: ConnectionTarget) throws(SQLError) -> OpaquePointer {
     var target = target
     while true {

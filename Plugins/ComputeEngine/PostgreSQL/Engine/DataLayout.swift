@@ -6,8 +6,8 @@ struct DataLayout {
   private(set) var relations: [[UInt8]: InodeNumber] = [:]
   /// The free space maps, whose contents a reader drops from its view to keep its overlay small.
   ///
-  /// A map takes up to 24 KiB even for a small table. Dropping the contents is safe, because queries on a standby do
-  /// not read them, and WAL replay accepts zeroed pages in them.
+  /// A map takes up to 24 KiB even for a small table. Dropping the contents is safe, because queries on a reader do not
+  /// read them, and WAL replay accepts zeroed pages in them.
   private(set) var spaceMaps: Set<InodeNumber> = []
   /// The WAL segment files, whose names have 24 hexadecimal digits.
   private var segments: [(name: [UInt8], inode: InodeNumber)] = []
@@ -91,7 +91,7 @@ enum LogSegment {
   }
 }
 
-/// Frees the contents of the WAL files that a standby has replayed.
+/// Frees the contents of the WAL files that a reader has replayed.
 ///
 /// They are never read again, because a reader always restarts at a new read point. The files remain until the server
 /// removes them.

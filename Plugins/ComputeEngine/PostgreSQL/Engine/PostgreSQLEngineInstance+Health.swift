@@ -34,9 +34,8 @@ extension PostgreSQLEngineInstance {
     if self.isTerminated { throw state.ended }
     try state.checkNotFenced(attachment.database.storage)
     guard answered == true, acceptProblem == nil else {
-      // This process may have raised its CPU priority, because it serves the I/O of all servers. Linux can then delay
-      // threads for up to a second (see `ProcessorShare`), which may have caused the timeout. The priority is therefore
-      // reset.
+      // This process may have raised its CPU priority. A side effect of that, which `ProcessorShare` describes, can
+      // cause a timeout, so the priority is reset.
       if answered == nil, !isIsolated { ProcessorShare.own.reset() }
       let problem = answered == true ? acceptProblem : nil
       throw EngineError(
@@ -195,8 +194,8 @@ extension PostgreSQLEngineInstance {
     // This fails if PL/pgSQL was dropped, which only makes draining slower.
     _ = try? await runQuery(PostgreSQLEngineInstance.endBetweenTransactions, 1000)
     guard let rows = try? await runQuery(PostgreSQLEngineInstance.drainQuery, 1000) else {
-      // Transactions may be open for as long as the server runs. The caller repeats this call, so the delay keeps
-      // failed queries from flooding the server's log.
+      // Without a result, clients are assumed to be in a transaction unless the server has ended. The caller repeats
+      // this call, so the delay keeps failed queries from flooding the server's log.
       guard !hasEnded else { return false }
       try? await Task.sleep(for: .milliseconds(100))
       return true

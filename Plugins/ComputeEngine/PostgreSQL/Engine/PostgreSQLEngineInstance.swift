@@ -35,7 +35,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var oneShotQuery: OneShotQuery?
     /// The attempt to open `probe` that is in progress.
     var attempt: ProbeAttempt?
-    /// Detects that the server refuses clients because the cluster's own unfinished logins use up `max_connections`.
+    /// Detects that the server refuses clients because the cluster's own connections are stuck in their startup.
     var slots = SlotWatch()
     /// Since when autovacuum has been the only activity that keeps the idle instance from pausing.
     var vacuumingSince: Instant?

@@ -97,8 +97,7 @@ public struct PostgreSQLOptions: Sendable {
   /// including the shell that started this process.
   ///
   /// With a negative value, Linux can delay threads for up to a second if other programs are busy in the same session.
-  /// Such a delay can make a server's health check time out, so the value is reset to 0 for ten minutes after that
-  /// happens.
+  /// Such a delay can make a server's health check time out, so after such a timeout the value is 0 for ten minutes.
   public var sessionNice: Int? = -5
   /// The account that runs the servers if this process runs as root, because PostgreSQL refuses to run as root.
   ///

@@ -32,7 +32,7 @@ final class ServedDatabase: Sendable {
     // `lowestReadPoint` ignores expired read points, so the view's read point is below it only after expiring.
     // `lowestReadPoint` is read first. In the other order, both could advance between the two reads, and the view would
     // appear to have expired. The result is false for a reader that is detached because its writer was replaced, as
-    // that reader is attached to the new writer with a new view in any case.
+    // that reader will get a new view anyway when it attaches to the new writer.
     let kept = reader.lowestReadPoint
     return reader.isAttached && readPoint.map { $0 < kept } ?? false
   }

@@ -177,8 +177,8 @@ final class ViewMaintenance: Sendable {
       work.progress = progress
     } catch { failure = failure ?? error }
     if !progress.isStreaming {
-      // Without a writer, the view does not count as stalled: it cannot fall behind, and the reader could not restart
-      // at a new read point.
+      // Without a writer, the view cannot fall behind, and does not count as stalled. A long stall would make the
+      // reader restart (see `restartReason`), which needs a writer.
       let errorCode = (failure as? SQLError)?.code
       if work.candidate?.position == nil, errorCode == .unavailable || errorCode == .connectionLost { noteProgress() }
     }

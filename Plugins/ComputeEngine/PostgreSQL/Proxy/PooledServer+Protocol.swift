@@ -264,8 +264,8 @@
       // The server ignores a Sync during COPY, but answers it if COPY fails before reading it. The proxy cannot know
       // which has happened, so the connection is never shared again.
       if replies.isCopying { pinPermanently() }
-      // An error with a context comes from a function or a DO block, which may have left a session-level advisory lock.
-      // `suspect` notes that the connection may have such session state.
+      // An error with a CONTEXT field can come from a function or a DO block. That code may have taken a session-level
+      // advisory lock, which survives the rollback. `suspect` notes that the connection may have such session state.
       if body.errorField("W") != "" { suspect() }
       let isChangedResult = if case .changedResult = replies.first { true } else { false }
       replies.isCopying = false

@@ -119,8 +119,8 @@
         guard replies.isAtRest, owner.map({ $0.remaining == 0 && $0.input.readableBytes == 0 }) ?? true else { return }
         (isInUse, idleSince) = (false, SystemClock.now)
         owner?.since = idleSince
-        // Probe now if a survey is due, or to empty `watchedNames` before it reaches the limit at which `watch` pins
-        // the client permanently.
+        // A probe that is needed runs early if a survey is due, or to empty `watchedNames` before it reaches the limit
+        // at which `watch` pins the client permanently.
         let isUrgent =
           pin == .none && watchedNames.count > StatementScan.namesMax / 10 || pool.isSurveyDue && pool.surveyor == nil
         if isUrgent, needsProbe { return startProbe() }

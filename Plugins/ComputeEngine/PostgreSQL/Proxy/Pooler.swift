@@ -25,7 +25,7 @@
     ///
     /// It exceeds the time for which an endpoint waits for an available instance, so the proxy does not give up first.
     private static let waitMilliseconds: UInt64 = 130_000
-    /// The idle time after which a connection is probed, and after which it is closed.
+    /// The idle time after which a connection is probed, and the one after which it is closed.
     ///
     /// The time until closing is shorter than the five seconds for which `DROP DATABASE` waits for other sessions, so
     /// an idle connection does not make that statement fail, unless a client is pinned to it.

@@ -17,8 +17,8 @@ extension ServerConfiguration {
       guard hasLDAP, let port = access.loginPort else { return nil }
       return "ldap ldapserver=127.0.0.1 ldapport=\(port) ldapprefix=\"\(prefix):\""
     }
-    // The first matching line decides. The line for `ClusterRole`, as which readers connect to stream the WAL, comes
-    // first. A user therefore cannot change how that role authenticates by adding the role to one of the groups below.
+    // The first matching line decides. Readers log in as `ClusterRole` to stream the WAL. Its line comes first, so that
+    // a user cannot change how it authenticates by adding it to one of the groups below.
     var rules: [(type: String?, role: String, method: String?)] = [(nil, ClusterRole.name, "scram-sha-256")]
     if access.acceptsTokens {
       let members = "+" + PostgreSQLEngine.tokenGroup

@@ -49,7 +49,7 @@ extension PostgreSQLInstallation {
     let deadline = SystemClock.now.advanced(byMilliseconds: milliseconds)
     while true {
       if let ending = child.waitForEnd(milliseconds: 50) {
-        // The first wait can time out after the exit but before all output is read, so this one waits for the rest.
+        // At its timeout, the first wait reports an exit even if output is still unread, so wait for that output.
         _ = child.waitForEnd(milliseconds: 2000)
         guard ending == .exited(0) else {
           let last = log.lines.suffix(8).map { "\n  " + $0 }.joined()

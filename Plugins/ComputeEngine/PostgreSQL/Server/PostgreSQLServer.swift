@@ -66,8 +66,8 @@ package final class PostgreSQLServer: Sendable {
       diskCapacity: configuration.diskCapacity)
     settings.least = configuration.bounds.lowerBound
     settings.grantedBuffers = configuration.resources?.reserveBuffers(UInt64(settings.bounds.sharedMebibytes) << 20)
-    // This turns on `allow_in_place_tablespaces`, without which a standby exits if it finds an in-place tablespace.
-    // Early minor releases of versions below 15 lack the parameter, so those versions get it only if the data needs it.
+    // A standby exits if it finds an in-place tablespace without `allow_in_place_tablespaces`, which this turns on.
+    // Versions below 15 may lack it, so their standbys, like all primaries, get it only if the data already needs it.
     settings.mayHaveOwnTablespaces =
       configuration.hasOwnTablespaces || configuration.role != .primary && version >= 15
     settings.progressMilliseconds = configuration.progressMilliseconds

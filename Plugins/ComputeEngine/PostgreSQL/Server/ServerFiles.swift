@@ -89,7 +89,8 @@ struct ServerFiles: Sendable {
   func write(_ parameters: [ServerParameter], hasLDAP: Bool) throws(PostgreSQLError) {
     try SystemFiles.makeOwnDirectory(directory)
     if hasTemporarySocket { try Self.makeTemporaryDirectory(socketDirectory, notedIn: directory) }
-    // The server can write to the socket directory, so this process never stores its own files there.
+    // The server can write to the socket directory and could replace any file there, so this process stores its own
+    // files elsewhere.
     try SystemFiles.makeDirectory(socketDirectory, mode: 0o700, owner: owner)
     SystemFiles.removeFiles(in: socketDirectory)
     try writeSettings(parameters)

@@ -30,7 +30,7 @@ struct ServerSettings: Sendable {
   var diskCapacity: ByteCount?
   /// Whether the database may have in-place tablespaces, which are stored inside the data directory.
   var mayHaveOwnTablespaces = false
-  /// The minimum parameter values for a standby, from the writer's control file.
+  /// The minimum parameter values for a reader's server, from the writer's control file.
   var minima: [String: Int] = [:]
   /// The interval at which a recovering server logs its progress.
   var progressMilliseconds = 10_000
@@ -51,8 +51,8 @@ struct ServerSettings: Sendable {
 extension ClosedRange<InstanceCapacity> {
   /// The size of `shared_buffers` in MiB, before any memory budget is applied.
   ///
-  /// The size cannot change while a server runs, so it is a quarter of the memory at the minimum capacity, and at least
-  /// 16 MiB. For an instance that scales, that quarter is clamped to the range from 128 MiB to 1 GiB.
+  /// The size cannot change while a server runs, so it depends on the minimum capacity. It is a quarter of that memory,
+  /// and at least 16 MiB. For an instance that scales, that quarter is clamped to the range from 128 MiB to 1 GiB.
   var sharedMebibytes: Int {
     let quarter = Int(clamping: lowerBound.memory.value >> 22)
     return lowerBound == upperBound ? Swift.max(16, quarter) : Swift.min(1024, Swift.max(128, quarter))

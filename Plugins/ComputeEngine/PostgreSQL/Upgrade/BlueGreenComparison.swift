@@ -148,8 +148,8 @@ package final class BlueGreenComparison {
     let difference =
       "the standby has other rows in \(table.name) than production; make them equal, or run `borealis blue-green "
       + "finish` and create a new deployment"
-    // The caller has already tried to compare the table. A materialized view is not compared again: it cannot be
-    // locked, and it cannot have changed between the snapshots, because a deployment refuses `REFRESH`.
+    // The caller has found a difference, or has timed out before comparing. A materialized view gets no second attempt:
+    // it cannot be locked, and it cannot have changed between the snapshots, because a deployment refuses `REFRESH`.
     guard !table.isMaterializedView else { return difference }
     let deadline = ContinuousClock.now + timeout
     repeat {

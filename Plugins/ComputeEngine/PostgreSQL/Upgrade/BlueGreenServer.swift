@@ -88,8 +88,8 @@ package struct BlueGreenServer {
     if try !client.texts("SELECT to_regrole('\(Self.name)')::text").isEmpty {
       try client.run("DROP OWNED BY \(Self.name); DROP ROLE \(Self.name)")
     }
-    // `removeRemains` repeats this teardown if it finds the publication in the first database, or any slot. Those are
-    // therefore removed last, so that an interrupted teardown is detected.
+    // The first database's publication and the slots are removed last, because `BlueGreenServer.removeRemains` looks
+    // for them to detect an interrupted teardown, which it then repeats.
     for database in databases.reversed() {
       try client.run(
         "DROP PUBLICATION IF EXISTS \(Self.name); DROP SCHEMA IF EXISTS \(Self.name) CASCADE", in: database)
@@ -132,7 +132,7 @@ package struct BlueGreenServer {
     }
     return position
   }
-  /// Follows the server at an address, from a position in its WAL or else from the creation of its slots.
+  /// Subscribes to a server's changes after the WAL `position`, or since its slots were created if that is nil.
   package func subscribe(to address: EngineAddress, after position: String? = nil) throws(SQLError) {
     try createSubscriptions(to: address, as: ClusterRole.name, password: client.password, after: position)
     try enableSubscriptions()

@@ -15,6 +15,8 @@ struct MajorUpgrade {
   private static let otherFolder: FileName = "pgdata.upgrade"
   /// The name prefixes of the parameters that are omitted from the configuration of the servers that `pg_upgrade`
   /// starts.
+  ///
+  /// Their values are meant for a running cluster. A statement timeout, for example, could make the upgrade fail.
   private static let omitted = [
     "archive_", "max_slot_wal_keep_size", "idle_replication_slot_timeout", "shared_buffers", "default_transaction_",
     "statement_timeout", "synchronous_standby_names",

@@ -31,7 +31,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
         account: owner.threads, isTentative: isTentative
       ) { [weak self, log = owner.log, features = owner.features, counts = owner.parallelQuery, isTentative] in
         $0.onProgress { text in self?.progress.withLock { $0 = text } }
-        // The writer logs and audits the statements of a tentative transaction when it replays them.
+        // A tentative transaction needs no log, because the writer logs and audits its statements when it replays them.
         if !isTentative { $0.log = log }
         $0.enable(features, counts: counts, isInterrupted: $1)
       }

@@ -47,7 +47,7 @@ final class ModelFunctions {
   private var mode = Mode.calling
   private var answers: [Call: [UInt8]] = [:]
   private var bytes = 0
-  /// The calls of this pass that had no answer, and whether the pass was ended early to fetch answers.
+  /// The calls of this pass that had no answer; `hasStopped` tells whether the pass was ended early to fetch answers.
   private var missing: [Call] = []
   private var hasStopped = false
 

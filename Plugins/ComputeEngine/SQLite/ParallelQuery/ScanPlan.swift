@@ -103,8 +103,8 @@ struct ScanPlan {
     // Filtered pages lack rows, and stay in SQLite's page cache while the statement runs. A virtual table or a trigger
     // could read them there, so such statements are not filtered. After the statement, `ParallelScans` empties the
     // cache, and verifies that no filtered page remains by checking that the cache is no larger than before the
-    // statement. SQLite reports one size for all databases of a connection, so the statement must also read only the
-    // main database.
+    // statement. SQLite reports one size for all databases of a connection, so the statement must also use only the
+    // main database. Statements that write are not filtered either.
     let isPlain = program.allSatisfy {
       !["VOpen", "Program"].contains($0.name) && ($0.name != "Transaction" || $0.p1 == 0 && $0.p2 == 0)
     }

@@ -23,7 +23,7 @@ final class TableScan {
 
   private unowned let handle: DatabaseHandle
   private let reads: FilteredReads
-  /// The page that SQLite gets for a leaf whose rows were all removed, because it treats an empty leaf as corrupt.
+  /// The page with one row of NULLs that replaces a leaf without matching rows; see `LeafFilter.placeholder`.
   private let placeholder: [UInt8]?
   /// For each level of interior pages, the children that are still to come.
   private var levels: [ArraySlice<UInt64>] = []

@@ -44,7 +44,7 @@
     private let shared: Shared
     package var port: Int { listener.localAddress?.port ?? 0 }
 
-    /// Returns whether a numeric address is on the loopback interface, or nil if the text is not such an address.
+    /// Returns whether a numeric address is on the loopback interface, or nil if the text is not a numeric address.
     package static func isLoopback(_ address: String) -> Bool? {
       guard let text = (try? SocketAddress(ipAddress: address, port: 0))?.ipAddress else { return nil }
       return text.hasPrefix("127.") || text == "::1"

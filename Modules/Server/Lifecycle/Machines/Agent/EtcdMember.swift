@@ -6,9 +6,9 @@
 
   /// Runs this machine's etcd member, if the machine is meant to have one.
   ///
-  /// Each of the three zones has one member. Until the service's leader assigns the members to machines, they run on
-  /// the founders, which are the service's first three machines. A member without data joins in place of its zone's
-  /// former member.
+  /// Each of the three zones has one member. Until the leader's orders assign its zone's member, a machine runs one if
+  /// it has etcd data or is a *founder*, one of the service's first three machines. A member without data joins in
+  /// place of its zone's former member.
   final class EtcdMember: Sendable {
     private struct State: Sendable {
       /// The machines according to the leader's orders, or nil until orders have arrived.

@@ -79,8 +79,8 @@
 
     /// Waits up to a minute for the leader to move the instances to other machines, and then stops everything; blocks.
     ///
-    /// That wait ends early if the machines that keep running are in fewer than two zones, because the service needs
-    /// two.
+    /// That wait ends early if the machines that keep running are in fewer than two zones, because the service then
+    /// cannot have a leader.
     package func stop() {
       state.withLock { $0.isStopping = true }
       changed.raise()

@@ -57,8 +57,8 @@
     /// Writes the files that the orders contain, updates the endpoints' names in the hosts file, and returns any
     /// errors.
     ///
-    /// `id` identifies new orders, and is nil if they are the same as in the previous call. The hosts file, such as
-    /// `/etc/hosts`, is then checked against the previous names.
+    /// `id` identifies new orders, and is nil if they are the same as in the previous call. If it is nil, the hosts
+    /// file, such as `/etc/hosts`, is checked against the endpoints' names from the last new orders.
     func apply(_ orders: MachineOrders, id: String?) -> [String] {
       var problems: [String] = []
       for (name, text) in orders.files.sorted(by: <) {

@@ -86,8 +86,8 @@
     func disconnectFromLostMachines() {
       let received = reports.all.values
       // If this process was suspended, all reports are old, including this machine's own, although no machine has
-      // failed. Machines therefore count as lost only if reports of some machine have kept arriving for all of
-      // `disconnectTimeout`.
+      // failed. Machines therefore count as lost only if the reports of at least one machine have kept arriving
+      // throughout the last `disconnectTimeout`.
       guard received.contains(where: { $0.silence < Self.routingTimeout && .now - $0.since > Self.disconnectTimeout })
       else {
         return

@@ -21,7 +21,7 @@
       var starts: [String: ContinuousClock.Instant] = [:]
       var isStopped = false
     }
-    /// The size at which `files(of:besides:)` ends its reply, so that the leader has to ask for the rest.
+    /// The size at which `files(of:besides:)` ends its reply; the leader then asks for the rest.
     private static let replyBytesMax = 8 << 20
 
     private let folder: String

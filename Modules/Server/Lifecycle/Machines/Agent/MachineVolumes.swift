@@ -80,7 +80,8 @@
           ($0.orders[name], $0.garbage.contains(name), $0.isStopped)
         }
         if order != nil || open?.server.hasClients == true { lastUse = .now }
-        // Unused nodes stay open for two seconds, so that gossip can bring the last records to all of them.
+        // Except on a deletion or `stop`, unused nodes stay open for two seconds, so that gossip can bring the last
+        // records to all of them.
         let isUnused = order == nil && (isGarbage || isStopped || .now - lastUse > .seconds(2))
         // The nodes are also restarted when a scrub begins or ends, because they take `scrubPeriod` at their start.
         if let running = open, isUnused || order.map({ $0.isScrub != running.isScrub }) == true {

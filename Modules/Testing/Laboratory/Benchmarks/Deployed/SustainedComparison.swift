@@ -101,7 +101,7 @@ struct SustainedComparison: Sendable {
 
   /// Runs a checkpoint, and waits until the machine has been nearly idle for 8 s, but for five minutes at most.
   ///
-  /// The idle period is 8 s because a storage node releases unused disk space only after five idle seconds.
+  /// The idle period must exceed the five idle seconds after which a storage node releases unused disk space.
   func settle(_ deployment: some Deployment) async throws {
     try await deployment.checkpoint()
     await onThread { sync() }

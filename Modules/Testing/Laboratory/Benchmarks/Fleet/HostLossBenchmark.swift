@@ -205,7 +205,7 @@ private final class Ledger: Sendable {
     }
   }
   /// Returns the time by which every client had committed a statement begun after the mark, or nil if any client has
-  /// not done so yet.
+  /// not done so yet; the clients of `host` are ignored.
   func recovery(since mark: Int, without host: Int? = nil) -> Instant? {
     let times = state.withLock { $0.histories.map(\.recovery) }.enumerated().filter {
       $0.offset / Self.clientsOfHost != host
