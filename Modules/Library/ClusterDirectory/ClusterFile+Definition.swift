@@ -55,8 +55,8 @@ extension ClusterFile {
   /// Changes one setting, or removes it for nil; a key of another host or Region is ignored.
   package mutating func set(_ key: String, to value: String?) {
     guard let name = parameter(of: key) else {
-      if key == self.key(of: "endpoints") { endpoints = [] }
-      // A value that only a later release can decode is ignored, which for `endpoints` leaves the list empty.
+      if key == self.key(of: "endpoints"), value == nil { endpoints = [] }
+      // A value that only a later release can decode leaves the setting as it is.
       try? setting(of: key)?.setJSON(value, &self)
       return
     }
