@@ -100,7 +100,11 @@ package final class BlueGreenComparison {
         let batch = Array(tables[start...].prefix(Self.batchSize))
         // Most tables do not change between the two snapshots, so the first comparison does not block writes. Only the
         // tables that it does not show to be equal are compared again while writes are blocked.
-        let suspects = try takeSnapshots(in: database, within: timeout) ? unequal(batch, in: database) : batch
+        let isCompared = try takeSnapshots(in: database, within: timeout)
+        guard isCompared || !batch.contains(where: \.isMaterializedView) else {
+          return found + ["in database \(database), the standby is too far behind; try again under less load"]
+        }
+        let suspects = try isCompared ? unequal(batch, in: database) : batch
         for table in suspects where found.count < 20 {
           guard let problem = try problem(with: table, in: database, timeout: timeout) else { continue }
           found.append("in database \(database), \(problem)")
@@ -148,7 +152,7 @@ package final class BlueGreenComparison {
     let difference =
       "the standby has other rows in \(table.name) than production; make them equal, or run `borealis blue-green "
       + "finish` and create a new deployment"
-    // The caller has found a difference, or has timed out before comparing. A materialized view gets no second attempt:
+    // A materialized view reaches this point only if it has differed in the first comparison. That result is final:
     // it cannot be locked, and it cannot have changed between the snapshots, because a deployment refuses `REFRESH`.
     guard !table.isMaterializedView else { return difference }
     let deadline = ContinuousClock.now + timeout
