@@ -108,7 +108,8 @@ enum JournalEntry: Hashable, Sendable {
     switch tag {
     case .volumeEpoch:
       let epoch = VolumeEpoch(try e.u32())
-      // Older journals omit the `OpeningID`, which distinguishes recoveries that have chosen the same epoch.
+      // Older journals omit the `OpeningID`, which distinguishes recoveries that have chosen the same epoch because
+      // the metadata store was restored from an older copy.
       entry = .fact(.volumeEpoch(epoch, e.remaining > 0 ? OpeningID(try e.u32()) : .none))
     case .configuration:
       entry = .fact(.configuration(try GroupConfiguration.decode(try e.raw(e.remaining))))

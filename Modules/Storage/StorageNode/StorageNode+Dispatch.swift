@@ -29,8 +29,8 @@ extension StorageNode {
     counters.messagesReceived += 1
     let before = progressMark
     defer { noteActivity(message, since: before) }
-    // Messages are ignored while the driver saves a copy of acknowledged commits that a truncation list will void. This
-    // happens only after a disk was rolled back; see `LostCommitsExporter`.
+    // If the disks of other nodes were rolled back, a recovery among them can void acknowledged commits that this node
+    // still has. Messages could change that data, so they are ignored until the driver has saved a copy of it.
     guard unsavedLostCommits == nil else { return }
     switch message {
     case .append(let vdl, let minReadPoint, let batch):

@@ -11,8 +11,8 @@ public struct VolumeOptions: Sendable {
   public var extentPages = 1024
   /// The number of pages in an object's first extent, which limits the space that a small file takes in a group.
   ///
-  /// With 0, or with `extentPages` or more, all extents have the same size. With the default, an object's extents end
-  /// at pages 8, 128 and 1024, and then every 1024 pages.
+  /// With 0, or with `extentPages` or more, all extents have the same size. Otherwise they grow as `ExtentLayout`
+  /// describes. With the default, an object's extents end at pages 8, 128 and 1024, and then every 1024 pages.
   public var firstExtentPages = 8
   /// The capacity of one protection group, which must hold at least one extent.
   ///

@@ -115,7 +115,7 @@ public final class SQLiteConnection: Sendable {
   /// Runs `body` in one transaction on the connection's thread, and returns when the commit is durable.
   ///
   /// If `body` throws, the transaction is rolled back. `body` must use the session that it receives, and must not wait
-  /// for tasks.
+  /// for any task, because that task could be waiting for this connection or for its locks.
   public func transaction<T: Sendable>(
     _ kind: SQLiteSession.TransactionKind = .write, _ body: @escaping @Sendable (SQLiteSession) throws -> T
   ) async throws -> T {

@@ -268,7 +268,7 @@ final class Exchange: Sendable {
 
   /// Delivers messages that arrived together, and flushes their log records on this thread to avoid a thread switch.
   ///
-  /// The flush runs here only if this process's storage nodes share a disk; otherwise they flush on their own threads.
+  /// Storage nodes with separate disks can flush in parallel, so `flusher` leaves that to their own threads.
   /// The acknowledgements that the flush produces on this thread are sent through `outlet` with one system call.
   func deliver(_ messages: [Outgoing], from outlet: Outlet) {
     guard messages.contains(where: { EnvelopeKind(of: $0.bytes) == .append }), let flusher = flusher.withLock({ $0 })

@@ -1,7 +1,7 @@
 import ArgumentParser
 import BorealisSimulation
 
-// `borealis sim --moves`.
+// `borealis sim --moves` simulates the loss of a machine while segments are being moved to other storage nodes.
 extension SimulateCommand {
   func simulateMoves() throws {
     let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }
