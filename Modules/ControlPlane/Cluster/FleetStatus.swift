@@ -46,11 +46,11 @@ public struct FleetStatus: Sendable, Codable, Hashable {
   public struct Controller: Sendable, Codable, Hashable {
     /// The address of its machine, which is inferred from its certificate; nil if that identifies no single machine.
     public var machine: String?
-    /// The host name of its operating system; nil if the controller runs release 0.2.0, which does not report it.
+    /// The host name of its operating system; nil from release 0.2.0, which does not report it.
     public var hostName: String?
     /// Its release.
     public var release: String
-    /// Whether its last request to etcd succeeded; nil if the controller runs release 0.2.0, which does not report it.
+    /// Whether its last request to etcd succeeded; nil from release 0.2.0, which does not report it.
     public var reachesEtcd: Bool?
 
     package init(machine: String?, hostName: String?, release: String, reachesEtcd: Bool?) {

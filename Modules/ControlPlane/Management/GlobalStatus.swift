@@ -86,7 +86,7 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
   public var areCommitsWaiting = false
   /// The Regions, the primary first.
   public var regions: [Region] = []
-  /// The active format level of the Region that was asked; nil if it runs release 0.2.0, whose level is 1.
+  /// The active format level of the Region that was asked; nil from release 0.2.0, whose level is 1.
   public var formatLevel: Int?
 
   package init(identifier: String, region: String) { (self.identifier, self.region) = (identifier, region) }
