@@ -74,8 +74,10 @@ public final class ControlExecutor: SQLExecutor {
       return SQLiteError(code: 9, message: error.description, sql: sql, isOutcomeUnknown: true)
     }
     // A SELECT on SQLite commits nothing. On a server engine, it can call a function that writes.
-    let isServer = (try? ClusterFile.load(from: directory))?.engineKind.isServer == true
-    let isQuery = !isServer && statements.count == 1 && StatementKind.firstWord(of: sql) == "select"
+    // If the engine is unknown, the rules for a server apply, because they report more outcomes as unknown.
+    let isServer = (try? ClusterFile.load(from: directory))?.engineKind.isServer ?? true
+    let isQuery =
+      !isServer && statements.count == 1 && StatementKind(sql).isWhole && StatementKind.firstWord(of: sql) == "select"
     let isHarmless =
       isQuery || !StatementKind.mayCommit(statements, isInTransaction: isInTransaction, isServer: isServer)
     return SQLiteError(code: 9, message: "interrupted", sql: sql, isOutcomeUnknown: !isHarmless)
