@@ -65,7 +65,8 @@ def machines(binary: str) -> None:
         runs = {"on": [], "off": []}
         for mode in ["on", "off"] * 3:
             runs[mode].append(report(place, mode))
-        answer, (note, _, moved) = runs["off"][0][0], runs["on"][0]
+        # The shell adds a note to the result of a slow statement.
+        answer, (note, _, moved) = runs["off"][0][0].partition("note: ")[0], runs["on"][0]
         expect(all(run[0].startswith(answer) for run in runs["on"]) and "pages pruned" in note, runs)
         on, off = (statistics.median(run[1] for run in runs[mode]) for mode in runs)
         print(f"{size >> 20} MiB over 1 Gbit/s: {off:.2f} s without, {on:.2f} s with; {100 * moved / size:.2f} % moved")
