@@ -204,17 +204,6 @@ package struct LayerIndex: Sendable {
     let at = place(of: page)
     return at < count && self[at].page == page ? self[at] : nil
   }
-  /// Skips `count` distinct pages from `first` on in the union of `indexes`, and returns the next page, if any.
-  package static func page(after count: Int, from first: PageID, in indexes: [LayerIndex]) -> PageID? {
-    let places = indexes.map { $0.place(of: first) }
-    // The result cannot lie beyond the page `count` entries ahead in any one index, so later pages are not collected.
-    let bound = zip(indexes, places).compactMap { $1 + count < $0.count ? $0[$1 + count].page : nil }.min()
-    var pages: Set<PageID> = []
-    for (index, place) in zip(indexes, places) {
-      pages.formUnion((place..<index.count).lazy.map { index[$0].page }.prefix { $0 <= bound ?? $0 })
-    }
-    return pages.sorted().dropFirst(count).first
-  }
   /// Returns the layer's first span of up to 256 consecutive pages at or after `page`.
   package func span(from page: PageID) -> PageSpan? {
     let at = place(of: page)
@@ -241,18 +230,12 @@ package struct PageChange: Sendable {
   package let kind: RecordKind
   package let payload: ArraySlice<UInt8>
 
-  /// The size in bytes of a change without its payload.
-  package static let headerSize = 12
-
-  /// Applies `changes`, given newest first, to the page `old`, or to zeros if `old` is nil.
+  /// Applies `changes`, given newest first, to a page of zeros.
   ///
-  /// It returns nil for an absent page: either the newest change is a discard, or there are no changes and no `old`.
-  package static func page(from changes: [PageChange], size: Int, onto old: consuming [UInt8]? = nil)
-    throws(DecodeError) -> [UInt8]?
-  {
-    guard let newest = changes.first else { return old }
-    guard newest.kind != .discard else { return nil }
-    var page = old.take() ?? [UInt8](repeating: 0, count: size)
+  /// It returns nil for an absent page: either the newest change is a discard, or there are no changes.
+  package static func page(from changes: [PageChange], size: Int) throws(DecodeError) -> [UInt8]? {
+    guard let newest = changes.first, newest.kind != .discard else { return nil }
+    var page = [UInt8](repeating: 0, count: size)
     var failure: DecodeError?
     page.withUnsafeMutableBytes { page in
       for change in changes.reversed() {

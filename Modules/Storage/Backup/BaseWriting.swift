@@ -46,33 +46,6 @@ struct LivePages: PageSource {
   }
 }
 
-/// The pages up to the page `last` as of an archive position, rebuilt in batches from a base backup and its log.
-final class MergedPages: PageSource {
-  private typealias Batch = (pages: [PageID], images: [PageID: [UInt8]], next: PageID?)
-  private static let batchBytes = 32 << 20
-  private let past: PastPages
-  private let last: PageID
-  private let batch = Guarded<Batch?>(nil)
-
-  init(_ past: PastPages, through last: PageID) { (self.past, self.last) = (past, last) }
-
-  var pageSize: Int { past.pageSize }
-  /// Returns the next present page; pages must be requested in ascending order.
-  func span(from page: PageID) throws(BackupError) -> PageSpan? {
-    var current = batch.withLock { $0.take() } ?? ([], [:], page)
-    while current.pages.last.map({ $0 < page }) ?? true {
-      guard let first = current.next else { break }
-      current = ([], [:], nil)
-      let (images, next) = try past.images(from: first, through: last, count: Self.batchBytes / pageSize)
-      current = (images.keys.sorted(), images, next)
-    }
-    batch.withLock { [current] in $0 = current }
-    let at = partitionPoint(current.pages.count) { current.pages[$0] >= page }
-    return at < current.pages.count ? PageSpan(first: current.pages[at], count: 1) : nil
-  }
-  func read(_ page: PageID) -> [UInt8]? { batch.withLock { $0?.images[page] } }
-}
-
 extension PageID {
   /// The pages that a base backup covers, which are those of all objects except the catalog (object 0).
   static var backedUp: ClosedRange<PageID> {

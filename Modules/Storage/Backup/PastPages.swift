@@ -117,55 +117,6 @@ final class PastPages: Sendable {
     }
   }
 
-  /// Returns the images of the next `count` pages in `first...last`, except absent ones, and the page to continue at.
-  ///
-  /// It is faster than calling `page` for each page, because it reads each backup object sequentially instead of
-  /// alternating between them.
-  func images(from first: PageID, through last: PageID, count: Int) throws(BackupError) -> (
-    images: [PageID: [UInt8]], next: PageID?
-  ) {
-    try withRetries { layers throws(BackupError) in
-      var (sources, found) = ([(source: Source, index: LayerIndex, upTo: LSN)](), 0)
-      var at = partitionPoint(layers.base.count) { layers.base[$0].last >= first }
-      while at < layers.base.count, found <= count, at == 0 || layers.base[at - 1].last < last {
-        let index = try index(of: layers.base[at].source)
-        sources.append((layers.base[at].source, index, .max))
-        (at, found) = (at + 1, found + index.count - index.place(of: first))
-      }
-      sources += layers.log.reversed()
-      let next = LayerIndex.page(after: count, from: first, in: sources.map(\.index)).flatMap { $0 <= last ? $0 : nil }
-      func entries(_ index: LayerIndex) -> [LayerIndex.Entry] {
-        (index.place(of: first)..<index.count).lazy.map { index[$0] }.prefix { entry in
-          next.map { entry.page < $0 } ?? (entry.page <= last)
-        }.map(\.self)
-      }
-      func changes(_ entry: LayerIndex.Entry, _ number: Int) throws(BackupError) -> [PageChange] {
-        let (source, index, upTo) = sources[number]
-        let bytes = try contents(entry.range, of: source, index)
-        return try history.decoding(source.name) { () throws(DecodeError) in try entry.changes(in: bytes) }
-          .filter { $0.lsn <= upTo }
-      }
-      // Versions of a page before its discard are not read, which saves much I/O after a table was dropped. An index
-      // entry that contains only a discard is recognized by its size, because a discard has no payload.
-      var discardedIn: [PageID: Int] = [:]
-      for number in sources.indices {
-        for entry in entries(sources[number].index) where entry.range.count == PageChange.headerSize {
-          if try changes(entry, number).first?.kind == .discard { discardedIn[entry.page] = number }
-        }
-      }
-      var images: [PageID: [UInt8]] = [:]
-      for number in sources.indices {
-        for entry in entries(sources[number].index) where number > discardedIn[entry.page] ?? -1 {
-          let (new, old) = (try changes(entry, number), images.removeValue(forKey: entry.page))
-          images[entry.page] = try history.decoding(sources[number].source.name) { () throws(DecodeError) in
-            try PageChange.page(from: new.reversed(), size: pageSize, onto: old)
-          }
-        }
-      }
-      return (images, next)
-    }
-  }
-
   private func part(from page: PageID, _ layers: Layers) -> Source? {
     let at = partitionPoint(layers.base.count) { layers.base[$0].last >= page }
     return at < layers.base.count ? layers.base[at].source : nil

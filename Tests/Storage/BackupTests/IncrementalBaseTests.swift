@@ -6,12 +6,29 @@ import Testing
 
 @testable import BorealisBackup
 
+/// A sink that counts the range reads of each object; verification and joins read whole objects instead.
+private struct CountingSink: BackupSink {
+  let base = InMemoryBackupSink()
+  /// The counts, by the object's name within its history.
+  let rangeReads = Guarded<[String: Int]>([:])
+
+  func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
+    if range != nil { rangeReads.withLock { $0[String(name.dropFirst(17)), default: 0] += 1 } }
+    return try await base.read(name, range)
+  }
+  func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) { try await base.write(name, bytes) }
+  func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
+    try await base.list(prefix, after: after, limit: limit)
+  }
+  func delete(_ name: String) async throws(BackupSinkError) { try await base.delete(name) }
+}
+
 /// Base backups that reuse the parts of their predecessor, on a volume of seven parts.
 @Suite(.serialized) struct IncrementalBaseTests {
   private final class Trial: @unchecked Sendable {
     // @unchecked: one task uses it, and waits for each thread that it hands it to.
     static let (pages, pageSize) = (UInt64(7000), 8192)
-    let sink = InMemoryBackupSink()
+    let sink = CountingSink()
     let notices = Guarded<[String]>([])
     var settings: ArchiverSettings
     let fleet: StorageFleet
@@ -20,13 +37,12 @@ import Testing
     /// The first byte of each page; zero for a page that is absent.
     var model = [UInt8](repeating: 0, count: Int(pages))
 
-    init(merges: Bool = true) async throws {
+    init() async throws {
       let place = BackupDestination("memory", sink: sink)
       settings = ArchiverSettings(
         place: place, places: KnownPlaces([place]), cluster: "parts", engine: "none", window: .days(1),
         interval: .milliseconds(10))
       (settings.collectionInterval, settings.compresses) = (.milliseconds(100), false)
-      if !merges { settings.mergedLogBytesMax = 0 }
       (fleet, volume) = try await onThread(throwing: { () throws -> (StorageFleet, Volume) in
         var options = VolumeOptions()
         options.policy = SingleCopyPolicy()
@@ -59,6 +75,17 @@ import Testing
       })
       for index in range { model[Int(index)] = value }
     }
+    /// Changes the first byte of some pages in one commit, and waits for its log file.
+    func archive(_ indexes: [UInt64], value: UInt8) async throws {
+      try await onThread(throwing: { [volume] () throws in
+        let lsn = try volume.write { transaction in
+          for index in indexes { transaction.write(Self.page(index), at: 0, [value]) }
+        }
+        try volume.waitUntilDurable(lsn)
+      })
+      for index in indexes { model[Int(index)] = value }
+      _ = try await archiver.flush()
+    }
     /// Lets the current base backup expire, and returns the objects when the next one has replaced it.
     func nextBase() async throws -> ArchiveMap {
       let (history, old) = (try await archiver.flush().history, Set(try await map().allBases))
@@ -88,17 +115,15 @@ import Testing
     }
   }
 
-  @Test("only the changed parts are written, and the others outlive their base backup", arguments: [true, false])
-  func changedParts(merges: Bool) async throws {
-    let trial = try await Trial(merges: merges)
+  @Test("only the changed parts are written, and the others outlive their base backup")
+  func changedParts() async throws {
+    let trial = try await Trial()
     let first = try await trial.map().names(in: "pages/")
     try await trial.write(2100..<2170, value: 2)
     try await trial.write(2200..<2210, value: 0)
-    let served = trial.fleet.host(trial.fleet.topology[0].node)?.statistics.pagesServed
     let second = try await trial.nextBase().names(in: "pages/")
     // The last part has the backup's own state, which changes with every base backup.
     #expect(first.count >= 7 && Set(first).subtracting(second).count == 2)
-    #expect((trial.fleet.host(trial.fleet.topology[0].node)?.statistics.pagesServed == served) == merges)
     try await trial.compareRestore()
     try await trial.write(0..<1030, value: 0)
     try await trial.write(3000..<4500, value: 3)
@@ -106,6 +131,25 @@ import Testing
     #expect(!Set(first).isDisjoint(with: third) && !third.contains(first[first.startIndex]))
     try await trial.compareRestore()
     #expect(trial.notices.withLock { $0 } == [])
+    await trial.end()
+  }
+
+  @Test("after scattered updates, a base backup makes one request for each log file, and none for the old parts")
+  func scatteredUpdates() async throws {
+    let trial = try await Trial()
+    let first = try await trial.map()
+    // These log files are too few to be joined, and each changes all parts except the first.
+    for round in 0..<UInt64(5) {
+      try await trial.archive(Array(stride(from: 1500 + round, to: 6900, by: 100)), value: 2)
+    }
+    let log = try await trial.map().names(in: "log/").filter { first.sizes[$0] == nil }
+    trial.sink.rangeReads.withLock { $0 = [:] }
+    let second = try await trial.nextBase()
+    let reads = trial.sink.rangeReads.withLock { $0 }
+    #expect(log.count >= 5 && log.allSatisfy { reads[$0] == 1 }, "\(reads)")
+    #expect(first.names(in: "pages/").allSatisfy { reads[$0] == nil }, "\(reads)")
+    #expect(Set(first.names(in: "pages/")).intersection(second.names).count == 1)
+    try await trial.compareRestore()
     await trial.end()
   }
 

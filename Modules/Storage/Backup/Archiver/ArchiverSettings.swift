@@ -34,11 +34,6 @@ package struct ArchiverSettings: Sendable {
   package var (collectionInterval, baseInterval) = (Duration.seconds(60), Duration.seconds(600))
   /// The size in bytes up to which the log's growth does not trigger a base backup, however small the volume is.
   package var logBytesMin: UInt64 = 256 << 20
-  /// The maximum total size of the log files that are merged with the previous base backup to build a new one.
-  ///
-  /// With more log, the pages are read from the volume instead. The size is limited because the page indexes of all
-  /// those log files are held in memory during the build.
-  package var mergedLogBytesMax = SystemInfo.memoryBytes / 2
   /// Whether a clone's backup includes a copy of the cloned state, if that state is in another destination.
   package var copiesSource = false
   /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.

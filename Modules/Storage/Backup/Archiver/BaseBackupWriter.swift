@@ -8,8 +8,9 @@ import BorealisWire
 
 /// Decides when a base backup is due, and writes it.
 ///
-/// A full base backup is read from the volume. An incremental one reuses the unchanged parts of its predecessor. It
-/// builds the other parts from the archived log, or reads them from the volume if that log is very large.
+/// A full base backup is read from the volume. An incremental one reuses the unchanged parts of its predecessor, and
+/// reads only the others from the volume. Building those from the archived log instead would take a request for each
+/// pair of a part and a log file after scattered updates.
 final class BaseBackupWriter {
   /// An incremental base backup verifies every nth part that it reuses, in rotation, where n is this number.
   private static let verifiedShare = 16
@@ -147,10 +148,8 @@ final class BaseBackupWriter {
     else {
       return nil
     }
-    let isMerged = plan.steps.reduce(0) { $0 + UInt64($1.layer.size) } <= context.settings.mergedLogBytesMax
-    let (past, live) =
-      isMerged ? (try await PastPages(history, at: position), nil) : (nil, try await context.livePages())
-    defer { live?.reader?.close() }
+    let pages = try await context.livePages()
+    defer { pages.reader?.close() }
     var (list, number, written) = (BaseList(), 0, UInt64(0))
     (list.generation, base.isIncremental) = (old.generation % .max + 1, true)
     while number < old.parts.count {
@@ -164,16 +163,15 @@ final class BaseBackupWriter {
       }
       let (end, before) = (isChanged[number...].firstIndex(of: false) ?? old.parts.count, written)
       let last = end < old.parts.count ? old.parts[end - 1].last : PageID.backedUp.upperBound
-      guard let source: any PageSource = past.map({ MergedPages($0, through: last) }) ?? live else { return nil }
       list = try await history.writeParts(
-        of: base, from: source, in: old.first(ofPart: number)...last, after: list, compresses: context.compresses
+        of: base, from: pages, in: old.first(ofPart: number)...last, after: list, compresses: context.compresses
       ) { bytes in
         written = before + bytes
         context.status.withLock { [written] in $0.fullCopyBytes = written }
       }
       number = end
     }
-    (base.end, base.time) = isMerged ? (base.begin, base.time) : (context.volume.vdl, SystemClock.wallClock)
+    (base.end, base.time) = (context.volume.vdl, SystemClock.wallClock)
     return list
   }
   /// Reads a part that is about to be reused, because nothing else would detect that it has become corrupt.
@@ -195,22 +193,33 @@ extension BackupHistory {
       // The last part is written again even if it is unchanged, because `ArchiveCollection` may treat a base backup
       // without a part of its own as incomplete.
       var isChanged = list.parts.indices.map { $0 == list.parts.count - 1 }
-      for layer in plan.steps.map(\.layer) where layer.through.lsn > plan.base.begin {
+      var unread = plan.steps.map(\.layer).filter { $0.through.lsn > plan.base.begin }[...]
+      while !unread.isEmpty, isChanged.contains(false) {
         guard !Task.isCancelled else { throw BackupError(.cluster, "the base backup was cancelled") }
-        // If the base backup begins within this log file, it already contains the file's earlier changes. The whole
-        // file is then read, so that those changes can be recognized by their LSNs and ignored.
-        let whole = layer.after.lsn < plan.base.begin ? try await wholeLayer(layer.name) : nil
-        let index = if let whole { whole.index } else { try await self.index(of: layer.name, size: layer.size) }
-        var at = 0
-        while at < index.count {
-          let (page, number) = (index[at].page, list.position(of: index[at].page))
-          at += 1
-          guard whole?.changes(of: page).last?.lsn ?? .max > plan.base.begin else { continue }
-          isChanged[number] = true
-          at = number + 1 < list.parts.count ? max(at, index.place(of: list.first(ofPart: number + 1))) : index.count
+        let found = try await concurrentMap(Array(unread.prefix(16))) { layer async throws(BackupError) in
+          try await parts(of: list, changedBy: layer, after: plan.base.begin)
         }
+        for number in found.joined() { isChanged[number] = true }
+        unread = unread.dropFirst(found.count)
       }
       return (plan, list, isChanged)
     }
+  }
+  /// Returns the positions of the parts in whose ranges a log file changes a page after the LSN `begin`.
+  private func parts(of list: BaseList, changedBy layer: LogLayer, after begin: LSN) async throws(BackupError) -> [Int]
+  {
+    // The index has no LSNs. If `begin` lies within this log file, the whole file is therefore read, so that its
+    // earlier changes can be ignored.
+    let whole = layer.after.lsn < begin ? try await wholeLayer(layer.name) : nil
+    let index = if let whole { whole.index } else { try await self.index(of: layer.name, size: layer.size) }
+    var (changed, at): ([Int], Int) = ([], 0)
+    while at < index.count {
+      let (page, number) = (index[at].page, list.position(of: index[at].page))
+      at += 1
+      guard whole?.changes(of: page).last?.lsn ?? .max > begin else { continue }
+      changed.append(number)
+      at = number + 1 < list.parts.count ? max(at, index.place(of: list.first(ofPart: number + 1))) : index.count
+    }
+    return changed
   }
 }
