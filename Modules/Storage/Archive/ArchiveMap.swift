@@ -33,7 +33,7 @@ package struct ArchiveMap: Sendable {
   private var bases: [UInt32: [ArchiveBase]] = [:]
   private var layers: [LogLayer] = []
   package var plantedBug: PlantedBug?
-  /// The part lists of incremental base backups that have been read, by name.
+  /// The part lists that have been read, by name; garbage collection needs only those of incremental base backups.
   package var lists: [String: BaseList] = [:]
 
   package init(_ sizes: [String: Int]) {

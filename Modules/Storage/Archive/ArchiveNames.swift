@@ -108,6 +108,10 @@ package enum ArchiveName {
   package static let holds = "holds/"
   package static let trash = "trash/"
   package static let checkpoints = "checkpoints/"
+  package static let damaged: String = "damaged/"
+  package static let repairs: String = "repairs/"
+  package static let scrubs: String = "scrubs/"
+  package static let verified: String = "verified/"
 
   package static func hold(_ name: String, at position: ArchivePosition) -> String {
     "\(holds)\(name).\(position.lsn.value)"

@@ -29,6 +29,7 @@ package struct ArchiveVerifier: Sendable {
     package let lost: [String]
     /// Whether a new base backup is needed so that data from before the retention period can be deleted.
     package let isBaseExpired: Bool
+    package let damage: ArchiveDamage
   }
 
   package var plantedBug: VerifierBug?
@@ -40,7 +41,7 @@ package struct ArchiveVerifier: Sendable {
   private var parts: [String: BaseList] = [:]
   /// The part lists of the incremental base backups, from which `ArchiveMap` learns which parts they reuse.
   package var incrementalLists: [String: BaseList] { parts.filter { $0.value.generation > 0 } }
-  /// The sizes of corrupt objects, which stay unusable for as long as they are listed with that size.
+  /// The sizes of objects whose size has changed, which stay unusable for as long as they are listed with that size.
   private var corrupt: [String: Int] = [:]
   /// The objects whose absence from a listing is expected.
   ///
@@ -57,8 +58,6 @@ package struct ArchiveVerifier: Sendable {
     deleting = names
     removed.formUnion(names)
   }
-  /// Records that the contents of an object failed their checksums.
-  package mutating func foundCorrupt(_ name: String, size: Int) { corrupt[name] = size }
 
   /// Begins a verification; the driver lists the history next.
   package mutating func beginListing() {
@@ -90,11 +89,12 @@ package struct ArchiveVerifier: Sendable {
     corrupt = corrupt.filter { listing.sizes[$0.key] == $0.value }
     parts = parts.filter { listing.sizes[$0.key] != nil }
     listing.lists = incrementalLists
-    let intact = listing.without(corrupt.keys)
+    let damaged = Set(corrupt.keys).union(listing.recordedDamage.filter { listing.sizes[$0] != nil })
+    let intact = listing.without(damaged)
     let incomplete = listing.allBases.filter { base in
       plantedBug != .ignoresMissingParts && !(parts[base.name].map { intact.hasParts(of: base, $0) } ?? false)
     }
-    let unusable = Set(corrupt.keys).union(incomplete.map(\.name))
+    let unusable = damaged.union(incomplete.map(\.name))
     let usable = listing.without(unusable)
 
     var lost = expected.keys.filter { usable.sizes[$0] == nil && !removed.contains($0) }.sorted()
@@ -109,16 +109,22 @@ package struct ArchiveVerifier: Sendable {
     // restore looks up its target commit in the log files.
     let stretches = usable.stretches(upTo: head)
     let plan = stretches.first?.bases.isEmpty == false ? head.flatMap(usable.plan) : nil
+    listing.lists = parts
     return Report(
       usable: usable, unusable: unusable, windows: stretches.compactMap { $0.window(head: head, since: start) },
       plan: plan, lost: lost,
-      isBaseExpired: plan.map { $0.base.time < start && $0.base.begin < head?.lsn ?? .zero } ?? false)
+      isBaseExpired: plan.map { $0.base.time < start && $0.base.begin < head?.lsn ?? .zero } ?? false,
+      damage: ArchiveDamage(listed: listing, usable: usable, upTo: head, since: start))
   }
 }
 
 extension ArchiveMap {
   /// The base backups whose lists exist, whether or not their parts do.
   package var allBases: [ArchiveBase] { names(in: "base/").compactMap(ArchiveBase.init(name:)) }
+  /// Returns the restorable times from `start` on, the newest interval first.
+  func windows(upTo head: ArchivePosition?, since start: UInt64) -> [ClosedRange<UInt64>] {
+    stretches(upTo: head).compactMap { $0.window(head: head, since: start) }
+  }
   /// Whether every part of a base backup exists with the size that its list gives.
   package func hasParts(of base: ArchiveBase, _ list: BaseList) -> Bool {
     list.parts.indices.allSatisfy { sizes[list.name(ofPart: $0, of: base)] == list.parts[$0].size }

@@ -274,6 +274,12 @@ package struct WholeLayer: Sendable {
     // Decoding cannot fail, because the initializer has decoded every entry.
     index.entry(of: page).flatMap { try? $0.changes(in: bytes[$0.range]) } ?? []
   }
+  /// Returns the index entries of the pages that have a change after `lsn`.
+  package func index(after lsn: LSN) -> LayerIndex {
+    let kept = (0..<index.count).filter { changes(of: index[$0].page).last?.lsn ?? .zero > lsn }
+    let entries = kept.flatMap { index.bytes[($0 * LayerIndex.entrySize)...].prefix(LayerIndex.entrySize) }
+    return LayerIndex(bytes: entries, frames: index.frames)
+  }
   /// Merges `layers`, which must be consecutive in the log, into one encoded layer.
   package static func join(_ layers: [WholeLayer], compresses: Bool = false) -> [UInt8] {
     let entries = layers.indices.flatMap { n in (0..<layers[n].index.count).map { (n, layers[n].index[$0]) } }

@@ -4,20 +4,31 @@ import BorealisCore
 
 // Reads and checks the backup metadata that cannot be derived from the names in a listing.
 extension BackupHistory {
-  /// Lists the history's objects, without the base backups that lack parts.
-  ///
-  /// This costs one additional request for each base backup, to read its part list.
-  package func wholeMap() async throws(BackupError) -> ArchiveMap {
-    let map = try await map()
-    let lists = Dictionary(try await baseLists(map.allBases.map(\.name))) { first, _ in first }
-    return map.without(map.allBases.filter { !map.isWhole($0, lists[$0.name]) }.map(\.name))
+  /// Lists the history's objects, with the part lists of its base backups, which cost one request each.
+  package func inventory() async throws(BackupError) -> ArchiveMap {
+    var map = try await map()
+    let lists = try await baseLists(map.allBases.map(\.name))
+    // A list that garbage collection has deleted since the listing must not appear to be damaged.
+    if lists.count < map.allBases.count { map = map.without(Set(map.names).subtracting(try await self.map().names)) }
+    map.lists = Dictionary(lists) { first, _ in first }
+    return map
   }
-  /// Returns the plan that restores `position` from the newest base backup that has all of its parts.
-  func wholePlan(to position: ArchivePosition) async throws(BackupError) -> (ArchiveMap.Plan, BaseList)? {
-    var (map, failure): (ArchiveMap, BackupError?) = (try await map(), nil)
+  /// Lists the history's objects, without the base backups that lack parts.
+  package func wholeMap() async throws(BackupError) -> ArchiveMap { try await inventory().withoutIncompleteBases }
+  /// Returns the plan that restores `position` without any object that is missing or known to be damaged.
+  package func wholePlan(to position: ArchivePosition) async throws(BackupError) -> (ArchiveMap.Plan, BaseList)? {
+    let listed = try await map()
+    let map = listed.without(listed.recordedDamage)
+    return try await plan(to: position, in: map, where: map.hasParts)
+  }
+  /// Returns the plan that restores `position` from the newest base backup whose part list is acceptable.
+  func plan(
+    to position: ArchivePosition, in listed: ArchiveMap, where accepts: (ArchiveBase, BaseList) -> Bool
+  ) async throws(BackupError) -> (ArchiveMap.Plan, BaseList)? {
+    var (map, failure): (ArchiveMap, BackupError?) = (listed, nil)
     while let plan = map.plan(to: position) {
       do throws(BackupError) {
-        if let list: BaseList = try await document(plan.base.name), map.isWhole(plan.base, list) { return (plan, list) }
+        if let list: BaseList = try await document(plan.base.name), accepts(plan.base, list) { return (plan, list) }
       } catch {
         guard error.code == .damaged else { throw error }
         failure = failure ?? error
@@ -40,7 +51,12 @@ extension BackupHistory {
   /// Returns the names of the objects that garbage collection has announced for deletion in `listing`.
   func announcedNames(in listing: ArchiveMap) async throws(BackupError) -> [String] {
     var names: [String] = []
-    for name in listing.names(in: ArchiveName.trash) { names += try await (document(name) as TrashList?)?.names ?? [] }
+    for name in listing.names(in: ArchiveName.trash) {
+      do throws(BackupError) { names += try await (document(name) as TrashList?)?.names ?? [] } catch {
+        // A damaged announcement must not make the whole history unreadable. The next collection deletes it.
+        guard error.code == .damaged else { throw error }
+      }
+    }
     return names
   }
   /// Reads the snapshots and holds in `listing`; the pin is nil for one that is damaged.
@@ -71,12 +87,6 @@ extension BackupHistory {
     } catch { throw BackupError(error, in: place.address) }
     try await writeManifestIfAbsent(replacement)
     return true
-  }
-}
-
-extension ArchiveMap {
-  fileprivate func isWhole(_ base: ArchiveBase, _ list: BaseList?) -> Bool {
-    list.map { hasParts(of: base, $0) } ?? false
   }
 }
 

@@ -1,3 +1,4 @@
+import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
 import BorealisKeyProvider
@@ -18,6 +19,8 @@ public struct BackupDestination: Sendable {
   package var location: String
   /// Opens another destination by its location, or returns nil if it needs a different type of sink.
   let sibling: @Sendable (String) -> BackupDestination?
+  let findings: Guarded<DestinationFindings> = Guarded(DestinationFindings())
+  package var plantedBug: DamageBug?
 
   /// Creates a backup destination.
   ///

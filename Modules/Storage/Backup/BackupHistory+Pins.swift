@@ -80,7 +80,8 @@ extension BackupHistory {
   ///
   /// Without a hold, a running source cluster may delete objects that are still needed. Reads then fail with an error.
   /// If `isCopied` is false and `expires` is `.max`, the volume would run that risk forever, so the call throws instead
-  /// of continuing.
+  /// of continuing. With `isCopied`, it also throws if the commit is known to be damaged, because the copy could not
+  /// finish.
   ///
   /// - Returns: The origin, and the reason why no hold was stored, if none was.
   package func readableOrigin(
@@ -89,6 +90,7 @@ extension BackupHistory {
   ) async throws(BackupError) -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
     let origin = VolumeOrigin(
       address: place.location, history: number, commit: point.commit, run: point.run, hold: name, isCopied: isCopied)
+    if isCopied { try await refuseIfDamaged(point, places) }
     do throws(BackupError) { try await hold(point, as: name, for: owner, expires: expires, places) } catch {
       guard let rejection = error.sinkError, rejection.code == .denied || rejection.code == .full,
         rejection.name.contains(ArchiveName.holds) || rejection.name.isEmpty
@@ -102,6 +104,15 @@ extension BackupHistory {
       return (origin, rejection)
     }
     return (origin, nil)
+  }
+  /// Throws `.damaged` if a commit needs an object that is missing or known to be damaged.
+  package func refuseIfDamaged(_ point: ArchivedPoint, _ places: KnownPlaces) async throws(BackupError) {
+    guard let problem = try await PastVolume(self, at: point.position, places).findDamage() else { return }
+    throw BackupError(
+      .damaged,
+      "\(point.described) cannot be restored, because it needs \(problem). If the cluster still exists, run `borealis "
+        + "backups repair`. Otherwise, choose another point, or read the intact data with `borealis at` or `borealis "
+        + "clone`")
   }
   /// Returns a random name for a hold.
   package static func newHoldName() -> String { hexadecimal(UInt64(UInt32.random(in: 0...UInt32.max)), digits: 8) }
@@ -124,17 +135,22 @@ extension BackupHistory {
   ///
   /// - Throws: `.notFound` if the hold does not exist.
   public func release(hold name: String, sources: [BackupDestination] = []) async throws(BackupError) {
-    let holds = try await pins(in: ArchiveName.holds).filter { $0.name.hasPrefix(name + ".") }
+    let all = try await readPins(in: ArchiveMap(sizes(ArchiveName.holds)))
+    let holds = all.filter { $0.name.hasPrefix("\(ArchiveName.holds)\(name).") }
     guard !holds.isEmpty else { throw BackupError(.notFound, "backup \(identifier) has no hold named '\(name)'") }
-    for hold in holds { try await release(name, at: hold.pin.position, KnownPlaces([place] + sources)) }
+    for (object, pin) in holds {
+      if let pin { try await releaseInherited(name, at: pin.position, KnownPlaces([place] + sources)) }
+      try await delete(object)
+    }
   }
 
   // MARK: Snapshots
 
   func snapshot(_ name: String) async throws(BackupError) -> ArchivePin {
-    let all = try await pins(in: ArchiveName.snapshots)
-    if let found = all.first(where: { $0.name == name.lowercased() }) { return found.pin }
-    let names = all.isEmpty ? "none" : all.map(\.name).joined(separator: ", ")
+    let all = try await sizes(ArchiveName.snapshots).keys.sorted()
+    let object = ArchiveName.snapshots + name.lowercased()
+    if all.contains(object), let pin: ArchivePin = try await document(object) { return pin }
+    let names = all.isEmpty ? "none" : all.map { $0.dropFirst(ArchiveName.snapshots.count) }.joined(separator: ", ")
     throw BackupError(.notFound, "snapshot '\(name)' does not exist; available snapshots: \(names)")
   }
   /// Names a commit and keeps it restorable until the snapshot is deleted.
@@ -148,6 +164,7 @@ extension BackupHistory {
     guard try await sizes(ArchiveName.snapshots + name)[ArchiveName.snapshots + name] == nil else {
       throw BackupError(.refused, "snapshot '\(name)' already exists; delete it first, or choose another name")
     }
+    try await refuseIfDamaged(point, places)
     let pin = ArchivePin(point.position, time: point.commit.time, owner: "snapshot \(name) of backup \(identifier)")
     try await place(pin, at: ArchiveName.snapshots + name, as: "\(identifier)-\(name)", places)
   }
@@ -160,9 +177,14 @@ extension BackupHistory {
   ///   - sources: The destinations of the volume's source backups, if their type of sink differs from this backup's.
   /// - Throws: `.notFound` if the snapshot does not exist.
   public func deleteSnapshot(_ name: String, sources: [BackupDestination] = []) async throws(BackupError) {
-    let (pin, name) = (try await snapshot(name), name.lowercased())
-    try await releaseInherited("\(identifier)-\(name)", at: pin.position, KnownPlaces([place] + sources))
-    try await delete(ArchiveName.snapshots + name)
+    do throws(BackupError) {
+      let position = try await snapshot(name).position
+      try await releaseInherited("\(identifier)-\(name.lowercased())", at: position, KnownPlaces([place] + sources))
+    } catch {
+      // A snapshot whose own object is damaged can be deleted too.
+      guard error.code == .damaged else { throw error }
+    }
+    try await delete(ArchiveName.snapshots + name.lowercased())
   }
   /// Copies a snapshot to another backup destination and returns the new, self-contained history.
   ///

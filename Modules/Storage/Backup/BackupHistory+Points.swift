@@ -21,11 +21,12 @@ extension BackupHistory {
   ///   - end: An LSN that the cluster is known to have reached, which reveals a backup that lacks the latest commits.
   ///   - complete: The time up to which nothing was committed after `head` or `end`, if it is known.
   ///   - retention: The cluster's retention period, or nil for the one that the backup has recorded.
+  ///   - needsAllParts: Whether to ignore base backups that lack parts; a backtrack reads only some pages.
   /// - Throws: `.notRestorable`, with the points that can be restored. If the latest commit is in a backup gap,
   ///   `.latest` throws instead of selecting an earlier commit.
   package func resolve(
     _ point: PointInTime, head: ArchivePosition? = nil, reaching end: LSN = .zero, complete: UInt64? = nil,
-    retention: Duration? = nil
+    retention: Duration? = nil, needsAllParts: Bool = true
   ) async throws(BackupError) -> ArchivedPoint {
     let moment: CommitSearch.Moment
     switch point {
@@ -40,7 +41,9 @@ extension BackupHistory {
       moment = .time(now - min(now, span.nanoseconds), complete: nil)
     }
     return try await repeatingAfterJoins { () async throws(BackupError) in
-      try await Timeline(self, head: head, reaching: end, complete: complete, retention: retention).commit(at: moment)
+      try await Timeline(
+        self, head: head, reaching: end, complete: complete, retention: retention, needsAllParts: needsAllParts
+      ).commit(at: moment)
     }
   }
   /// Runs `body` again if a log file has disappeared, because a running cluster may merge small log files at any time.
@@ -57,6 +60,9 @@ extension BackupHistory {
 /// The restorable commits of a history, as determined from one listing of its objects.
 struct Timeline {
   let history: BackupHistory
+  /// The result of `BackupHistory.inventory`.
+  let listed: ArchiveMap
+  /// The objects in which commits are looked up, which include corrupt ones, so that their intact pages can be read.
   let map: ArchiveMap
   let head: ArchivePosition?
   /// The gap-free ranges of the log that have a base backup, newest first.
@@ -71,14 +77,16 @@ struct Timeline {
   /// Lists a history; `BackupHistory.resolve` describes the parameters.
   init(
     _ history: BackupHistory, head: ArchivePosition? = nil, reaching end: LSN = .zero, complete: UInt64? = nil,
-    retention: Duration? = nil
+    retention: Duration? = nil, needsAllParts: Bool = true
   ) async throws(BackupError) {
-    var map = try await history.wholeMap()
+    var map = try await history.inventory()
     // A listing is not atomic, so it can contain a backup checkpoint but not the log file that was written just before
     // that checkpoint. A second listing includes the file.
     if head == nil, map.checkpoint?.position.lsn ?? .zero > map.head?.lsn ?? .zero {
-      map = try await history.wholeMap()
+      map = try await history.inventory()
     }
+    listed = map
+    if needsAllParts { map = map.withoutIncompleteBases }
     let record = head == nil ? map.checkpoint : nil
     let all = map.stretches(upTo: head ?? map.head)
     let restorable = all.filter { !$0.bases.isEmpty }
@@ -136,7 +144,9 @@ struct Timeline {
     if case .time(let time, _) = moment, reachesEnd, time > stretches.first?.steps.last?.layer.lastTime ?? .max {
       advice = ". Specify `latest` for the last commit in the backup"
     }
-    throw BackupError(.notRestorable, "\(asked) cannot be restored; the restorable window is \(ranges)\(advice)")
+    throw BackupError(
+      .notRestorable,
+      "\(asked) cannot be restored; the restorable window is \(ranges.isEmpty ? "empty" : ranges)\(advice)")
   }
   private func gap(after last: ArchivedPoint) -> BackupError {
     BackupError(
@@ -147,13 +157,14 @@ struct Timeline {
         + "restorable window, and try again")
   }
 
-  /// The restorable windows within the retention period, oldest first.
+  /// The windows within the retention period that can be restored without a damaged object, oldest first.
   func windows() async throws(BackupError) -> [RestoreWindow] {
     var windows: [RestoreWindow] = []
-    for (number, stretch) in stretches.enumerated() {
+    for stretch in listed.intact.stretches(upTo: head) {
       guard let window = stretch.window else { continue }
-      let to = RestorePoint(lsn: LSN(window.to.lsn), time: max(window.to.time, number == 0 ? complete ?? 0 : 0))
-      guard to.time >= start || number == 0 else { continue }
+      let isNewest = stretch.steps.last?.upTo == stretches.first?.steps.last?.upTo
+      let to = RestorePoint(lsn: LSN(window.to.lsn), time: max(window.to.time, isNewest ? complete ?? 0 : 0))
+      guard to.time >= start || isNewest else { continue }
       var from = window.from
       if from.time < start {
         let first = try await search(.time(start, complete: complete)).first

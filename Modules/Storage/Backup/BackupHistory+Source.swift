@@ -11,35 +11,55 @@ extension BackupHistory {
     Self.sourceFolder
       + [origin.history, origin.commit.lsn.value].map { hexadecimal($0, digits: 16) }.joined(separator: "-") + "/"
   }
-  private func destination(forCopyOf origin: VolumeOrigin) -> BackupDestination {
-    let folder = "\(identifier)/\(sourceFolder(of: origin))"
-    return BackupDestination(place.address, sink: FolderSink(base: place.unspooled.sink, folder: folder))
+  private func destination(in folder: String) -> BackupDestination {
+    BackupDestination(place.address, sink: FolderSink(base: place.unspooled.sink, folder: "\(identifier)/\(folder)"))
+  }
+  /// Returns the copies in a listing whose manifests have been written.
+  func sourceCopies(in map: ArchiveMap) -> [BackupHistory] {
+    map.names(in: Self.sourceFolder).compactMap { name in
+      let path = name.split(separator: "/")
+      guard path.count == 4, path[2] + "/" == Self.manifestFolder else { return nil }
+      return UInt64(path[3], radix: 16).map { BackupHistory($0, in: destination(in: "\(path[0])/\(path[1])/")) }
+    }
   }
   /// Returns this history's copy of an origin, or nil if it has none or objects of the copy are missing.
+  ///
+  /// A copy with a corrupt object is returned only if there is no intact one.
   func copy(of origin: VolumeOrigin) async throws(BackupError) -> BackupHistory? {
     guard origin.history != number else { return nil }
-    for (copy, _) in try await Self.all(in: destination(forCopyOf: origin)) {
-      if try await copy.wholeMap().plan(to: origin.position) != nil { return copy }
+    var damaged: BackupHistory?
+    for (copy, cluster) in try await Self.all(in: destination(in: sourceFolder(of: origin))) where !cluster.isEmpty {
+      let map = try await copy.wholeMap()
+      if map.intact.plan(to: origin.position) != nil { return copy }
+      if map.plan(to: origin.position) != nil { damaged = copy }
     }
-    return nil
+    return damaged
   }
-  /// Stores a copy of an origin, replacing an incomplete one.
+  /// Stores a copy of an origin, and then deletes the earlier copies.
+  ///
+  /// A damaged copy stays until then, because it may be all that is left of the source.
   func storeCopy(of origin: VolumeOrigin, from source: PastVolume, compresses: Bool) async throws(BackupError) {
-    try await deleteCopies()
+    let earlier = sourceCopies(in: ArchiveMap(try await unspooled.sizes(Self.sourceFolder)))
+    try await deleteCopies(except: earlier)
+    let copy = BackupHistory(.random(in: 1...UInt64.max), in: destination(in: sourceFolder(of: origin)))
     do throws(BackupError) {
       let point = ArchivedPoint(commit: origin.commit, run: origin.run)
-      let copy = BackupHistory(.random(in: 1...UInt64.max), in: destination(forCopyOf: origin))
       try await copy.writeState(of: source, at: point, compresses: compresses) { _ in }
       try await copy.writeManifestIfAbsent(try await manifest())
     } catch {
       // In a full destination, an incomplete copy would occupy space that new log files need. If the deletion fails,
       // the next attempt repeats it.
-      if error.sinkError?.code == .full { try? await deleteCopies() }
+      if error.sinkError?.code == .full { try? await deleteCopies(except: earlier) }
       throw error
     }
+    // A volume that was opened from an earlier copy continues to read from it.
+    try await deleteCopies(except: [copy] + earlier.filter { $0.number == source.history.number })
   }
-  func deleteCopies() async throws(BackupError) {
-    for name in try await unspooled.sizes(Self.sourceFolder).keys.sorted() { try await unspooled.delete(name) }
+  func deleteCopies(except kept: [BackupHistory] = []) async throws(BackupError) {
+    for name in try await unspooled.sizes(Self.sourceFolder).keys.sorted()
+    where !kept.contains(where: { name.contains("/" + $0.identifier) }) {
+      try await unspooled.delete(name)
+    }
   }
 
   /// Returns the origin in another history from which this history's oldest restorable state inherits pages.
@@ -51,7 +71,7 @@ extension BackupHistory {
   func oldestOrigin(in map: ArchiveMap) async throws(BackupError) -> VolumeOrigin? {
     var positions = map.stretches(upTo: map.head).compactMap(\.bases.first).map { ArchivePosition($0.end, run: $0.run) }
     for folder in [ArchiveName.snapshots, ArchiveName.holds] {
-      positions += try await pins(in: folder).map(\.pin.position).filter { map.plan(to: $0) != nil }
+      positions += try await readablePins(in: folder).map(\.pin.position).filter { map.plan(to: $0) != nil }
     }
     guard let oldest = positions.min(by: { $0.lsn < $1.lsn }) else { return nil }
     return try await otherOrigin(at: oldest)
@@ -73,6 +93,14 @@ extension BackupHistory {
       place: places.address(of: origin, own: place), history: hexadecimal(origin.history, digits: 16),
       point: RestorePoint(lsn: origin.commit.lsn, time: origin.commit.time), isNeeded: isNeeded,
       isNeededForLatest: isNeededForLatest)
+  }
+}
+
+extension ArchiveMap {
+  /// The objects in a clone's copy of its source that are known to be damaged.
+  var damageOfSourceCopies: [String] {
+    names(in: BackupHistory.sourceFolder).filter { $0.contains("/" + ArchiveName.damaged) }
+      .map { $0.replacing(ArchiveName.damaged, with: "") }
   }
 }
 

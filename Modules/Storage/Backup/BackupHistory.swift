@@ -69,6 +69,8 @@ public struct BackupHistory: Sendable {
     return BackupError(.notFound, "no backups were found in \(place.address); \(advice)")
   }
   /// Returns all histories in a backup destination, with the names of their clusters.
+  ///
+  /// The name is empty for a history whose manifest is damaged.
   public static func all(in place: BackupDestination) async throws(BackupError) -> [(
     history: BackupHistory, cluster: String
   )] {
@@ -76,7 +78,10 @@ public struct BackupHistory: Sendable {
     for object in try await list(manifestFolder, in: place) {
       guard let number = UInt64(object.name.dropFirst(manifestFolder.count), radix: 16) else { continue }
       let history = BackupHistory(number, in: place)
-      found.append((history, try await history.storedManifest().cluster))
+      do throws(BackupError) { found.append((history, try await history.storedManifest().cluster)) } catch {
+        guard error.code == .damaged else { throw error }
+        if error.sinkError?.code != .notFound { found.append((history, "")) }
+      }
     }
     return found
   }
@@ -91,7 +96,7 @@ public struct BackupHistory: Sendable {
     let bytes = try await calling { () async throws(BackupSinkError) in
       try await place.sink.read(Self.manifestFolder + identifier, nil)
     }
-    return try decoding(Self.manifestFolder + identifier) { () throws(DecodeError) in
+    return try await decoding(Self.manifestFolder + identifier) { () throws(DecodeError) in
       try HistoryManifest(decoding: bytes)
     }
   }
@@ -110,10 +115,14 @@ public struct BackupHistory: Sendable {
   func write(_ name: String, _ bytes: [UInt8]) async throws(BackupError) {
     try await calling { () async throws(BackupSinkError) in try await place.sink.write("\(identifier)/\(name)", bytes) }
   }
+  /// Reads an object or a range within its listed size, and records the damage if that fails.
   func read(_ name: String, _ range: Range<Int>? = nil) async throws(BackupError) -> [UInt8] {
     if range?.isEmpty == true { return [] }
-    return try await calling { () async throws(BackupSinkError) in
-      try await place.sink.read("\(identifier)/\(name)", range)
+    do throws(BackupSinkError) { return try await place.sink.read("\(identifier)/\(name)", range) } catch {
+      let isTruncated = error.code == .invalid && range != nil
+      if isTruncated || error.code == .damaged { await recordDamage(of: name) }
+      guard isTruncated else { throw BackupError(error, in: place.address) }
+      throw BackupError(.damaged, "\(place.address): backup object '\(identifier)/\(name)' is truncated")
     }
   }
   func delete(_ name: String) async throws(BackupError) {
@@ -127,8 +136,10 @@ public struct BackupHistory: Sendable {
   ///
   /// An archive storage class is cold storage, such as S3 Glacier, whose objects cannot be read directly.
   func listing(_ prefix: String = "") async throws(BackupError) -> (sizes: [String: Int], archived: [String]) {
+    let unstored = unstoredRecords
     let objects = try await Self.list("\(identifier)/\(prefix)", in: place)
-    let sizes = Dictionary(objects.map { (String($0.name.dropFirst(17)), $0.size) }) { first, _ in first }
+    var sizes = Dictionary(objects.map { (String($0.name.dropFirst(17)), $0.size) }) { first, _ in first }
+    for name in unstored where name.hasPrefix(prefix) { sizes[name] = 0 }
     return (sizes, objects.filter(\.isArchived).map { String($0.name.dropFirst(17)) })
   }
   /// Returns the total size in bytes of all objects in the destination, including those of other histories.
@@ -142,30 +153,37 @@ public struct BackupHistory: Sendable {
       guard error.sinkError?.code == .notFound else { throw error }
       return nil
     }
-    return try decoding(name) { () throws(DecodeError) in try Document(decoding: bytes) }
+    return try await decoding(name) { () throws(DecodeError) in try Document(decoding: bytes) }
   }
   /// Reads up to 64 KiB from the end of a layer in one request, and returns the footer and those bytes.
   func foot(of name: String, size: Int) async throws(BackupError) -> (foot: LayerFooter, tail: [UInt8]) {
     let tail = try await read(name, max(0, size - (64 << 10))..<size)
-    return (try decoding(name) { () throws(DecodeError) in try LayerFooter(tail: tail, objectSize: size) }, tail)
+    return (try await decoding(name) { () throws(DecodeError) in try LayerFooter(tail: tail, objectSize: size) }, tail)
   }
   func index(of name: String, size: Int) async throws(BackupError) -> LayerIndex {
     let (foot, tail) = try await foot(of: name, size: size)
     let count = foot.indexRange.count + LayerFooter.size
     let bytes =
       count <= tail.count ? Array(tail.suffix(count).dropLast(LayerFooter.size)) : try await read(name, foot.indexRange)
-    return try decoding(name) { () throws(DecodeError) in try foot.index(bytes) }
+    return try await decoding(name) { () throws(DecodeError) in try foot.index(bytes) }
+  }
+  /// Returns the index entries of the pages that a log file changes after `lsn`.
+  func index(of layer: LogLayer, after lsn: LSN) async throws(BackupError) -> LayerIndex {
+    guard layer.after.lsn < lsn else { return try await index(of: layer.name, size: layer.size) }
+    // The index has no LSNs, so the whole file is read if `lsn` lies within it.
+    let whole = try await wholeLayer(layer.name)
+    return await onThread { whole.index(after: lsn) }
   }
   func commits(of layer: LogLayer) async throws(BackupError) -> [ArchivedCommit] {
     let foot = try await foot(of: layer.name, size: layer.size).foot
     let bytes = try await read(layer.name, foot.commitRange)
-    return try decoding(layer.name) { () throws(DecodeError) in try foot.commits(bytes) }
+    return try await decoding(layer.name) { () throws(DecodeError) in try foot.commits(bytes) }
   }
   /// Reads a log file or a part of a base backup, and verifies all its checksums.
   func wholeLayer(_ name: String) async throws(BackupError) -> WholeLayer {
     let bytes = try await read(name)
     let layer = await onThread { Result { () throws(DecodeError) in try WholeLayer(bytes) } }
-    return try decoding(name) { () throws(DecodeError) in try layer.get() }
+    return try await decoding(name) { () throws(DecodeError) in try layer.get() }
   }
 
   /// Lists the objects that a restore can use: those neither in an archive storage class nor announced for deletion.
@@ -173,14 +191,11 @@ public struct BackupHistory: Sendable {
     // Garbage collection deletes the announced objects, and then their announcement. The announcements are therefore
     // read before the objects are listed. In the opposite order, an object could be listed and then deleted together
     // with its announcement, and would appear to be usable.
-    var announced: [String] = []
-    for name in try await sizes(ArchiveName.trash).keys {
-      announced += try await (document(name) as TrashList?)?.names ?? []
-    }
+    let announced = try await announcedNames(in: ArchiveMap(sizes(ArchiveName.trash)))
     let listed = try await listing()
     return ArchiveMap(listed.sizes).without(announced + listed.archived)
   }
-  /// The snapshots or the holds, by their names within `folder`.
+  /// The snapshots or the holds, by their names within `folder`; it throws if one of them is damaged.
   func pins(in folder: String) async throws(BackupError) -> [(name: String, pin: ArchivePin)] {
     var found: [(String, ArchivePin)] = []
     for name in try await sizes(folder).keys.sorted() {
@@ -188,18 +203,13 @@ public struct BackupHistory: Sendable {
     }
     return found
   }
-
-  func decoding<T>(_ name: String, _ body: () throws(DecodeError) -> T) throws(BackupError) -> T {
-    do { return try body() } catch {
-      guard error.code != .unsupportedVersion || "\(error.structure)" != "layer.frame" else {
-        throw BackupError(.refused, "\(place.address): the backup is compressed; install libzstd to read it")
-      }
-      let cause =
-        error.code == .unsupportedVersion
-        ? "was written by a later version of Borealis; upgrade to read it" : "is damaged (\(error))"
-      throw BackupError(.damaged, "\(place.address): backup object '\(identifier)/\(name)' \(cause)")
+  /// Like `pins(in:)`, but omits those that are damaged.
+  func readablePins(in folder: String) async throws(BackupError) -> [(name: String, pin: ArchivePin)] {
+    try await readPins(in: ArchiveMap(sizes(folder))).compactMap { name, pin in
+      pin.map { (String(name.dropFirst(folder.count)), $0) }
     }
   }
+
   func calling<T>(_ body: () async throws(BackupSinkError) -> T) async throws(BackupError) -> T {
     do { return try await body() } catch { throw BackupError(error, in: place.address) }
   }

@@ -19,6 +19,12 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   /// A running cluster checks about once a minute. While a successful check is overdue, `earliest` and `latest` are
   /// nil, because the destination may have lost objects since the last one.
   public var verifiedAt: UInt64?
+  /// The time since which every object of the backup has been read or written, or nil if that is unknown.
+  ///
+  /// A running cluster reads its whole backup and verifies the checksums within every seven days.
+  public var contentsVerifiedAt: UInt64?
+  /// The known damage of the backup, or nil if there is none.
+  public var damage: BackupDamage?
   /// The number of log bytes that are durable on the volume but not yet archived.
   public var backlogBytes: UInt64 = 0
   /// The number of intervals between `earliest` and `latest` that cannot be restored.

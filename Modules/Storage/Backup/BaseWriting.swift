@@ -8,8 +8,10 @@ import BorealisWire
 /// A set of pages that can be scanned in ascending order.
 ///
 /// Its methods block.
-protocol PageSource: Sendable {
+package protocol PageSource: Sendable {
   var pageSize: Int { get }
+  /// The size before compression at which a part of a base backup ends.
+  var partBytes: Int { get }
   /// Returns the first span of pages at or after `page` that may contain data.
   func span(from page: PageID) throws(BackupError) -> PageSpan?
   /// Returns a page, or nil if it is absent.
@@ -19,7 +21,7 @@ protocol PageSource: Sendable {
 extension PastVolume: PageSource {}
 
 /// The pages of a running volume on its storage nodes, each in the version that is current when it is read.
-struct LivePages: PageSource {
+struct LivePages: CurrentPages {
   let volume: Volume
   /// The objects that existed at the start of the scan.
   ///
@@ -38,17 +40,21 @@ struct LivePages: PageSource {
     }
     return nil
   }
-  func read(_ page: PageID) throws(BackupError) -> [UInt8]? {
+  func read(_ page: PageID) throws(BackupError) -> [UInt8]? { try version(of: page)?.bytes }
+  func version(of page: PageID) throws(BackupError) -> (bytes: [UInt8], lsn: LSN)? {
     guard let reader else { return nil }
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
     defer { buffer.deallocate() }
-    do { return try reader.read(page, into: buffer) == .zero ? nil : Array(buffer) } catch { throw BackupError(error) }
+    do {
+      let lsn = try reader.read(page, into: buffer)
+      return lsn == .zero ? nil : (Array(buffer), lsn)
+    } catch { throw BackupError(error) }
   }
 }
 
 extension PageID {
   /// The pages that a base backup covers, which are those of all objects except the catalog (object 0).
-  static var backedUp: ClosedRange<PageID> {
+  package static var backedUp: ClosedRange<PageID> {
     PageID(object: ObjectID(1), index: 0)...PageID(object: ObjectID(.max), index: .max)
   }
 }
@@ -57,7 +63,7 @@ extension BackupHistory {
   /// Writes the pages in `range` as further parts of a base backup, and returns `earlier` with those parts added.
   ///
   /// The caller must store that part list after the last part.
-  func writeParts(
+  package func writeParts(
     of base: ArchiveBase, from source: some PageSource, in range: ClosedRange<PageID> = PageID.backedUp,
     after earlier: consuming BaseList = BaseList(), compresses: Bool, progress: (UInt64) -> Void = { _ in }
   ) async throws(BackupError) -> BaseList {
@@ -82,6 +88,8 @@ extension BackupHistory {
 }
 
 extension PageSource {
+  package var partBytes: Int { LogArchiver.layerBytes / 2 }
+
   /// Reads all pages, and returns the size in bytes that a base backup of them would have.
   func bytesOfBase(compresses: Bool) async throws(BackupError) -> UInt64 {
     var (bytes, next): (UInt64, PageID?) = (0, PageID(object: ObjectID(1), index: 0))
@@ -102,14 +110,13 @@ extension PageSource {
     var (last, next, looked): (PageID?, PageID?, Int) = (nil, first, 0)
     // Cancellation is checked only between parts, so a part must not take long. Absent pages add nothing to its size,
     // so the number of examined pages is limited too.
-    while let from = next, writer.size < LogArchiver.layerBytes / 2, looked < 1 << 16 {
+    while let from = next, writer.size < partBytes, looked < 1 << 16 {
       let span = try span(from: from)
       next = span.flatMap { $0.end <= end ? $0.end : nil }
       for page in span?.pages ?? [] where page <= end {
         looked += 1
         guard let bytes = try read(page) else { continue }
-        let count = bytes.lastIndex { $0 != 0 }.map { $0 + 1 } ?? 0
-        bytes[..<count].withUnsafeBytes { writer.add(page, lsn: .zero, kind: .image, payload: $0) }
+        writer.add(page, image: bytes)
         last = page
       }
     }

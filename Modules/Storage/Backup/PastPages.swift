@@ -29,6 +29,7 @@ final class PastPages: Sendable {
   private static let chunkBytes = 64 << 10
   /// The number of 64 KiB cache blocks to read ahead when an object is read sequentially.
   private static let chunksAhead = 16
+  private static let cached: (chunks: Int, frames: Int, indexes: Int) = (512, 128, 256)
   /// The time in milliseconds for which reads from an unavailable sink are retried.
   private static let retryTimeout: UInt64 = 60_000
 
@@ -36,10 +37,10 @@ final class PastPages: Sendable {
   let position: ArchivePosition
   let pageSize: Int
   private let layers: Guarded<Layers>
-  private let chunks = Guarded(ClockCache<Chunk, [UInt8]>(capacity: 512))
+  private let chunks = Guarded(ClockCache<Chunk, [UInt8]>(capacity: cached.chunks))
   /// The decompressed contents of frames, the units in which a layer is compressed, by their position in the object.
-  private let frames = Guarded(ClockCache<Chunk, [UInt8]>(capacity: 128))
-  private let baseIndexes = Guarded(ClockCache<String, LayerIndex>(capacity: 256))
+  private let frames = Guarded(ClockCache<Chunk, [UInt8]>(capacity: cached.frames))
+  private let baseIndexes = Guarded(ClockCache<String, LayerIndex>(capacity: cached.indexes))
 
   /// Whether some of the log since the base backup is compressed.
   var isCompressed: Bool { layers.withLock { $0.log.contains { !$0.index.frames.isEmpty } } }
@@ -58,13 +59,22 @@ final class PastPages: Sendable {
     // collection has ended.
     var found = try await history.wholePlan(to: position)
     if found == nil, try await history.waitForCollection() { found = try await history.wholePlan(to: position) }
+    // Without an intact plan, the pages outside the damaged objects can still be read.
+    var listed = ArchiveMap([:])
+    if found == nil {
+      listed = try await history.map()
+      found = try await history.plan(to: position, in: listed, where: listed.hasParts)
+    }
+    if found == nil { found = try await history.plan(to: position, in: listed) { _, _ in true } }
     guard let (plan, list) = found else {
       throw BackupError(
         .damaged, "\(history.place.address) no longer contains LSN \(position.lsn) of backup \(history.identifier)")
     }
     var layers = Layers()
     layers.base = list.parts.enumerated().map { number, part in
-      (Source(name: list.name(ofPart: number, of: plan.base), size: part.size), part.last)
+      let name = list.name(ofPart: number, of: plan.base)
+      let isInRepair = listed.sizes[ArchiveName.repairs + name] == part.size
+      return (Source(name: isInRepair ? ArchiveName.repairs + name : name, size: part.size), part.last)
     }
     do throws(BackupError) {
       let indexes = try await concurrentMap(plan.steps) { step async throws(BackupError) in
@@ -156,8 +166,8 @@ final class PastPages: Sendable {
     let bytes = try blocking { [history] () async throws(BackupError) in
       try await history.read(source.name, (first * size)..<end)
     }
-    guard bytes.count == end - first * size else {
-      throw BackupError(.damaged, "\(history.place.address): backup object '\(source.name)' is truncated")
+    try history.decoding(source.name) { () throws(DecodeError) in
+      guard bytes.count == end - first * size else { throw DecodeError(.truncated, "layer.changes") }
     }
     chunks.withLock { chunks in
       for start in stride(from: 0, to: min(bytes.count, (Self.chunksAhead + 2) * size), by: size) {
@@ -168,9 +178,15 @@ final class PastPages: Sendable {
     return bytes[wanted]
   }
 
-  /// Retries `body` while the sink is unavailable, and lists the backup objects again if one is not found.
+  private func forgetContents() {
+    chunks.withLock { $0 = ClockCache(capacity: Self.cached.chunks) }
+    frames.withLock { $0 = ClockCache(capacity: Self.cached.frames) }
+    baseIndexes.withLock { $0 = ClockCache(capacity: Self.cached.indexes) }
+  }
+  /// Retries `body` while the sink is unavailable, and lists the backup objects again if one is missing or damaged.
   ///
-  /// Even with a hold, a log file can disappear because it was merged into a larger one.
+  /// Even with a hold, a log file can disappear because it was merged into a larger one. A damaged object may have
+  /// been repaired since it was cached, or an older base backup may make it unnecessary.
   private func withRetries<T>(_ body: (Layers) throws(BackupError) -> T) throws(BackupError) -> T {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.retryTimeout)
     var (plans, needsPlan, pause): (Int, Bool, UInt64) = (0, false, 10)
@@ -185,7 +201,8 @@ final class PastPages: Sendable {
         }
         return try body(layers.withLock { $0 })
       } catch {
-        if error.sinkError?.code == .notFound, !needsPlan, plans < 3 {
+        if error.code == .damaged { forgetContents() }
+        if error.code == .damaged, !needsPlan, plans < (error.sinkError?.code == .notFound ? 3 : 1) {
           needsPlan = true
           continue
         }

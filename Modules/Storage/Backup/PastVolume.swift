@@ -13,21 +13,31 @@ package final class PastVolume: InheritedPages {
   /// A cache of the bitmap pages that record which pages the volume has changed and no longer inherits.
   private let maps = Guarded(ClockCache<PageID, [UInt8]>(capacity: 256))
 
-  var pageSize: Int { own.pageSize }
+  package var pageSize: Int { own.pageSize }
   var history: BackupHistory { own.history }
   /// Whether some of the log is compressed, which shows that the cluster's format level allows compression.
   var isCompressed: Bool { own.isCompressed }
-  /// Whether the volume inherited pages at that position.
-  var inherits: Bool { ancestor != nil }
+  /// This volume's history, and those from which it inherits pages.
+  var histories: [BackupHistory] { [history] + (ancestor?.volume.histories ?? []) }
+  /// The pages that a backtrack has to replace on the storage nodes, or nil if it has to replace all of them.
+  ///
+  /// All pages are replaced if the log since the target is incomplete, or if the volume inherited pages at the target.
+  package let changed: LoggedPages?
 
   /// Opens a position and, recursively, the backups from which the volume inherited pages at that position.
-  package init(_ history: BackupHistory, at position: ArchivePosition, _ places: KnownPlaces) async throws(BackupError)
-  {
+  ///
+  /// - Parameter left: The position of the volume before a backtrack to `position`.
+  package init(
+    _ history: BackupHistory, at position: ArchivePosition, backtrackedFrom left: ArchivePosition? = nil,
+    _ places: KnownPlaces
+  ) async throws(BackupError) {
     own = try await PastPages(history, at: position)
     guard let (inheritance, origin) = try await own.origin() else {
       ancestor = nil
+      changed = if let left { try await history.loggedPages(after: position.lsn, upTo: left) } else { nil }
       return
     }
+    changed = nil
     let source =
       if let copy = try await history.copy(of: origin) { copy } else {
         try await places.history(of: origin, own: history.place)
@@ -35,17 +45,17 @@ package final class PastVolume: InheritedPages {
     ancestor = (inheritance, origin, try await PastVolume(source, at: origin.position, places))
   }
 
-  /// Checks every backup from which this volume reads, and describes the first one whose objects are incomplete or
-  /// cannot be listed.
+  /// Describes the first backup from which this volume needs an object that is missing or known to be damaged.
+  package func findDamage() async throws(BackupError) -> String? {
+    guard try await history.wholePlan(to: own.position) == nil else { return try await ancestor?.volume.findDamage() }
+    return "backup \(history.identifier) in \(history.place.address), which lacks objects or has damaged ones"
+  }
+  /// Like `findDamage`, but also describes a failure to list a backup.
   func findProblem() async -> String? {
-    let backup = "backup \(own.history.identifier) in \(own.history.place.address)"
-    do throws(BackupError) {
-      guard try await own.history.wholePlan(to: own.position) != nil else { return "\(backup), which lacks objects" }
-    } catch { return "\(backup), which cannot be checked: \(error)" }
-    return await ancestor?.volume.findProblem()
+    do { return try await findDamage() } catch { return "a backup that cannot be checked: \(error)" }
   }
 
-  func read(_ page: PageID) throws(BackupError) -> [UInt8]? {
+  package func read(_ page: PageID) throws(BackupError) -> [UInt8]? {
     guard let ancestor else { return try own.page(page) }
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
     defer { scratch.deallocate() }
@@ -71,7 +81,7 @@ package final class PastVolume: InheritedPages {
   ///
   /// The reserved objects are excluded, because they are never inherited. They hold the volume's own record of its
   /// inheritance, and the archiver's state.
-  func span(from page: PageID) throws(BackupError) -> PageSpan? {
+  package func span(from page: PageID) throws(BackupError) -> PageSpan? {
     let spans = [try own.span(from: page), try ancestor?.volume.span(from: page)]
     return spans.compactMap(\.self).filter { $0.first.object < Inheritance.firstReserved }.min { $0.first < $1.first }
   }
@@ -79,11 +89,12 @@ package final class PastVolume: InheritedPages {
   package func page(_ page: PageID) throws(VolumeError) -> [UInt8]? {
     do { return try read(page) } catch { throw VolumeError(error) }
   }
+  package func isOnNodes(_ page: PageID) -> Bool { changed?.contains(page) == false }
   package func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     do {
-      guard let span = try span(from: PageID(object: object, index: index)), span.first.object == object else {
-        return nil
-      }
+      let first = PageID(object: object, index: index)
+      let found = if let changed { changed.span(from: first) } else { try span(from: first) }
+      guard let span = found, span.first.object == object, object < Inheritance.firstReserved else { return nil }
       return span.first.index..<span.end.index
     } catch { throw VolumeError(error) }
   }
@@ -100,7 +111,7 @@ extension PastPages {
     guard let inheritance else { return nil }
     return (
       inheritance,
-      try history.decoding("origin") { () throws(DecodeError) in try VolumeOrigin(decoding: inheritance.origin) }
+      try await history.decoding("origin") { () throws(DecodeError) in try VolumeOrigin(decoding: inheritance.origin) }
     )
   }
 }
@@ -112,7 +123,8 @@ extension KnownPlaces {
   /// backup may contain a copy of its source. If that search fails too, it throws the source's error.
   fileprivate func open(_ origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> PastVolume {
     do throws(BackupError) {
-      return try await PastVolume(history(of: origin, own: own), at: origin.position, self)
+      return try await PastVolume(
+        history(of: origin, own: own), at: origin.position, backtrackedFrom: origin.left, self)
     } catch {
       guard let own, let histories = try? await BackupHistory.all(in: own) else { throw error }
       for (history, _) in histories {

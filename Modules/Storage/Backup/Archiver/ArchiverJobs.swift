@@ -11,8 +11,9 @@ final class ArchiverJobs {
   /// The archiver's jobs.
   ///
   /// In the order of the cases, they archive the log, write base backups, delete expired objects, verify the backup,
-  /// run `watchCalls`, copy inherited pages into the volume, and maintain the backup's copy of a clone's source.
-  enum Job { case log, base, maintenance, verify, watch, copy, source }
+  /// run `watchCalls`, copy inherited pages into the volume, maintain the backup's copy of a clone's source, and read
+  /// the whole backup.
+  enum Job { case log, base, maintenance, verify, watch, copy, source, scrub }
   /// The time in nanoseconds for which a problem must persist before it is reported and waiting callers fail.
   static let stallTimeout: UInt64 = 5_000_000_000
 
@@ -54,7 +55,9 @@ final class ArchiverJobs {
       } catch {
         if Task.isCancelled { throw error }
         let hasEnded = error.code == .cluster && (context.volume.hasEnded || context.volume.isFenced)
-        setProblem(error.description, of: job, isReported: !hasEnded)
+        // The event for a stalled job says that commits are not affected, which is false for unreadable inherited
+        // pages. `BackupVerification` reports those.
+        setProblem(error.description, of: job, isReported: !hasEnded && !(job == .copy && error.code == .damaged))
         if hasEnded { throw error }
         if error.sinkError?.code == .full { onFullSink() }
         // A caller that waits for the job can end the second sleep with `wake`. The first sleep limits the retry rate

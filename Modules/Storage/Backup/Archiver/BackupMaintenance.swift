@@ -112,11 +112,10 @@ final class BackupMaintenance {
       }
     }
     var (intact, failure): ([WholeLayer], BackupError?) = ([], nil)
-    for (layer, result) in zip(layers, results) {
+    for result in results {
       switch result {
       case .success(let whole): intact.append(whole)
       case .failure(let error) where error.code != .damaged: failure = failure ?? error
-      case .failure(let error) where error.sinkError == nil: verification.foundCorrupt(layer.name, size: layer.size)
       case .failure: verification.request()
       }
     }

@@ -8,7 +8,7 @@ import BorealisVolumeHost
 /// Knows what a backup can restore and which of its objects are damaged.
 ///
 /// A verification lists the destination and passes the listing to an `ArchiveVerifier`. Only a verification makes the
-/// backup count as restorable. The archiver's other jobs report here what they write, delete and find damaged. A
+/// backup count as restorable. The archiver's other jobs report here what they write and delete. A
 /// periodic verification also checks the snapshots, the holds and the origin, and then starts `BackupMaintenance`,
 /// which performs a backup collection.
 final class BackupVerification {
@@ -32,7 +32,13 @@ final class BackupVerification {
   private var verifications: (wanted: UInt64, done: UInt64) = (0, 0)
   private var isMaintenanceWanted: Bool = false
   /// The descriptions of damaged snapshots and holds that have been reported.
-  private var damagedPins: [String] = []
+  private var damageProblems: [String] = []
+  /// The object names of the snapshots and holds that could not be restored when they were last read.
+  private var unrestorablePins: [String] = []
+  /// The number of findings of this process's readers at the last `requestIfDamageWasFound`.
+  private var findingCount: Int = 0
+  /// The objects that are damaged, and those that have a damage record although they no longer exist.
+  private(set) var suspectObjects: Set<String> = []
   /// The sink's warnings that have already been reported.
   private var warnings: Set<String> = []
   /// The problem with the backups from which the volume inherits pages, or nil if there is none.
@@ -74,10 +80,11 @@ final class BackupVerification {
     // A deletion can shrink the restorable window, so a verification is requested to update the status.
     if !names.isEmpty { request() }
   }
-  /// Records that the contents of an object failed their checksums, which a listing cannot show.
-  func foundCorrupt(_ name: String, size: Int) {
-    verifier.foundCorrupt(name, size: size)
-    request()
+  /// Requests a verification if a reader in this process has recorded damage since the last call.
+  func requestIfDamageWasFound() {
+    let places = [settings.place] + (context.inherited?.source.histories.map(\.place) ?? [])
+    let count = places.reduce(0) { $0 + $1.findings.withLock { $0.count } }
+    if exchange(&findingCount, with: count) < count { requestMaintenance() }
   }
   /// Records that a base backup lost objects while it was written.
   func foundNewBaseIncomplete() { isDamaged = true }
@@ -133,6 +140,7 @@ final class BackupVerification {
       throw BackupError(
         .damaged, "backup \(history.identifier) has lost its data key; restart the cluster to begin a new backup")
     }
+    await history.storeRecords()
     verifier.beginListing()
     let listed = try await history.listing()
     var objects = ArchiveMap(listed.sizes)
@@ -143,8 +151,11 @@ final class BackupVerification {
     for (name, list) in try await history.baseLists(verifier.unknownBases(in: readable)) {
       verifier.learn(base: name, list)
     }
-    let pins = isPeriodic ? try await history.readPins(in: objects) : nil
-    if isPeriodic { await verifySource() }
+    // The effects of damage are shown as soon as it appears or disappears, also after a restart.
+    let hasDamage = !readable.recordedDamage.isEmpty || context.status.withLock { $0.damage != nil }
+    let readsPins = isPeriodic || hasDamage || verifiedRun != current.number
+    let pins = readsPins ? try await history.readPins(in: objects) : nil
+    if isPeriodic || hasDamage || sourceProblem != nil { await verifySource() }
     let wasManifestLost = try await history.repair(context.manifest)
     await space.refreshFreeBytes()
     guard progress.run?.number == current.number else { return false }
@@ -158,7 +169,8 @@ final class BackupVerification {
     }
     // For the check of the pins, objects that are announced for deletion count as present, because a collection keeps
     // those that a snapshot or hold turns out to need.
-    if let pins { reportDamage(of: pins, in: readable.without(unusable), upTo: current.head) }
+    if let pins { unrestorablePins = readable.without(unusable).unrestorable(pins, upTo: current.head, now: time) }
+    reportDamage(report.damage, in: readable, of: history)
     for warning in settings.place.sink.warnings where warnings.insert(warning).inserted { context.warn(warning) }
     adopt(report, of: current)
     let validity = sourceProblem == nil ? verificationInterval + callTimeout : .zero
@@ -167,7 +179,7 @@ final class BackupVerification {
     context.status.withLock { ($0.verifiedAt, $0.bytes) = (time, bytes) }
     verifications.done = number
     // A listing that has just revealed lost objects is not trusted as the basis for deletions.
-    if let pins, wasMaintenanceIdle, report.lost.isEmpty {
+    if isPeriodic, let pins, wasMaintenanceIdle, report.lost.isEmpty {
       let intact = pins.compactMap { name, pin in pin.map { (name: name, pin: $0) } }
       let all = intact.count == pins.count ? intact : nil
       ensure(
@@ -183,9 +195,13 @@ final class BackupVerification {
   ///
   /// Restoring this volume's own backup needs those backups too.
   private func verifySource() async {
-    guard let source = context.volume.inheritedReader?.pages as? PastVolume else { return sourceProblem = nil }
+    guard let (origin, source) = context.inherited else { return sourceProblem = nil }
     let cause = await withTimeout(milliseconds: 20_000) { await source.findProblem() ?? "" }
-    let problem = cause == "" ? nil : "the volume depends on pages in \(cause ?? "a backup that does not answer")"
+    let undo = origin.left.map { "; if they do, undo the backtrack with `borealis backtrack --to lsn:\($0.lsn.value)`" }
+    let problem =
+      cause == ""
+      ? nil
+      : "the volume depends on pages in \(cause ?? "a backup that does not answer"), so queries may fail\(undo ?? "")"
     if let problem, sourceProblem == nil { context.notify(.damaged(problem)) }
     sourceProblem = problem
   }
@@ -217,9 +233,11 @@ final class BackupVerification {
     if isDamaged, plan != nil {
       isDamaged = false
       let message = "the backup in \(address) was repaired, and the latest commits can be restored again"
-      context.notify(BackupNotice(name: "backupRepaired", message: message, isWarning: false))
+      if sourceProblem == nil {
+        context.notify(BackupNotice(name: "backupRepaired", message: message, isWarning: false))
+      }
     }
-    let problems = (isDamaged ? [remedy] : []) + damagedPins + [sourceProblem].compactMap(\.self)
+    let problems = (isDamaged ? [remedy] : []) + damageProblems + [sourceProblem].compactMap(\.self)
     let (last, completeAt) = (report.windows.first?.upperBound, plan == nil ? 0 : progress.run?.completeAt ?? 0)
     context.status.withLock { status in
       (status.earliest, status.latest) = (report.windows.last?.lowerBound, last.map { max($0, completeAt) })
@@ -230,22 +248,22 @@ final class BackupVerification {
     // failed, an outage has just ended, and that job may still be in a long backoff.
     if isFirst || wasRestorable != isRestorable || jobs.problem(of: .verify) != nil { jobs.wake(.base) }
   }
-  private func reportDamage(
-    of pins: [(name: String, pin: ArchivePin?)], in map: ArchiveMap, upTo head: ArchivePosition?
-  ) {
-    let now = SystemClock.wallClock
-    let damaged = pins.filter { _, pin in
-      pin.map { $0.expires >= now && $0.position.lsn <= head?.lsn ?? .zero && map.plan(to: $0.position) == nil } ?? true
+  /// Publishes the damaged objects with the snapshots, holds and times that need them, and reports newly affected ones.
+  private func reportDamage(_ found: ArchiveDamage, in listed: ArchiveMap, of history: BackupHistory) {
+    let inSourceCopy = listed.damageOfSourceCopies
+    let damage = BackupDamage(
+      objects: found.objects + inSourceCopy, times: found.times, pins: unrestorablePins, history: history.identifier)
+    var problems = damage?.pinProblems ?? []
+    if !inSourceCopy.isEmpty {
+      problems.append(
+        "the backup's copy of the clone's source is damaged, so commits that inherit pages cannot be restored")
     }
-    let problems = damaged.map { name, _ in
-      let what =
-        name.hasPrefix(ArchiveName.snapshots)
-        ? "snapshot '\(name.dropFirst(ArchiveName.snapshots.count))'"
-        : "the commit of hold '\(name.dropFirst(ArchiveName.holds.count).prefix { $0 != "." })'"
-      return "\(what) cannot be restored, because objects that it needs are missing or unreadable"
-    }
-    for problem in problems where !damagedPins.contains(problem) { context.notify(.damaged(problem)) }
-    damagedPins = problems
+    for problem in problems where !damageProblems.contains(problem) { context.notify(.damaged(problem)) }
+    damageProblems = problems
+    let verifiedAt = listed.verifiedAt(now: SystemClock.wallClock)
+    context.status.withLock { ($0.damage, $0.contentsVerifiedAt) = (damage, verifiedAt) }
+    suspectObjects = Set(found.objects + listed.recordedDamage)
+    jobs.wake(.scrub)
   }
 }
 

@@ -59,7 +59,7 @@ final class CloneSourceCopier {
   /// the source.
   private func checkSource(of history: BackupHistory) async throws(BackupError) -> Bool {
     if let (origin, source) = context.inherited, origin.history != history.number {
-      if try await history.copy(of: origin) == nil {
+      if try await history.copy(of: origin)?.wholePlan(to: origin.position) == nil {
         show(dependency: origin, source.history.place.address)
         guard settings.copiesSource, !origin.isCopied, source.history.place.location != settings.place.location
         else { return true }

@@ -82,7 +82,8 @@ struct Collector {
     for (name, list) in try await history.baseLists(all.allBases.filter(\.isIncremental).map(\.name)) {
       all.lists[name] = list
     }
-    let unusable = Set(all.allBases.map(\.name)).subtracting(try await history.wholeMap().names)
+    let unusable = Set(all.allBases.map(\.name) + all.recordedDamage).subtracting(
+      try await history.inventory().intact.names)
     return ArchiveCollection(
       of: all, upTo: head, keeping: kept, runs: runs, inProgress: bases, number: number, unusable: unusable)
   }

@@ -60,7 +60,7 @@ final class InheritedPageCopier {
         await jobs.sleep(.copy, for: .seconds(3600))
       }
     }
-    let (spans, volume) = (try await differing(from: source, origin, history), volume)
+    let (spans, volume) = (differing(from: source, origin), volume)
     let total = try await onThread(throwing: { () throws(BackupError) in
       try spans.count(from: PageID(object: ObjectID(1), index: 0))
     })
@@ -126,7 +126,7 @@ final class InheritedPageCopier {
     }
   }
   /// Starts reading the next portion of inherited pages.
-  private static func read(from first: PageID, _ spans: Spans, _ source: PastVolume)
+  private static func read(from first: PageID, _ spans: PageSpans, _ source: PastVolume)
     -> Task<Result<Portion, BackupError>, Never>
   {
     Task {
@@ -145,21 +145,12 @@ final class InheritedPageCopier {
   }
 
   /// Returns the pages whose contents on the nodes may differ from the inherited ones.
-  private func differing(from source: PastVolume, _ origin: VolumeOrigin, _ history: BackupHistory)
-    async throws(BackupError) -> Spans
-  {
-    guard let left = origin.left else { return Spans { page throws(BackupError) in try source.span(from: page) } }
-    // `origin.left` is set only by a backtrack, and is the volume's position before that backtrack. The pages that
-    // differ are those that the log changed between the target commit and that position. If that log is incomplete, or
-    // the volume was inheriting pages at the target commit, all pages of the source and of the volume are returned.
-    if !source.inherits, let steps = try await history.map().steps(backFrom: left, to: origin.commit.lsn) {
-      let indexes = try await concurrentMap(steps) { step async throws(BackupError) in
-        try await history.index(of: step.layer.name, size: step.layer.size)
-      }
-      return Spans { page in indexes.compactMap { $0.span(from: page) }.min { $0.first < $1.first } }
-    }
+  private func differing(from source: PastVolume, _ origin: VolumeOrigin) -> PageSpans {
+    // Only a backtrack sets `origin.left`. Any other volume was empty when it began to inherit.
+    guard origin.left != nil else { return PageSpans { page throws(BackupError) in try source.span(from: page) } }
+    if let changed = source.changed { return PageSpans { changed.span(from: $0) } }
     let live = LivePages(volume: volume, objects: volume.objects)
-    return Spans { page throws(BackupError) in
+    return PageSpans { page throws(BackupError) in
       [try source.span(from: page), live.span(from: page)].compactMap(\.self).min { $0.first < $1.first }
     }
   }
@@ -176,20 +167,4 @@ final class InheritedPageCopier {
 private struct Portion: Sendable {
   var pages: [(page: PageID, bytes: [UInt8]?)] = []
   var next: PageID?
-}
-
-/// Enumerates pages in ascending order, excluding the objects with internal state, which are never inherited.
-///
-/// Its methods block.
-private struct Spans: Sendable {
-  let find: @Sendable (PageID) throws(BackupError) -> PageSpan?
-
-  func next(_ page: PageID) throws(BackupError) -> PageSpan? {
-    try find(page).flatMap { $0.first.object < Inheritance.firstReserved ? $0 : nil }
-  }
-  func count(from first: PageID) throws(BackupError) -> UInt64 {
-    var (count, page) = (UInt64(0), first)
-    while let span = try next(page) { (count, page) = (count + UInt64(span.count), span.end) }
-    return count
-  }
 }

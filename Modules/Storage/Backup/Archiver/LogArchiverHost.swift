@@ -24,6 +24,8 @@ package actor LogArchiverHost {
   private let space: BackupSpace
   private let verification: BackupVerification
   private let checkpoints: CheckpointWriter
+  private let scrubber: BackupScrubber
+  private let repairer: BackupRepairer
   private let bases: BaseBackupWriter
   private let maintenance: BackupMaintenance
   private let pageCopier: InheritedPageCopier
@@ -48,7 +50,9 @@ package actor LogArchiverHost {
     space = BackupSpace(context)
     verification = BackupVerification(context, jobs, progress, space)
     checkpoints = CheckpointWriter(context, progress)
-    bases = BaseBackupWriter(context, jobs, progress, space, verification)
+    scrubber = BackupScrubber(context, jobs, progress, verification)
+    repairer = BackupRepairer(context, jobs, progress, verification)
+    bases = BaseBackupWriter(context, jobs, progress, space, verification, repairer)
     maintenance = BackupMaintenance(context, jobs, progress, space, verification, checkpoints)
     pageCopier = InheritedPageCopier(context, jobs, progress)
     sourceCopier = CloneSourceCopier(context, jobs, progress)
@@ -90,6 +94,7 @@ package actor LogArchiverHost {
       Task { await jobs.run(.base) { () async throws(BackupError) in try await bases.runJob() } },
       Task { await jobs.run(.maintenance) { () async throws(BackupError) in try await maintenance.runJob() } },
       Task { await jobs.run(.verify) { () async throws(BackupError) in try await verification.runJob() } },
+      Task { await jobs.run(.scrub) { () async throws(BackupError) in try await scrubber.runJob() } },
       Task { await jobs.watchCalls { verification.callTimeout } },
     ]
   }
@@ -185,7 +190,7 @@ package actor LogArchiverHost {
   /// - Returns: The history and the end of its log.
   /// - Throws: The problem that has stalled the backup for several seconds.
   package func flush() async throws(BackupError) -> (history: BackupHistory, head: ArchivePosition) {
-    guard settings.isOn else { throw BackupError(.refused, "backups are disabled for cluster \(settings.cluster)") }
+    try checkEnabled()
     let (end, begin) = (volume.vdl, SystemClock.now)
     while true {
       do throws(BackupError) { try await progress.waitForLog(upTo: end) } catch { throw namingGap(error) }
@@ -202,6 +207,21 @@ package actor LogArchiverHost {
         while !verification.isRestorable { try await jobs.pause(since: begin, for: [.base, .verify, .log]) }
       } catch { throw namingGap(error) }
     }
+  }
+  /// Repairs the known damage as far as the volume allows, and waits until the latest commit can be restored.
+  package func repair() async throws(BackupError) {
+    try checkEnabled()
+    try await repairer.repairAll()
+    _ = try await flush()
+  }
+  /// Writes a base backup now, and waits until it is complete; a full one shares no part with an earlier one.
+  package func writeBase(isFull: Bool) async throws(BackupError) {
+    try checkEnabled()
+    try await bases.request(isFull: isFull)
+    _ = try await flush()
+  }
+  private func checkEnabled() throws(BackupError) {
+    guard settings.isOn else { throw BackupError(.refused, "backups are disabled for cluster \(settings.cluster)") }
   }
   /// Extends the error of a stalled backup so that it says which commits cannot be restored, if objects were lost.
   private func namingGap(_ error: BackupError) -> BackupError {
@@ -276,6 +296,8 @@ package actor LogArchiverHost {
     try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
       try await history.writeManifestIfAbsent(context.manifest)
     }
+    // A new history has nothing to verify.
+    if lineage.runs.count == 1 { await history.record(ArchiveScrub.completion(at: SystemClock.wallClock)) }
     progress.beginRun(
       ArchiverRun(
         history: history, lineage: lineage, number: number, archived: start, former: former, isResumed: isResumed))

@@ -1,0 +1,26 @@
+import BorealisCore
+
+/// The pages that have a record in any of some log files.
+package struct LoggedPages: Sendable {
+  private let indexes: [LayerIndex]
+  private let lookup: LayerLookup
+
+  package init(_ indexes: [LayerIndex]) { (self.indexes, lookup) = (indexes, LayerLookup(indexes)) }
+
+  package func contains(_ page: PageID) -> Bool {
+    lookup.layers(near: page).contains { indexes[Int($0)].entry(of: page) != nil }
+  }
+  /// Returns the first span of such pages at or after `page`.
+  package func span(from page: PageID) -> PageSpan? {
+    lookup.layers(from: page).compactMap { indexes[Int($0)].span(from: page) }.min { $0.first < $1.first }
+  }
+  /// Whether all such pages within `range` are in `pages`.
+  package func isSubset(of pages: Set<PageID>, within range: ClosedRange<PageID>) -> Bool {
+    var next = range.lowerBound
+    while let span = span(from: next), span.first <= range.upperBound {
+      guard span.pages.allSatisfy({ $0 > range.upperBound || pages.contains($0) }) else { return false }
+      next = span.end
+    }
+    return true
+  }
+}

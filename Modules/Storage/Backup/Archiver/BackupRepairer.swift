@@ -1,0 +1,65 @@
+import BorealisArchive
+import BorealisCore
+import BorealisSystem
+import BorealisVolumeHost
+
+/// Decides when the damaged objects of a backup are repaired from the volume.
+///
+/// It runs within the job of `BaseBackupWriter`, because a successful repair makes a new base backup unnecessary.
+final class BackupRepairer {
+  private let context: ArchiverContext
+  private let jobs: ArchiverJobs
+  private let progress: ArchiverProgress
+  private let verification: BackupVerification
+  /// The time of the next attempt for each object whose repair has failed.
+  ///
+  /// Even an object that cannot be rebuilt is read again, because an operator may have replaced it.
+  private var retries: [String: ContinuousClock.Instant] = [:]
+  private var isRepairing: Bool = false
+
+  init(
+    _ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress, _ verification: BackupVerification
+  ) {
+    (self.context, self.jobs, self.progress, self.verification) = (context, jobs, progress, verification)
+  }
+
+  /// Makes an attempt for every object that is known to be damaged, and waits for the results.
+  func repairAll() async throws(BackupError) {
+    let begin = SystemClock.now
+    try await verification.waitForNext()
+    retries = [:]
+    while isRepairing || verification.suspectObjects.contains(where: { retries[$0] == nil }) {
+      jobs.wake(.base)
+      try await jobs.pause(since: begin, for: [.base, .verify, .log])
+    }
+  }
+
+  /// Makes the attempts that are due, for about a minute at most, so that they do not delay a base backup for long.
+  func repairDue(in run: ArchiverRun) async throws(BackupError) {
+    verification.requestIfDamageWasFound()
+    let (suspects, begin) = (verification.suspectObjects, ContinuousClock.now)
+    retries = retries.filter { suspects.contains($0.key) }
+    let due = suspects.filter { retries[$0] ?? begin <= begin }.sorted()
+    guard !due.isEmpty else { return }
+    isRepairing = true
+    defer { isRepairing = false }
+    let pages = try await context.livePages()
+    defer { pages.reader?.close() }
+    for name in due where ContinuousClock.now < begin + .seconds(60) {
+      do throws(BackupError) {
+        let isResolved = try await run.history.repair(name, from: pages, runs: run.lineage.runs) {
+          () async throws(BackupError) in
+          try await progress.waitForLog(upTo: context.volume.vdl)
+          return progress.run?.archived ?? run.archived
+        }
+        retries[name] = .now + .seconds(isResolved ? 60 : 3600)
+      } catch {
+        guard !Task.isCancelled, !context.volume.hasEnded else { throw error }
+        if retries[name] == nil { context.warn("backup object '\(name)' could not be repaired yet: \(error)") }
+        retries[name] = .now + .seconds(60)
+      }
+    }
+    try await verification.waitForNext()
+    retries = retries.filter { verification.suspectObjects.contains($0.key) }
+  }
+}

@@ -1,0 +1,66 @@
+import BorealisArchive
+import BorealisCore
+import BorealisSystem
+
+/// Reads the whole backup within every `ArchiveScrub.period`, whether or not the cluster commits anything.
+final class BackupScrubber {
+  private let context: ArchiverContext
+  private let jobs: ArchiverJobs
+  private let progress: ArchiverProgress
+  private let verification: BackupVerification
+  /// The hour since 1970 in which the source backups were last examined.
+  private var hourOfSources: UInt64 = 0
+
+  init(
+    _ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress, _ verification: BackupVerification
+  ) {
+    (self.context, self.jobs, self.progress, self.verification) = (context, jobs, progress, verification)
+  }
+
+  /// Scrubs whenever a scrub is due; each verification wakes this job.
+  func runJob() async throws(BackupError) {
+    while !Task.isCancelled {
+      let (now, last) = (SystemClock.wallClock, context.status.withLock { $0.contentsVerifiedAt } ?? 0)
+      if let run = progress.run, run.number == verification.verifiedRun {
+        if last + ArchiveScrub.interval < now {
+          let isComplete = try await scrub(
+            run.history, olderThan: ArchiveScrub.interval, urgentFrom: last + ArchiveScrub.interval + ArchiveScrub.day)
+          if isComplete { try await verification.waitForNext() }
+        }
+        await scrubSources(of: run.history, hour: now / (ArchiveScrub.day / 24))
+      }
+      jobs.setProblem(nil, of: .scrub)
+      await jobs.sleep(.scrub, for: .seconds(3600))
+    }
+  }
+  /// Scrubs the backups that this volume or its backup depends on, if their own clusters are a day late in doing so.
+  private func scrubSources(of history: BackupHistory, hour: UInt64) async {
+    // A copy of the inherited pages reads them anyway.
+    guard hour != hourOfSources, context.inherited?.origin.isCopied != true else { return }
+    hourOfSources = hour
+    do throws(BackupError) {
+      var sources = context.inherited?.source.histories ?? []
+      if sources.isEmpty, context.status.withLock({ $0.dependsOn }) != nil {
+        sources = try await history.sourceHistories(context.settings.places)
+      }
+      for source in sources {
+        _ = try await scrub(source, olderThan: ArchiveScrub.interval + ArchiveScrub.day, urgentFrom: .max)
+      }
+    } catch {
+      if !Task.isCancelled { context.warn("the source backup could not be verified: \(error)") }
+    }
+  }
+  /// Reads for a quarter of the time, or without pauses from the time `urgentFrom` on.
+  private func scrub(_ history: BackupHistory, olderThan age: UInt64, urgentFrom: UInt64) async throws(BackupError)
+    -> Bool
+  {
+    var (resumed, now) = (ContinuousClock.now, SystemClock.wallClock)
+    return try await history.scrub(since: now - min(now, age)) { done, _ in
+      if done > 0 { jobs.setProblem(nil, of: .scrub) }
+      now = SystemClock.wallClock
+      if now < urgentFrom { await jobs.sleep(.scrub, for: (ContinuousClock.now - resumed) * 3) }
+      resumed = .now
+      return true
+    }
+  }
+}
