@@ -74,6 +74,8 @@ struct ObjectTree: Sendable {
         done += count
       }
     }
+    // A bad sector, or a checksum error of the file system, affects only this object.
+    if number == EIO { throw BackupSinkError(.damaged, name, "the disk of \(root) cannot read the file") }
     guard number == 0 else { throw failure(number, name, "could not read the object") }
     guard bytes.count == range.count else { throw BackupSinkError(.damaged, name, "the file in \(root) is truncated") }
     return bytes
