@@ -54,11 +54,32 @@ extension Cluster {
   public nonisolated func backups() async throws(BackupError) -> BackupHistory {
     BackupHistory(try await archive().history, in: archiving.place)
   }
+  /// Repairs the damage that `BackupHistory.verify` or another reader has found, without waiting for the cluster to.
+  ///
+  /// A damaged part of a base backup is written again if the volume still has its pages. After any other damage, a new
+  /// base backup makes the latest commit restorable.
+  ///
+  /// - Returns: The damage that remains, or nil if there is none.
+  /// - Throws: `BackupError` if the backup is turned off, or if its destination has been failing for several seconds.
+  @discardableResult
+  public nonisolated func repairBackup() async throws(BackupError) -> BackupDamage? {
+    try await host.repairBackup()
+    return host.backup?.damage
+  }
+  /// Writes a base backup now, and returns when it is complete.
+  ///
+  /// - Parameter isFull: Whether to write all pages, so that the new base backup shares no object with an earlier one.
+  /// - Throws: `BackupError` if the backup is turned off, or if its destination has been failing for several seconds.
+  public nonisolated func writeBaseBackup(isFull: Bool = false) async throws(BackupError) {
+    try await host.writeBaseBackup(isFull: isFull)
+  }
   /// Finds a commit in the backup, after archiving all acknowledged commits.
   ///
   /// If archiving fails or takes more than three seconds, a point other than `.latest` is first looked up in what the
   /// destination already holds, so that a stalled backup does not block access to older commits.
-  private nonisolated func resolve(_ given: PointInTime) async throws(BackupError) -> (BackupHistory, ArchivedPoint) {
+  private nonisolated func resolve(_ given: PointInTime, needsAllParts: Bool = true) async throws(BackupError) -> (
+    BackupHistory, ArchivedPoint
+  ) {
     let (point, retention) = (given.absolute, archiving.window)
     var prompt: BackupEnd?
     if point != .latest {
@@ -70,7 +91,9 @@ extension Cluster {
     }
     let end = if let prompt { prompt } else { try await archive() }
     let history = BackupHistory(end.history, in: archiving.place)
-    return (history, try await history.resolve(point, head: end.head, complete: end.time, retention: retention))
+    let found = try await history.resolve(
+      point, head: end.head, complete: end.time, retention: retention, needsAllParts: needsAllParts)
+    return (history, found)
   }
 
   /// Creates a named snapshot of a commit, which outlasts the retention period and the cluster until it is deleted.
@@ -211,23 +234,25 @@ extension Cluster {
   ///
   /// Connections are lost as in a failover, and the endpoints remain. The previous state stays in the backup for the
   /// retention period. After a crash during the call, the cluster is either in its previous state or at `point`.
+  /// The pages that have changed since `point` are first read from the backup, and nothing is changed if that fails.
   ///
   /// - Throws: `BackupError` if `point` cannot be restored, the cluster is a Region of a global database, or it has no
   ///   writer that can commit.
   @discardableResult
   public func backtrack(to point: PointInTime) async throws(BackupError) -> BacktrackReport {
     do { try Feature.backtrack.check(engine: engine.name, layout) } catch { throw BackupError(.refused, "\(error)") }
-    let (history, found) = try await resolve(point)
+    let (history, found) = try await resolve(point, needsAllParts: false)
     do throws(BackupError) { _ = try await resolve(.latest) } catch {
       throw BackupError(
         error.code,
         "a backtrack needs the commits that it undoes to be in the backup, so nothing was changed; restore or clone "
           + "that point instead, or repair the backup: \(error)")
     }
+    let checked = try await checkBacktrack(to: found, in: history)
     var origin = try await history.origin(
       at: found, for: "a backtrack of \(identifier)", isCopied: true, archiving.places)
     // An empty address means the volume's own backup destination, and stays valid if the cluster directory moves.
-    origin.address = ""
+    (origin.address, origin.left) = ("", checked)
     let step = await backtrackPreparation.current?()
     let isApplied = Guarded(false)
     let left: ArchivePosition?
@@ -247,10 +272,36 @@ extension Cluster {
       }
       throw BackupError(.cluster, "\(error)")
     }
-    let from = try await history.resolve(.latest, head: left)
+    let from = try await history.resolve(.latest, head: left, needsAllParts: false)
     let report = BacktrackReport(to: found.described, from: from.described)
     log.add(.backup(.backtracked(to: report.to, from: report.from)))
     return report
+  }
+  /// Reads the pages that a backtrack needs from the backup, while clients continue to work.
+  ///
+  /// The pages that change meanwhile are read in a second round, so that few remain for the time in which clients wait.
+  ///
+  /// - Returns: The position up to which the changed pages have been read.
+  private nonisolated func checkBacktrack(to target: ArchivedPoint, in history: BackupHistory)
+    async throws(BackupError) -> ArchivePosition
+  {
+    var (checked, failures): (ArchivePosition?, Set<String>) = (nil, [])
+    while true {
+      let head = try await archive().head
+      do throws(BackupError) {
+        try await history.checkBacktrack(to: target.position, from: head, after: checked, archiving.places)
+        if checked != nil { return head }
+        checked = head
+      } catch {
+        guard error.code == .damaged, failures.insert(error.description).inserted, failures.count < 10 else {
+          throw BackupError(
+            error.code,
+            "the backtrack needs pages that cannot be read from the backup, so nothing was changed; choose another "
+              + "point, or read the intact data of this one with `borealis at`: \(error)")
+        }
+        try await host.repairBackup()
+      }
+    }
   }
   /// Terminates all engines, backtracks the volume to `origin`, and restarts the engines.
   ///

@@ -32,6 +32,10 @@ package protocol InstanceHost: Sendable {
   func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition)
   /// Makes a clone copy the pages that it inherits, and returns whether it inherits any.
   func detach() async throws(BackupError) -> Bool
+  /// Repairs the known damage of the backup from the volume, as far as that is possible.
+  func repairBackup() async throws(BackupError)
+  /// Writes a base backup, and returns when it is complete.
+  func writeBaseBackup(isFull: Bool) async throws(BackupError)
   /// Starts an engine, and returns when it accepts connections.
   func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun
   /// Promotes a running engine to the writer, or makes it a reader of a new writer.

@@ -94,6 +94,8 @@ package final class LocalInstanceHost: InstanceHost {
     return taken
   }
   /// Archives the volume's current state, and then makes the volume inherit the pages of the target state.
+  ///
+  /// `target.left` is the position up to which the changed pages have been found readable in the backup.
   private func backtrack(_ volume: Volume, to target: VolumeOrigin, _ archiver: LogArchiverHost)
     async throws(InstanceError) -> ArchivePosition?
   {
@@ -102,7 +104,11 @@ package final class LocalInstanceHost: InstanceHost {
     // hold stays, which only keeps backup data for longer than necessary.
     let former = volume.inheritedReader.flatMap { try? VolumeOrigin(decoding: $0.inheritance.origin) }
     do throws(InstanceError) {
-      do throws(BackupError) { origin.left = try await archiver.flush().head } catch { throw .backup(error) }
+      do throws(BackupError) {
+        let (history, head) = try await archiver.flush()
+        try await history.checkBacktrack(to: target.position, from: head, after: target.left, archiving.places)
+        origin.left = head
+      } catch { throw .backup(error) }
       try await storage.inherit(origin, on: volume)
     } catch {
       volume.close()
@@ -132,6 +138,10 @@ package final class LocalInstanceHost: InstanceHost {
     }
   }
   package func detach() async throws(BackupError) -> Bool { try await runningArchiver().detach() }
+  package func repairBackup() async throws(BackupError) { try await runningArchiver().repair() }
+  package func writeBaseBackup(isFull: Bool) async throws(BackupError) {
+    try await runningArchiver().writeBase(isFull: isFull)
+  }
   private func runningArchiver() throws(BackupError) -> LogArchiverHost {
     guard let archiver = state.withLock({ $0.archiver }) else {
       throw BackupError(.cluster, "the cluster is not running, or its writer is on another host")

@@ -56,12 +56,26 @@ package final class InheritedPageReader: Sendable {
       end(at: lsn)
       return try read(page, buffer)
     }
+    if pages.isOnNodes(page) {
+      let lsn = try read(page, buffer)
+      return lsn == .zero ? lsn : max(lsn, since)
+    }
     guard let bytes = try pages.page(page) else {
       buffer.initializeMemory(as: UInt8.self, repeating: 0)
       return .zero
     }
     buffer.copyBytes(from: bytes)
     return since
+  }
+  /// Returns `transaction` with the writes that make the volume own its pages, or nil if it owns them already.
+  func owning(_ transaction: borrowing MiniTransaction, _ read: @escaping Inheritance.RawRead) throws(VolumeError)
+    -> MiniTransaction?
+  {
+    try inheritance.owning(transaction, read) { page throws(VolumeError) in
+      guard pages.isOnNodes(page) else { return try pages.page(page) }
+      let stored = try Inheritance.whole(page, size: inheritance.pageSize, read)
+      return stored.lsn == .zero ? nil : stored.bytes
+    }
   }
   /// Reads a page for an async caller, on a separate thread because a read from the backup blocks.
   func image(

@@ -47,8 +47,7 @@ extension VolumeWriterHost {
     throws(VolumeError) -> LSN
   {
     try base.commitLock.withLock { _ throws(VolumeError) in
-      guard base.isActive(), let owning = try base.inheritance.owning(transaction, readHead, inherited: base.pages.page)
-      else {
+      guard base.isActive(), let owning = try base.owning(transaction, readHead) else {
         return try driver.tryCommit(transaction, isAwaited: isAwaited)
       }
       return try driver.tryCommit(owning, isAwaited: isAwaited)
