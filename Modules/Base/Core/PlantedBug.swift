@@ -23,6 +23,7 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case tailDropsUnheldRecords
   case skipChangedPage
   case dropUnchangedPage
+  case damagedPageBlocksCopy
   case reportUnacknowledgedTail
   // Writer
   case quorumThreeOfSix
@@ -56,6 +57,7 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case collectLogOfBase
   case archiveVoidRecord
   case timeRoundsUp
+  case restoreStalePage
   // Snapshots and holds
   case collectWithoutSecondLook
   case holdAfterPlan

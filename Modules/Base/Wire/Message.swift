@@ -211,6 +211,8 @@ public enum Message: Hashable, Sendable {
   // MARK: Reads
 
   /// Instance to node: the newest visible version at or below `readPoint`. `requiredSCL` is `tail(g, readPoint)`.
+  ///
+  /// A node sends it to the writer to request from the backup the version whose LSN is `requiredSCL`.
   case readPage(request: UInt64, page: PageID, readPoint: LSN, requiredSCL: LSN)
   /// Node to instance. `lsn` is `.zero` and the image empty where the page does not exist at that read point.
   case pageImage(request: UInt64, lsn: LSN, image: [UInt8])

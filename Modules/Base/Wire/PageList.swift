@@ -5,7 +5,7 @@ package import BorealisCore
 /// A list follows the body of a `pullBaseline` or a `baseline`, the request and the reply of a page copy. A message
 /// with a list has the kind byte `requestKind` or `replyKind` instead of its usual 23 or 24. In a request, the list
 /// names the pages that the requester already has. In a reply, it names the pages whose images were omitted because
-/// they are unchanged.
+/// they are unchanged or, if `hasUnreadable` is set, corrupt.
 package struct PageList: Hashable, Sendable {
   /// One page.
   package struct Entry: Hashable, Sendable {
@@ -25,6 +25,13 @@ package struct PageList: Hashable, Sendable {
   package var entries: [Entry]
   /// Whether the sender of a request has more pages after these, so that the reply must end at the last entry.
   package var hasMore: Bool
+  /// Whether the list of a reply includes pages that the sender cannot read; the flag shares its byte with `hasMore`.
+  ///
+  /// Earlier releases ignore it. They find that they lack a listed page, and repeat their request.
+  package var hasUnreadable: Bool {
+    get { hasMore }
+    set { hasMore = newValue }
+  }
 
   package init(_ entries: [Entry] = [], hasMore: Bool = false) {
     self.entries = entries

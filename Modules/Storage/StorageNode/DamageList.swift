@@ -20,6 +20,17 @@ struct Damage: Sendable, Equatable {
   /// The page that a peer has sent, until it is installed in the page store.
   var fetched: (lsn: LSN, image: [UInt8])?
   var isStaged = false
+  /// The time at which the repair began.
+  var since: Instant?
+  /// Whether the peers are not expected to have the data; see `DamageList.markOverdue`.
+  var isOverdue = false
+  /// Whether the repair has failed for so long that a new item may take this one's place in a full list.
+  var isEvictable = false
+  /// The ID of the requests to the backup, or 0 if there was none; all of them share it, because replies can be slow.
+  var backupRequest: UInt64 = 0
+  var backupDeadline = Instant.zero
+  /// Whether the next request to the backup is for the stored version instead of the newest coalescible one.
+  var requestsStoredVersion = false
 
   static func == (a: Damage, b: Damage) -> Bool {
     a.kind == b.kind && a.group == b.group && a.page == b.page && a.lsn == b.lsn
@@ -29,9 +40,18 @@ struct Damage: Sendable, Equatable {
 /// Tracks the corrupt records and pages of a node from their detection until an intact copy is durable.
 ///
 /// Reads and the scrubber detect the corruption. Corrupt data is never served, and replacements are requested from each
-/// peer in turn.
+/// peer in turn. If that takes too long, the item is *overdue*, and its page is also requested from the backup.
 struct DamageList: Sendable {
+  /// The time in nanoseconds after which an item is overdue, and between two requests to the backup.
+  ///
+  /// It is well below the timeout of a page read, so that the read that has found the damage can still succeed.
+  private static let peerTimeout: UInt64 = 1_000_000_000
+  /// The time in nanoseconds after which an item is evictable, and for which a group's overdue item is remembered.
+  private static let repairTimeout: UInt64 = 10_000_000_000
+
   private var all: [Damage] = []
+  /// For each group, the time until which `hasOverdueRepairs` is true; the dictionary must not be iterated.
+  private var overdueUntil: [ProtectionGroupID: Instant] = [:]
   /// The numbers of corrupt items found and repaired since the node started.
   private(set) var counts: (found: UInt64, repaired: UInt64) = (0, 0)
   private var nextRequest: UInt64
@@ -50,12 +70,24 @@ struct DamageList: Sendable {
     all.contains { $0.kind == .record && $0.lsn == lsn && $0.group == group }
   }
 
+  /// Returns whether the peers have recently failed to supply a page of the group.
+  func hasOverdueRepairs(_ group: ProtectionGroupID, now: Instant) -> Bool { now < overdueUntil[group] ?? .zero }
+  func isOverdue(_ page: PageID, group: ProtectionGroupID) -> Bool {
+    all.contains { $0.isOverdue && $0.page == page && $0.group == group }
+  }
+
   /// Adds an item unless it is already listed.
   ///
-  /// If the list is full, the item is dropped, and the scrubber finds it again later.
+  /// If the list is full, an item is dropped, and the scrubber finds it again later. An evictable item is dropped in
+  /// preference to the new one, so that pages without any intact copy cannot prevent the repair of others.
   private mutating func add(_ damage: Damage) {
-    guard all.count < StorageNodeLimits.damagesMax, !all.contains(damage) else { return }
-    counts.found += 1
+    guard !all.contains(damage) else { return }
+    if all.count < StorageNodeLimits.damagesMax {
+      counts.found += 1
+    } else {
+      guard let k = all.firstIndex(where: { $0.isEvictable && $0.fetched == nil }) else { return }
+      all.remove(at: k)
+    }
     all.append(damage)
   }
 
@@ -74,7 +106,7 @@ struct DamageList: Sendable {
   /// removes.
   mutating func forgetFetches(of group: ProtectionGroupID) {
     for k in all.indices where all[k].group == group && !all[k].isStaged {
-      all[k].request = 0
+      (all[k].request, all[k].backupRequest) = (0, 0)
       all[k].fetched = nil
     }
   }
@@ -134,6 +166,8 @@ struct DamageList: Sendable {
       all.remove(at: k)
       counts.repaired += 1
     }
+    markOverdue(now: now, state)
+    requestFromBackup(now: now, state, &store, &reads, into: &out)
     var asked = 0
     for k in all.indices where asked < StorageNodeLimits.repairsPerTick {
       guard all[k].deadline <= now, all[k].fetched == nil, let i = state.index(of: all[k].group),
@@ -142,7 +176,9 @@ struct DamageList: Sendable {
       let point = all[k].kind == .page ? pointToFetch(k, i, state, &store, &reads) : .zero
       guard let point, let peer = nextPeer(for: k, i, state) else { continue }
       asked += 1
-      all[k].deadline = now.advanced(byNanoseconds: state.configuration.requestTimeout)
+      // Overdue items in a long list are requested less often, or they would use up the requests of every tick.
+      let backoff = all[k].isOverdue ? 1 + UInt64(4 * all.count / StorageNodeLimits.damagesMax) : 1
+      all[k].deadline = now.advanced(byNanoseconds: backoff * state.configuration.requestTimeout)
       switch all[k].kind {
       case .record:
         let lsn = all[k].lsn
@@ -227,11 +263,89 @@ struct DamageList: Sendable {
   mutating func receiveFetchedPage(
     _ header: MessageHeader, request: UInt64, lsn: LSN, image: [UInt8], _ state: ProtocolState
   ) {
-    guard request != 0,
-      let k = all.firstIndex(where: { $0.kind == .page && $0.request == request && $0.group == header.group }),
+    func isAnswered(_ damage: Damage) -> Bool {
+      damage.kind == .page && damage.request == request || damage.backupRequest == request && lsn >= damage.lsn
+    }
+    guard request != 0, let k = all.firstIndex(where: { $0.group == header.group && isAnswered($0) }),
       all[k].fetched == nil, image.count <= state.configuration.pageSize, let i = state.index(of: header.group),
       !state.segments[i].isHydrating
     else { return }
     all[k].fetched = (lsn, image)
+  }
+
+  // MARK: Requests to the backup
+
+  /// Marks the items that no peer has supplied within `peerTimeout`.
+  ///
+  /// After one such page, further pages of its group are overdue at once. A scan or a page copy would otherwise wait
+  /// for each of thousands of pages in turn.
+  private mutating func markOverdue(now: Instant, _ state: ProtocolState) {
+    for k in all.indices {
+      guard let i = state.index(of: all[k].group), !state.segments[i].isHydrating else { continue }
+      let since = all[k].since ?? now
+      let (age, isPage) = (now.nanoseconds(since: since), all[k].kind == .page)
+      if age >= Self.peerTimeout, isPage {
+        overdueUntil[all[k].group] = now.advanced(byNanoseconds: Self.repairTimeout)
+      }
+      all[k].since = since
+      all[k].isOverdue = age >= Self.peerTimeout || isPage && hasOverdueRepairs(all[k].group, now: now)
+      all[k].isEvictable = age >= Self.repairTimeout
+    }
+  }
+
+  /// Sends the writer a `readPage` for each overdue item, which the writer's archiver answers from the backup.
+  ///
+  /// The request states that the page was changed at `requiredSCL`, and not again up to `readPoint`. A writer of an
+  /// earlier release ignores it.
+  private mutating func requestFromBackup(
+    now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reads: inout ReadQueue, into out: inout [Outgoing]
+  ) {
+    let due = all.indices.filter { all[$0].isOverdue && all[$0].fetched == nil && all[$0].backupDeadline <= now }
+      .sorted { (all[$0].backupDeadline, $0) < (all[$1].backupDeadline, $1) }
+    // An idle segment may not know the writer yet, so any segment's writer is used.
+    guard !due.isEmpty, let writer = state.segments.first(where: { $0.writer != nil })?.writer else { return }
+    for k in due.prefix(StorageNodeLimits.repairsPerTick) {
+      guard var read = reads.begin(.backupRequest) else { return }
+      var range: ClosedRange<LSN>?
+      repeat { range = unchangedRange(for: all[k], state, &store, &reads) } while reads.endRun(&read, &store)
+      guard !reads.isReading(for: .backupRequest) else { return }
+      all[k].backupDeadline = now.advanced(byNanoseconds: Self.peerTimeout)
+      // The stored version may have left the retention period, and the newest one may follow a backup gap.
+      all[k].requestsStoredVersion.toggle()
+      guard let range else { continue }
+      if all[k].backupRequest == 0 {
+        all[k].backupRequest = nextRequest
+        nextRequest += 1
+      }
+      let request = Message.readPage(
+        request: all[k].backupRequest, page: all[k].page, readPoint: range.upperBound, requiredSCL: range.lowerBound)
+      state.send(request, to: writer, group: all[k].group, into: &out)
+    }
+  }
+
+  /// Returns the LSN of a page version that would repair an item, and the LSN up to which that version is current.
+  ///
+  /// It uses only the page table and the log's index. The result is nil if the segment cannot determine the range.
+  private func unchangedRange(
+    for damage: Damage, _ state: ProtocolState, _ store: inout NodeStore, _ reads: inout ReadQueue
+  ) -> ClosedRange<LSN>? {
+    guard let segment = state.index(of: damage.group).map({ state.segments[$0] }), segment.kind == .full,
+      !segment.isHydrating, !segment.needsRebuild, state.isCurrent(state.volumeEpoch, segment),
+      state.retention.pins.isEmpty, state.showsAllOfHistory
+    else { return nil }
+    let stored = store.pages.version(damage.group, damage.page) ?? .zero
+    let (after, complete) = (max(stored, segment.gcPoint), min(state.settledVDL, segment.scl))
+    var records: [RecordEntry] = []
+    if after < complete {
+      do throws(StorageBackendError) {
+        try store.log.records(
+          of: damage.group, page: damage.page, after: after, through: complete, into: &records, from: &reads.fetched)
+      } catch { return nil }
+    }
+    let changes = records.filter { state.isVisibleToReads($0) }.map(\.lsn)
+    // A version above PGMRPL would replace one that a read point still needs (I10).
+    let version = damage.requestsStoredVersion ? stored : changes.last { $0 <= segment.minReadPoint } ?? stored
+    guard version >= damage.lsn else { return nil }
+    return version...(changes.first { $0 > version }.map { LSN($0.value - 1) } ?? max(version, complete))
   }
 }

@@ -8,6 +8,10 @@ struct IncomingBaseline: Sendable {
   /// The pages whose images the sending peer (the *source*) omitted, because the request said that this node already
   /// has them.
   var unchanged: [PageList.Entry]
+  /// Whether `unchanged` also lists pages that the source cannot read.
+  var hasUnreadable: Bool
+  /// The pages of `unchanged` that this node lacks, which get placeholders; they are computed together with `drops`.
+  var missing: [PageList.Entry] = []
   /// The reply covers the pages after this one, or starts at the first page if this is nil.
   var cursor: PageID?
   /// The local pages in the covered range that the source does not have, and that must therefore be removed.
@@ -16,7 +20,7 @@ struct IncomingBaseline: Sendable {
   var hasDrops = false
   /// The cursor for the next request, or nil if this is the last reply.
   var next: PageID?
-  /// How many entries of `pages` and then of `drops` are staged.
+  /// How many entries of `pages`, then of `drops`, and then of `missing` are staged.
   var position = 0
   /// Whether `position` has advanced, so that there may be staged changes that a page job must make durable.
   var hasStaged = false
@@ -34,12 +38,15 @@ struct IncomingBaseline: Sendable {
   ///   - baseline: The LSN up to which the source's pages include all records.
   ///   - pins: The read points whose page versions must be kept.
   ///   - listed: The number of local pages to list at a time.
-  mutating func stage(into store: inout NodeStore, baseline: LSN, pins: [LSN], listed: Int) {
+  ///   - damages: The list to which the placeholders are added.
+  mutating func stage(into store: inout NodeStore, baseline: LSN, pins: [LSN], listed: Int, _ damages: inout DamageList)
+  {
     if !hasDrops {
       // Pages that coalescing staged before the copy began must be installed first. Otherwise they could reappear after
       // they have been dropped.
       guard !store.pages.hasStaged, store.pages.flight == nil else { return }
-      for entry in unchanged where store.pages.version(group, entry.page) ?? .zero < entry.lsn {
+      missing = unchanged.filter { store.pages.version(group, $0.page) ?? .zero < $0.lsn }
+      guard missing.isEmpty || hasUnreadable && pins.isEmpty else {
         (isOutdated, isDone) = (true, true)
         return
       }
@@ -68,6 +75,12 @@ struct IncomingBaseline: Sendable {
       hasStaged = true
       position += 1
     }
+    for entry in missing.dropFirst(position - pages.count - drops.count) {
+      guard store.pages.stagePlaceholder(group, entry.page, lsn: entry.lsn) else { return }
+      damages.foundDamage(page: entry.page, lsn: entry.lsn, group: group, store)
+      hasStaged = true
+      position += 1
+    }
     // If the store already had everything, nothing was staged, and no job will end to mark the reply as done.
     if !hasStaged || (!store.pages.hasStaged && store.pages.flight == nil) { isDone = true }
   }
@@ -78,7 +91,7 @@ struct IncomingBaseline: Sendable {
       position = 0
       hasStaged = false
     }
-    guard hasStaged, hasDrops, position == pages.count + drops.count else { return 0 }
+    guard hasStaged, hasDrops, position == pages.count + drops.count + missing.count else { return 0 }
     isDone = true
     return pages.count
   }

@@ -40,7 +40,9 @@ struct PageCoalescer: Sendable {
     if state.configuration.plantedBug == .collectIgnoringReadPoint, through > state.segments[i].minReadPoint {
       return .done
     }
-    if mayBeWhole, let outcome = coalesceReplacedPage(i, id, through: through, chunk: chunk, state, &store, &reader) {
+    if mayBeWhole || reader.damages.isOverdue(id, group: state.segments[i].group),
+      let outcome = coalesceReplacedPage(i, id, through: through, chunk: chunk, state, &store, &reader)
+    {
       return outcome
     }
     let group = state.segments[i].group
@@ -153,7 +155,9 @@ struct PageCoalescer: Sendable {
     if !discarding.contains(group) { discarding.append(group) }
     // Stop fetching a replacement from a peer, if the page was found damaged. A discarded page needs no replacement,
     // and a late reply from the peer would make the page reappear.
-    reader.damages.repaired { $0.kind == .page && $0.group == group && $0.page == id && !$0.isStaged }
+    reader.damages.repaired {
+      ($0.kind == .page || $0.backupRequest != 0) && $0.group == group && $0.page == id && !$0.isStaged
+    }
     guard store.stageDrop(group, id) else { return .jobFull }
     store.pages.stageAheadDrop(key, .zero...through)
     return .journalOnly

@@ -14,6 +14,9 @@ import BorealisWire
 /// A request normally lists the pages that the segment already has, and the source omits a listed page unless it has a
 /// version with a higher LSN. A copy that starts again, after a restart or with another source, therefore does not
 /// transfer unchanged pages again.
+///
+/// If the source can neither read a page nor get it from its peers, it sends only the page's LSN. The receiver stores a
+/// placeholder (`PageStore.stagePlaceholder`), and the copy continues.
 struct PageCopier: Sendable {
   /// The replies whose pages are not durable yet, at most one for each group; only the first reply is being staged.
   private var incoming: [IncomingBaseline] = []
@@ -228,12 +231,12 @@ struct PageCopier: Sendable {
   }
 
   /// Stages as many of the received pages as fit in the next job.
-  mutating func stageIncoming(_ state: ProtocolState, _ store: inout NodeStore) {
+  mutating func stageIncoming(_ state: ProtocolState, _ store: inout NodeStore, _ damages: inout DamageList) {
     guard incoming.first?.isDone == false, let i = state.index(of: incoming[0].group),
       let baseline = state.segments[i].hydration?.baseline
     else { return }
     let (pins, listed) = (state.retention.pins, state.configuration.pagesPerReply)
-    incoming[0].stage(into: &store, baseline: baseline, pins: pins, listed: listed)
+    incoming[0].stage(into: &store, baseline: baseline, pins: pins, listed: listed, &damages)
   }
 
   mutating func jobEnded(succeeded: Bool) {

@@ -8,6 +8,8 @@ import BorealisWire
 /// later records afterward.
 struct PageCopySource: Sendable {
   private(set) var baselinePagesSent: UInt64 = 0
+  /// Whether every peer accepts a reply with a `PageList`, even if its request had none.
+  var maySendLists: Bool = true
 
   /// Sends the next pages after `cursor`, omitting the images that the peer already has according to its list `held`.
   ///
@@ -40,14 +42,18 @@ struct PageCopySource: Sendable {
     // lease that was just granted is withdrawn, so that this segment can coalesce up to `needed`.
     defer { if needed > point { state.segments[i].holds.removeLast() } }
     let most = min(Int(limit), StorageNodeLimits.baselineBytes)
-    guard let reply = nextPages(i, after: from, bytes: most, held: held ?? PageList(), state, store, &reader) else {
+    let skips = maySkipCorruptPages(i, now: now, state, reader.damages)
+    guard
+      let reply = nextPages(
+        i, after: from, bytes: most, held: held ?? PageList(), skipsCorrupt: skips, state, store, &reader)
+    else {
       return .damaged
     }
     guard !reader.isLacking else { return nil }
     if reply.next == nil { state.segments[i].holds[state.segments[i].holds.count - 1].isCopying = false }
     baselinePagesSent += UInt64(reply.pages.count)
     let message = Message.baseline(baseline: point, after: from, pages: reply.pages, next: reply.next)
-    let omitted = held == nil ? nil : PageList(reply.unchanged)
+    let omitted = held == nil && !reply.unchanged.hasUnreadable ? nil : reply.unchanged
     out.append(Outgoing(to: header.sender, bytes: message.encoded(state.envelope(header.group), with: omitted)))
     return nil
   }
@@ -58,11 +64,19 @@ struct PageCopySource: Sendable {
       || state.segments.count { $0.isServingCopy(now: now) } < StorageNodeLimits.copiesMax
   }
 
-  /// Collects the contents of one reply, or returns nil if a page cannot be read.
+  /// Returns whether a reply may omit corrupt pages, which is the last resort if the peers do not repair them.
+  private func maySkipCorruptPages(_ i: Int, now: Instant, _ state: ProtocolState, _ damages: DamageList) -> Bool {
+    // With two members, a group's only copy is being moved. That would delete what is left of the page for no gain.
+    maySendLists && state.segments[i].configuration.members.count > 2 && state.retention.pins.isEmpty
+      && damages.hasOverdueRepairs(state.segments[i].group, now: now)
+      && state.configuration.plantedBug != .damagedPageBlocksCopy
+  }
+
+  /// Collects the contents of one reply, or returns nil if a page can be neither read nor skipped.
   private func nextPages(
-    _ i: Int, after cursor: PageID?, bytes most: Int, held: PageList, _ state: ProtocolState,
+    _ i: Int, after cursor: PageID?, bytes most: Int, held: PageList, skipsCorrupt: Bool, _ state: ProtocolState,
     _ store: borrowing NodeStore, _ reader: inout PageReader
-  ) -> (pages: [PageVersion], unchanged: [PageList.Entry], next: PageID?)? {
+  ) -> (pages: [PageVersion], unchanged: PageList, next: PageID?)? {
     let group = state.segments[i].group
     let count = min(
       state.configuration.pagesPerReply + held.entries.count,
@@ -72,7 +86,7 @@ struct PageCopySource: Sendable {
     // If `held` is only the first part of the peer's list, the peer may also have the pages after its last entry. The
     // reply ends at that entry, so that the later pages can be compared in the next request.
     let end = held.hasMore ? held.entries.last?.page : nil
-    var (pages, unchanged): ([PageVersion], [PageList.Entry]) = ([], [])
+    var (pages, unchanged): ([PageVersion], PageList) = ([], PageList())
     var (bytes, h) = (0, 0)
     for (k, id) in listed.enumerated() {
       if let end, id > end { return (pages, unchanged, end) }
@@ -81,10 +95,14 @@ struct PageCopySource: Sendable {
       if h < held.entries.count, held.entries[h].page == id, state.retention.pins.isEmpty,
         held.entries[h].lsn >= lsn || state.configuration.plantedBug == .skipChangedPage
       {
-        unchanged.append(PageList.Entry(page: id, lsn: min(lsn, held.entries[h].lsn)))
+        unchanged.entries.append(PageList.Entry(page: id, lsn: min(lsn, held.entries[h].lsn)))
         continue
       }
-      guard versions(i, id, into: &pages, bytes: &bytes, state, store, &reader) else { return nil }
+      do throws(StoreReadError) { try versions(i, id, into: &pages, bytes: &bytes, state, store, &reader) } catch {
+        guard case .damaged = error, skipsCorrupt, !store.health.hasFailedDisk else { return nil }
+        unchanged.entries.append(PageList.Entry(page: id, lsn: lsn))
+        unchanged.hasUnreadable = true
+      }
       if bytes >= most || pages.count >= state.configuration.pagesPerReply, k + 1 < listed.count {
         return (pages, unchanged, id)
       }
@@ -92,11 +110,11 @@ struct PageCopySource: Sendable {
     return (pages, unchanged, listed.count < count ? nil : listed.last)
   }
 
-  /// Appends all versions of a page, oldest first, or returns false if one cannot be read.
+  /// Appends all versions of a page, oldest first, or none if one cannot be read.
   private func versions(
     _ i: Int, _ id: PageID, into pages: inout [PageVersion], bytes: inout Int, _ state: ProtocolState,
     _ store: borrowing NodeStore, _ reader: inout PageReader
-  ) -> Bool {
+  ) throws(StoreReadError) {
     let group = state.segments[i].group
     var found: [PageVersion] = []
     var bound = LSN.max
@@ -106,7 +124,7 @@ struct PageCopySource: Sendable {
         isAbsent = try reader.readVersion(group, id, atOrBelow: bound, store)?.isAbsent ?? true
       } catch {
         if case .damaged = error { reader.damages.foundDamage(page: id, lsn: lsn, group: group, store) }
-        return false
+        throw error
       }
       let used = isAbsent || reader.isLacking ? 0 : reader.page.withUnsafeBytes { significantBytes($0) }
       found.append(PageVersion(page: id, lsn: lsn, image: Array(reader.page[..<used])))
@@ -115,7 +133,6 @@ struct PageCopySource: Sendable {
       bound = LSN(lsn.value - 1)
     }
     pages.append(contentsOf: found.reversed())
-    return true
   }
 }
 

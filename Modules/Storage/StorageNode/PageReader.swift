@@ -85,6 +85,10 @@ struct PageReader: Sendable {
     } catch {
       if case .damaged = error, let version = store.pages.version(group, id, atOrBelow: readPoint) {
         damages.foundDamage(page: id, lsn: version, group: group, store)
+        // A page that cannot be repaired becomes readable again when it is overwritten or discarded.
+        if damages.isOverdue(id, group: group), max(from, version) < readPoint {
+          return applyRecords(i, id, .damaged, from: max(from, version), to: readPoint, state, &store)
+        }
       }
       return .damaged
     }
@@ -124,6 +128,9 @@ struct PageReader: Sendable {
       return .damaged
     }
     ensure(entries.last?.lsn ?? .zero <= readPoint, "a record from after the read point would be served")
+    if before == .damaged, !entries.contains(where: { state.isVisibleToReads($0) && replacesPage($0) }) {
+      return .damaged
+    }
     var pageState = before
     guard applyEntries(&pageState, state, &store) else { return .damaged }
     if entries.count > 2 * state.configuration.changesPerVersion, let last = entries.last {

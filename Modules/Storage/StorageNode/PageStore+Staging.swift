@@ -70,6 +70,16 @@ extension PageStore {
     if record == nil { stagedBytes += slotSize }
     return true
   }
+  /// Stages a *placeholder*, which is a version whose LSN is known and whose contents are not.
+  ///
+  /// Its slot is filled with zeros, so every release treats it as a corrupt version: it is never served, and it is
+  /// repaired. No read point may be pinned. Returns false as `stage` does.
+  mutating func stagePlaceholder(_ group: ProtectionGroupID, _ page: PageID, lsn: LSN) -> Bool {
+    let key = Key(group: group, page: page)
+    guard stagedPlaces[key] == nil, stage(group, page, lsn: lsn, image: nil, pins: []) else { return false }
+    if let place = stagedPlaces[key] { staged[place].bytes = [UInt8](repeating: 0, count: slotSize) }
+    return true
+  }
   private func encoded(_ group: ProtectionGroupID, _ page: PageID, _ lsn: LSN, _ image: UnsafeRawBufferPointer?)
     -> [UInt8]
   {

@@ -37,6 +37,8 @@ package struct ReadJob: Sendable {
     case links(ProtectionGroupID)
     /// Requesting a replacement for a corrupt page from a peer.
     case repair
+    /// Requesting a replacement for a corrupt page from the backup.
+    case backupRequest
     /// Applying the log of a segment to its pages before they are compared with those of a peer.
     case coalescingForCopy
   }

@@ -132,8 +132,9 @@ struct ReadServer: Sendable {
     var left = min(Int(limit), StorageNodeLimits.pullBytes)
     for k in 0..<linked where left > 0 {
       guard reader.readRecord(reader.entries[k], &store) else {
-        if k == 0 { return .damaged }
-        break
+        guard k == 0 else { break }
+        coalescePast(first, i, &state, store, reader)
+        return .damaged
       }
       bytes += reader.record
       left -= Int(reader.entries[k].length)
@@ -143,6 +144,20 @@ struct ReadServer: Sendable {
     Message.seal(&bytes)
     out.append(Outgoing(to: header.sender, bytes: bytes))
     return nil
+  }
+
+  /// Makes a segment coalesce past a corrupt record whose change the stored page already includes.
+  ///
+  /// This may be the last copy of the record. A peer that lacks it can then catch up only by copying the pages.
+  private func coalescePast(
+    _ record: RecordEntry, _ i: Int, _ state: inout ProtocolState, _ store: borrowing NodeStore, _ reader: PageReader
+  ) {
+    guard reader.damages.contains(record: record.lsn, group: record.group),
+      store.pages.version(record.group, record.page) ?? .zero >= record.lsn
+    else { return }
+    state.segments[i].wantedGCPoint = max(state.segments[i].wantedGCPoint, record.lsn)
+    // The leases would prevent coalescing, and keep a log that cannot be served.
+    state.segments[i].holds.removeAll()
   }
 }
 

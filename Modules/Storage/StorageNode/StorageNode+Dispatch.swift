@@ -67,7 +67,8 @@ extension StorageNode {
       receiveRecords(header, vdl: vdl, batch, now: now, into: &out)
     case .baseline(let baseline, let after, let pages, let next):
       let batch = IncomingBaseline(
-        group: header.group, pages: pages, unchanged: pageList?.entries ?? [], cursor: after, next: next)
+        group: header.group, pages: pages, unchanged: pageList?.entries ?? [],
+        hasUnreadable: pageList?.hasUnreadable == true, cursor: after, next: next)
       let finished = copier.receiveBaseline(
         header, baseline: baseline, batch, bytes: bytes.count, now: now, &state, &store, &reader, into: &out)
       if let finished { finishHydration(finished, now: now, into: &out) }

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisStorageBackend
 import BorealisWire
 
 // The node's interface to its driver (`StorageNodeHost`), apart from messages, jobs and ticks.
@@ -18,10 +19,17 @@ extension StorageNode {
   /// A number that grows with each flush of the log, also across restarts; 0 while the log is empty.
   package var logPosition: UInt64 { store.log.end.chunk << 24 | UInt64(min(store.log.end.blocks, 0xFF_FFFF)) }
 
+  /// Returns where the newest version of a page is stored, so that a test can damage it.
+  package func location(of page: PageID, in group: ProtectionGroupID) -> (file: StorageFile, offset: UInt64)? {
+    guard let slot = store.pages.slot(group, page, atOrBelow: .max) else { return nil }
+    if let record = store.pages.table.record(slot) { return (.log, record.position) }
+    return (.pages, store.pages.position(slot))
+  }
+
   /// Whether a page copy transfers only the pages that differ, which requires that every peer supports it.
   package var comparesPages: Bool {
     get { copier.comparesPages }
-    set { copier.comparesPages = newValue }
+    set { (copier.comparesPages, copySource.maySendLists) = (newValue, newValue) }
   }
   /// The wall-clock time in seconds since 1970, with which the scrubber dates its passes; the driver updates it.
   package var wallClockSeconds: UInt32 {

@@ -40,7 +40,7 @@ extension StorageNode {
       // Results that are still unused belong to a removed segment or an abandoned recovery.
       reader.reads.discardResults(for: purpose)
     // The operations of the following case resume in `nextJob` and `tick`.
-    case .coalescing, .versionsAhead, .repair, .coalescingForCopy: break
+    case .coalescing, .versionsAhead, .repair, .backupRequest, .coalescingForCopy: break
     }
   }
 

@@ -188,7 +188,7 @@ public struct StorageNode: ~Copyable, Sendable {
     store.pack.isCollecting = reader.reads.isReading(for: .coalescing)
   }
   private mutating func stageFirstPages(now: Instant) {
-    copier.stageIncoming(state, &store)
+    copier.stageIncoming(state, &store, &reader.damages)
     reader.damages.stageFetched(into: &store, pins: state.retention.pins)
     if hasNoJob, !store.pages.hasStaged {
       copier.stageCoalescingForCopy(now: now, &state, &store, &reader, &coalescer.pageCoalescer)
