@@ -493,7 +493,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     while let job = node.nextRead() {
       switch job.purpose {
       case .coalescing, .versionsAhead, .scrub: reads.jobs.append(job)
-      case .answer, .truncation, .chain, .links, .repair, .coalescingForCopy: handOver(job)
+      case .answer, .truncation, .chain, .links, .repair, .backupRequest, .coalescingForCopy: handOver(job)
       }
     }
   }
