@@ -85,6 +85,11 @@ struct SegmentReads: Sendable {
   private static let probeInterval: UInt64 = 64
   /// The latency assumed for an unmeasured node, which is zero so that the node is chosen and measured.
   private static let latencyUnknown: UInt64 = 0
+  private static let damageDetail =
+    "no reachable copy can read the page, and no backup has supplied its current version"
+  private static let damageAdvice =
+    "start any stopped storage nodes, check the backup's destination, and try again; if the error persists, restore "
+    + "the database from a backup"
 
   /// - Parameter firstRequest: The first request number, which must be far from those of earlier instances so that late
   ///   responses to them cannot match a new request.
@@ -227,7 +232,8 @@ struct SegmentReads: Sendable {
         let read = pending.remove(at: at)
         let error = VolumeError(
           read.sawDamage ? .damaged : .unavailable, operation: "read", lsn: read.readPoint, page: read.page,
-          group: read.group)
+          group: read.group, detail: read.sawDamage ? Self.damageDetail : "",
+          advice: read.sawDamage ? Self.damageAdvice : nil)
         completions.append(
           Completion(purpose: read.purpose, page: read.page, readPoint: read.readPoint, result: .failure(error)))
         continue

@@ -134,6 +134,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   /// The last VDL that was sent to the readers.
   var streamedVDL: LSN
   var tap = LogTaps()
+  /// The nodes' requests for pages from the backup, until the archiver takes them.
+  var backupPageRequests: [BackupPageRequest] = []
   /// The LSN below which read points have expired, because more than `readPointBytesMax` of log has followed them.
   var expiredBelow = LSN.zero
 

@@ -289,6 +289,8 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Commits take priority, so the records are also released when too much further log has been written, or when a node
   /// reports a full or failed disk.
   package func holdLog(after lsn: LSN?) { driver.withWriter { $0.holdLog(after: lsn) } }
+  /// Removes and returns the storage nodes' requests for pages from the backup.
+  package func takeBackupPageRequests() -> [BackupPageRequest] { driver.withWriter { $0.takeBackupPageRequests() } }
 
   // MARK: Operating
 
