@@ -95,6 +95,7 @@ package actor LogArchiverHost {
       Task { await jobs.run(.maintenance) { () async throws(BackupError) in try await maintenance.runJob() } },
       Task { await jobs.run(.verify) { () async throws(BackupError) in try await verification.runJob() } },
       Task { await jobs.run(.scrub) { () async throws(BackupError) in try await scrubber.runJob() } },
+      Task { await DamagedPageRestorer(context, progress).runJob() },
       Task { await jobs.watchCalls { verification.callTimeout } },
     ]
   }
