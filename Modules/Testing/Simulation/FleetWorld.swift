@@ -18,6 +18,8 @@ final class FleetWorld {
     var (nodeTicks, writerTicks) = (0, 0)
   }
   static let (volume, pageSize) = (VolumeID(1), 8192)
+  /// The address from which a simulation itself sends requests to the nodes.
+  static let observer = PeerID.instance(0x7FFF_FFFF)
   /// The number of pages in a protection group of 10 GiB.
   ///
   /// An extent has the same size here, so writing one page allocates a whole group.
@@ -26,9 +28,13 @@ final class FleetWorld {
   let topology: [NodePlacement]
   private(set) var now = Instant.zero
   private(set) var writer: WriterProcess?
+  /// The state in which the latest writer has opened the volume.
+  private(set) var opened: OpenedVolume?
   private(set) var nodes: [NodeProcess?]
   private(set) var events: [VolumeEvent] = []
   private(set) var reads: [CompletedRead] = []
+  /// The messages that have arrived for `observer`.
+  var inbox: [[UInt8]] = []
   var counts = Counts()
   var busyGroup = ProtectionGroupID(0)
   /// The nodes that neither send nor receive.
@@ -64,11 +70,19 @@ final class FleetWorld {
   func startNode(_ i: Int) throws {
     var configuration = StorageNodeConfiguration()
     (configuration.chunkSize, configuration.logLimit, configuration.openingPause) = (64 << 10, 4 << 20, 0)
+    configuration.plantedBug = plantedBug
     nodes[i] = NodeProcess(
       try StorageNode(
         id: topology[i].node, volume: Self.volume, backend: disks[i], configuration: configuration, now: now))
   }
   func stopNode(_ i: Int) { nodes[i] = nil }
+  /// Overwrites the start of a page's stored version on a running node, if the node has one.
+  func damage(_ page: PageID, of group: ProtectionGroupID, on i: Int) throws {
+    guard let (file, offset) = nodes[i]?.machine.location(of: page, in: group) else { return }
+    try disks[i].perform(.write(file, at: offset, [UInt8](repeating: 0xA5, count: 16)))
+    try disks[i].perform(.sync(file))
+  }
+  func send(_ messages: [Outgoing]) { wire += messages }
 
   /// Creates the segments on the first `nodes` nodes, and opens the new volume.
   func create(groups: Int, nodes: Int = .max) throws {
@@ -101,6 +115,7 @@ final class FleetWorld {
     recovery = process
   }
   private func open(_ opened: OpenedVolume) {
+    self.opened = opened
     var configuration = VolumeWriterConfiguration()
     (configuration.pageSize, configuration.cacheBytes) = (Self.pageSize, 16 * Self.pageSize)
     (configuration.extentPages, configuration.groupPages) = (Self.groupPages, Self.groupPages)
@@ -170,6 +185,8 @@ final class FleetWorld {
       guard !isCutOff[i] else { return }
       nodes[i]?.machine.receive(message.bytes, now: now, into: &wire)
       hasWork[i] = true
+    } else if message.to == Self.observer {
+      inbox.append(message.bytes)
     } else if message.to == .instance(epoch.value) {
       recovery?.machine.receive(message.bytes, now: now, into: &wire)
       stepWriter { $0.receive(message.bytes, now: now, into: &$1) }

@@ -50,6 +50,8 @@ public enum PlantedBugCampaign {
     case .freeKeptChunk, .forgetKeptChunks, .installUnsyncedPack, .freeOpenPack: [.machine]
     case .tailDropsUnheldRecords: [.i1]
     case .skipChangedPage, .dropUnchangedPage: [.i9, .i8, .i11, .machine]
+    case .damagedPageBlocksCopy: [.liveness]
+    case .restoreStalePage: [.i9]
     case .reportUnacknowledgedTail: [.machine]
     case .quorumThreeOfSix: [.i1]
     case .lostCommitWakeUp: [.liveness]
@@ -159,7 +161,12 @@ public enum PlantedBugCampaign {
     var finding = Finding(bug: bug, expected: expected(bug))
     for i in 0..<seedsMax {
       let options = options(bug, seed: first &+ UInt64(i))
-      let report = bug == .commitsWaitForNewMembers ? MoveSimulation.run(options) : Simulation.run(options)
+      let report =
+        switch bug {
+        case .commitsWaitForNewMembers: MoveSimulation.run(options)
+        case .damagedPageBlocksCopy, .restoreStalePage: PageDamageSimulation.run(options)
+        default: Simulation.run(options)
+        }
       if !report.passed {
         finding.seeds = i + 1
         finding.report = report

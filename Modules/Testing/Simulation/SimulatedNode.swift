@@ -39,6 +39,8 @@ final class SimulatedNode {
   var isHeldDown = false
   /// Whether the node stays down while the liveness phase tests the volume with as few nodes as it needs.
   var isKeptDown = false
+  /// Whether the source of a page copy has reported unreadable pages, which then count as damage on this node too.
+  var mayHavePlaceholders = false
   /// The number of failed starts.
   var startFailures = 0
 

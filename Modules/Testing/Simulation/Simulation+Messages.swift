@@ -16,6 +16,8 @@ extension Simulation {
   func send(_ bytes: [UInt8], from: PeerID, to: PeerID) {
     let envelope = Envelope(bytes)
     if let node = from.node {
+      // Only `PageDamageSimulation` answers a node's request for a page from the backup.
+      guard envelope.kind != MessageKind.readPage else { return }
       inspect(bytes, envelope, fromNode: node, to: to)
     } else {
       inspect(bytes, envelope, fromInstance: from, to: to)
@@ -131,6 +133,9 @@ extension Simulation {
       records.handedOver(batch, by: node, hasRot: fleet[node].hasRot, ledger: ledger, &verdicts)
       void.handedOver(
         batch, by: node, holding: fleet[node][envelope.group].truncationEpoch, ledger: ledger, &verdicts)
+    case PageList.replyKind:
+      guard let receiver = to.node, (try? Message.decodeWithList(bytes))?.list?.hasUnreadable == true else { break }
+      nodes[Int(receiver.value) - 1].mayHavePlaceholders = true
     case MessageKind.pageImage:
       guard to.node == nil, case .pageImage(let id, let lsn, let image)? = message(bytes),
         let request = segmentReads.request(of: to, at: node, id: id)

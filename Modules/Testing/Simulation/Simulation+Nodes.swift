@@ -214,7 +214,7 @@ extension Simulation {
     }
     // A slow read may return old bytes from a disk location that has been reused. The node must not call that damage.
     verdicts.require(
-      process.machine.damageCounts.found == 0 || fleet[node.id].hasRot, .machine,
+      process.machine.damageCounts.found == 0 || fleet[node.id].hasRot || node.mayHavePlaceholders, .machine,
       "\(node.id) finds damage on a disk that has none")
     // The job may have loaded a chunk's index that the node needed to process received records, so an SCL may have
     // advanced.

@@ -2,12 +2,13 @@ import ArgumentParser
 import BorealisSimulation
 
 // `borealis sim --moves` simulates the loss of a machine while segments are being moved to other storage nodes.
+// `--damaged-pages` simulates restarts and lost nodes after pages were damaged on every copy.
 extension SimulateCommand {
-  func simulateMoves() throws {
+  func simulateFleet(_ simulate: (SimulationOptions) -> SimulationReport) throws {
     let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }
     var (runs, failed, commits, changes) = (UInt64(0), 0, 0, 0)
     while deadline.map({ ContinuousClock.now < $0 }) ?? (runs < seeds) {
-      let report = MoveSimulation.run(SimulationOptions(seed: seed &+ runs))
+      let report = simulate(SimulationOptions(seed: seed &+ runs))
       if let violation = report.violations.first {
         print("seed \(report.seed): \(violation)")
         failed += 1

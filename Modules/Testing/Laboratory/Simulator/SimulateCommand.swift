@@ -34,6 +34,7 @@ struct SimulateCommand: ParsableCommand {
   @Flag(help: "Simulate a global database instead, with partitions, Region failures and switchovers.")
   var regions = false
   @Flag(help: "Simulate the loss of a machine while segments move over a slow link instead.") var moves = false
+  @Flag(help: "Simulate pages that are damaged on every copy instead, on one thread.") var damagedPages = false
   @Option(help: "Simulate a volume with this many protection groups instead, and report its message rates and memory.")
   var groups: Int?
   @Option(help: "The number of storage nodes for --groups.") var nodes = 100
@@ -57,7 +58,8 @@ struct SimulateCommand: ParsableCommand {
     if machines { return try simulateMachines() }
     if regions { return try simulateRegions() }
     if plantedBugs { return try huntBugs() }
-    if moves { return try simulateMoves() }
+    if moves { return try simulateFleet(MoveSimulation.run) }
+    if damagedPages { return try simulateFleet(PageDamageSimulation.run) }
     var chosen: (any ReplicationPolicy)?
     if let policy {
       guard let found = BuiltInPolicies.named(policy) else {
