@@ -3,7 +3,7 @@ public import BorealisWire
 
 /// A change of a group's members, as asked for by an operator or by repair.
 public enum MembershipPlan: Sendable, Hashable {
-  /// Starts a transition that replaces a member.
+  /// Starts a transition that replaces a member, or that promotes a tail segment to a full one on the same node.
   case replace(NodeID, with: SegmentMember)
   /// Starts a transition that removes the members in a zone.
   case loseZone(ZoneID)
@@ -48,6 +48,10 @@ extension ReplicationPolicy {
       throw ReplicationPolicyError(.notMember, detail: "\(old) in \(current.group)")
     }
     var next = current
+    if new.kind == .full, current.members[index] == SegmentMember(node: new.node, zone: new.zone, kind: .tail) {
+      next.members[index] = new
+      return try begin(next, active: current.targetMembers, target: target, by: epoch, step: "promoting \(old)")
+    }
     let added = try next.add(new)
     let active = current.targetMembers.subtracting(MemberSet(member: index)).union(added)
     return try begin(next, active: active, target: target, by: epoch, step: "replacing \(old) by \(new.node)")

@@ -77,7 +77,7 @@ struct AppendQueue: Sendable {
       let end = at + record.encodedSize
       if isWanted(record, i, allowingVoid: voids, state, &store, &reader) {
         count += 1
-        if !state.segments[i].isHydrating {
+        if state.segments[i].extendsChain {
           state.segments[i].staged.insert(record.lsn, previous: record.previousInGroup)
         }
       } else {
@@ -126,7 +126,7 @@ struct AppendQueue: Sendable {
       return false
     }
     // In the common case, the record links to the last staged or durable one, and is therefore new.
-    if record.previousInGroup == state.segments[i].staged.scl, !state.segments[i].isHydrating { return true }
+    if record.previousInGroup == state.segments[i].staged.scl, state.segments[i].extendsChain { return true }
     if !reader.damages.isEmpty, reader.damages.contains(record: record.lsn, group: record.group) { return true }
     if record.lsn <= state.segments[i].staged.scl || record.lsn <= state.segments[i].gcPoint {
       recordsRepeated += 1
@@ -180,7 +180,7 @@ struct AppendQueue: Sendable {
         store.log.insert(found.header, position: found.position)
         bytesFlushed += UInt64(found.header.encodedSize)
         if !reader.damages.isEmpty { reader.damages.repaired(record: found.header.lsn, group: found.header.group) }
-        if !state.segments[at].isHydrating {
+        if state.segments[at].extendsChain {
           state.segments[at].chain.insert(found.header.lsn, previous: found.header.previousInGroup)
         }
       }

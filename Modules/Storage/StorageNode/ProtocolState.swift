@@ -58,6 +58,7 @@ struct ProtocolState: Sendable {
       var segment = Segment(
         configuration: c, node: id, base: base, gcPoint: facts.gcPoint, requestTimeout: configuration.requestTimeout)
       segment.isHydrating = facts.flags & SegmentFacts.hydrating != 0
+      segment.isPromoted = facts.flags & SegmentFacts.promoted != 0
       if c.index(of: id) == nil, facts.flags & SegmentFacts.tail != 0 { segment.kind = .tail }
       segment.restore(facts)
       segments.append(segment)
@@ -262,8 +263,10 @@ extension SegmentFacts {
   static let hydrating: UInt32 = 1
   /// The flag for a tail segment, from which the kind is restored if the configuration no longer lists this node.
   static let tail: UInt32 = 2
+  /// The flag for a segment whose SCL advances during its page copy; earlier releases ignore it.
+  static let promoted: UInt32 = 4
 
   static func flags(of segment: Segment) -> UInt32 {
-    (segment.isHydrating ? hydrating : 0) | (segment.kind == .tail ? tail : 0)
+    (segment.isHydrating ? hydrating : 0) | (segment.kind == .tail ? tail : 0) | (segment.isPromoted ? promoted : 0)
   }
 }

@@ -92,8 +92,12 @@ struct Segment: Sendable {
   var readPointEpoch: VolumeEpoch = .zero
   /// Whether a page copy has begun but not finished, so that the stored pages are inconsistent.
   ///
-  /// Until it finishes, the segment serves no reads and its SCL does not advance.
+  /// Until it finishes, the segment serves no reads, and its SCL advances only if `isPromoted` is set.
   var isHydrating = false
+  /// Whether the unfinished page copy is that of a tail segment that has been promoted to a full one.
+  ///
+  /// Its log has no gap, and every write quorum may depend on it, so it keeps acknowledging records during the copy.
+  var isPromoted = false
   var hydration: Hydration?
   var pull: Pull?
   var pace: TransferPace
@@ -134,6 +138,8 @@ struct Segment: Sendable {
   }
 
   var scl: LSN { chain.scl }
+  /// Whether new records extend `chain`.
+  var extendsChain: Bool { !isHydrating || isPromoted }
 
   /// Replaces the configuration, and keeps the known status of the members that remain.
   mutating func adopt(_ new: GroupConfiguration, node: NodeID) {
@@ -197,9 +203,11 @@ struct Segment: Sendable {
   /// coalesced could take a long time on a node with few appends.
   func tailDropPoint(node: NodeID, truncationEpoch: VolumeEpoch, hasLogSpace: Bool) -> LSN {
     var points: [LSN] = []
+    let isPromoting = configuration.isPromoting
     for i in peers.indices where configuration.members[i].kind == .full && peers[i].node != node {
       // A peer with another truncation list may count void records in its SCL, so only its GC point is relied on.
-      points.append(peers[i].truncationEpoch == truncationEpoch ? peers[i].scl : peers[i].gcPoint)
+      // The same applies during a promotion, when the SCL of one full member advances although it has no pages yet.
+      points.append(peers[i].truncationEpoch == truncationEpoch && !isPromoting ? peers[i].scl : peers[i].gcPoint)
     }
     guard !points.isEmpty else { return .zero }
     points.sort(by: >)

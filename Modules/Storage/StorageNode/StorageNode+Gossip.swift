@@ -59,7 +59,7 @@ extension StorageNode {
 
   /// Requests the records above the SCL from a peer, unless a request is outstanding.
   mutating func pull(_ i: Int, from source: NodeID, through: LSN, now: Instant, into out: inout [Outgoing]) {
-    guard !state.segments[i].isHydrating, through > state.segments[i].scl, store.health.logFailure == nil else {
+    guard state.segments[i].extendsChain, through > state.segments[i].scl, store.health.logFailure == nil else {
       return
     }
     expirePull(i, now: now)
@@ -156,6 +156,7 @@ extension StorageNode {
     guard let copy = state.segments[i].hydration else { return }
     state.segments[i].hydration = nil
     state.segments[i].isHydrating = false
+    state.segments[i].isPromoted = false
     state.segments[i].gcPoint = copy.baseline
     // If a tail segment has become a full one, its log is still valid, so its SCL can already be above the baseline.
     state.segments[i].chain.reset(to: max(copy.baseline, state.segments[i].scl))

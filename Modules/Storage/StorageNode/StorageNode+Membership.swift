@@ -100,6 +100,12 @@ extension StorageNode {
     if wasTail, state.segments[i].kind == .full {
       becomeFull(i)
       store.log.recountChanges(of: new.group)
+    } else if state.segments[i].isPromoted, state.segments[i].kind == .tail {
+      // The promotion was never decided. Finishing its copy would discard log that only one full member has.
+      copier.endHydration(i, &state)
+      state.segments[i].isHydrating = false
+      state.segments[i].isPromoted = false
+      state.journalFacts(i, &store)
     }
   }
 
@@ -131,8 +137,11 @@ extension StorageNode {
     copier.endHydration(i, &state)
     state.segments[i].pull = nil
     state.segments[i].isHydrating = true
-    state.segments[i].chain.reset(to: state.segments[i].scl)
-    state.segments[i].staged = state.segments[i].chain
+    state.segments[i].isPromoted = state.segments[i].configuration.isPromoting
+    if !state.segments[i].isPromoted {
+      state.segments[i].chain.reset(to: state.segments[i].scl)
+      state.segments[i].staged = state.segments[i].chain
+    }
     // `isHydrating` becomes durable atomically with the configuration, so a restart begins the copy again.
     state.journalFacts(i, &store)
   }

@@ -114,7 +114,7 @@ extension StorageNode {
     } catch { return nil }
     guard !reader.isLacking else { return nil }
     store.log.truncation = list
-    for i in state.segments.indices where !state.segments[i].isHydrating {
+    for i in state.segments.indices where state.segments[i].extendsChain {
       guard findRecords(i, after: bases[i] ?? state.segments[i].scl) else { return nil }
     }
     return bases
@@ -171,9 +171,9 @@ extension StorageNode {
   /// it is inserted first to take that place in the chain.
   mutating func rebuild(_ i: Int) {
     let base = state.segments[i].scl
-    guard state.segments[i].isHydrating || findRecords(i, after: base) else { return }
+    guard !state.segments[i].extendsChain || findRecords(i, after: base) else { return }
     state.segments[i].needsRebuild = false
-    guard !state.segments[i].isHydrating else {
+    guard state.segments[i].extendsChain else {
       state.segments[i].staged = state.segments[i].chain
       return
     }

@@ -193,8 +193,9 @@ struct GroupMembership: Sendable {
   ) -> Bool {
     guard phase == .hydrating, let index = decided.index(of: node) else { return false }
     // Ignore a new member's status from before the transition. It describes a segment from an earlier membership of
-    // that node, which the node may have deleted since.
-    guard membershipEpoch >= decided.epoch || !newMembers.contains(MemberSet(member: index)) else { return false }
+    // that node, which the node may have deleted since. That of a promoted member describes a tail segment.
+    let mayHaveChanged = decided.isPromoting || newMembers.contains(MemberSet(member: index))
+    guard membershipEpoch >= decided.epoch || !mayHaveChanged else { return false }
     if let i = reports.firstIndex(where: { $0.node == node }) {
       reports[i].scl = max(reports[i].scl, status.scl)
       reports[i].truncationEpoch = max(reports[i].truncationEpoch, status.truncationEpoch)

@@ -12,6 +12,8 @@ public import BorealisWire
 /// - I18: A member that is up is replaced only if all other members are healthy and the group has no change in
 ///   progress. A member that is down is replaced as soon as its zone has a recovered node outside the group, provided
 ///   that the group has a write quorum and is waiting for neither a proposal nor a handover.
+/// - If only one full segment is up and no spare can receive another, a tail segment is promoted to a full one. Tail
+///   segments keep each record until two full segments have it, so their logs would otherwise fill and stop commits.
 /// - A node counts as down after `downAfter` without a response, and as recovered only after `backAfter` of uptime.
 /// - Each node receives at most `concurrentRepairsMax` new copies at a time, so a volume with more nodes is repaired
 ///   faster. Groups that are already in a transition are exempt from this limit.
@@ -199,14 +201,13 @@ public struct RepairPlanner: Sendable {
     for (i, member) in configuration.members.enumerated()
     where target.contains(MemberSet(member: i)) && !up.contains(MemberSet(member: i)) {
       if let spare = view.spare(in: member.zone, for: configuration, load: load) {
-        return (
-          .replace(member.node, with: SegmentMember(node: spare, zone: member.zone, kind: member.kind)),
-          "\(member.node) is down"
-        )
+        let new = SegmentMember(node: spare, zone: member.zone, kind: usualKind(of: i, among: target, configuration))
+        return (.replace(member.node, with: new), "\(member.node) is down")
       }
     }
     guard configuration.pending == nil else { return nil }
-    if target.count < policy.copies { return returnZone(group, view, load: load) }
+    if target.count < policy.copies { return returnZone(group, view, load: load) ?? promotion(group, view) }
+    if let promotion = promotion(group, view) { return promotion }
     // I18: A member that is up is replaced only if all other members are healthy.
     let healthy = view.healthyMembers(of: group)
     let unhealthy = target.subtracting(healthy)
@@ -220,6 +221,30 @@ public struct RepairPlanner: Sendable {
       .replace(member.node, with: SegmentMember(node: spare, zone: member.zone, kind: member.kind)),
       group.members[i].isDamaged ? "\(member.node) is damaged" : "\(member.node) is \(group.members[i].lag) LSNs behind"
     )
+  }
+
+  /// Plans to promote a tail segment if only one of several full segments is up, preferably in another zone.
+  private func promotion(_ group: GroupHealth, _ view: View) -> (MembershipPlan, String)? {
+    let (members, healthy) = (group.configuration.members, view.healthyMembers(of: group))
+    let full = members.filter { $0.kind == .full }
+    let running = full.filter { view.isUp($0.node) }
+    guard full.count > 1, running.count == 1 else { return nil }
+    let tails = members.indices.filter { healthy.contains(MemberSet(member: $0)) }.map { members[$0] }
+      .filter { $0.kind == .tail }
+    guard let tail = tails.first(where: { $0.zone != running[0].zone }) ?? tails.first else { return nil }
+    return (
+      .replace(tail.node, with: SegmentMember(node: tail.node, zone: tail.zone, kind: .full)),
+      "\(running[0].node) has the only available full copy"
+    )
+  }
+
+  /// Returns a member's kind, or `.tail` if a promotion has given its zone more full segments than the policy requires.
+  private func usualKind(of index: Int, among set: MemberSet, _ configuration: GroupConfiguration) -> SegmentKind {
+    let member = configuration.members[index]
+    guard policy.kinds.contains(.tail) else { return member.kind }
+    let required = (0..<policy.zones).map { zone in policy.slots.count { $0 == CopySlot(zone: zone) } }.max() ?? 0
+    let full = set.filter(configuration.members) { $0.zone == member.zone && $0.kind == .full }
+    return full.count > required ? .tail : member.kind
   }
 
   /// Returns the reason to revert a transition, or nil if the transition should continue.
@@ -278,8 +303,10 @@ public struct RepairPlanner: Sendable {
       configuration.members[$0].zone
     }
     var kinds = policy.kinds
-    for (i, member) in configuration.members.enumerated() where present.contains(MemberSet(member: i)) {
-      if let at = kinds.firstIndex(of: member.kind) { kinds.remove(at: at) }
+    for i in configuration.members.indices where present.contains(MemberSet(member: i)) {
+      // Only the members up to this one are counted, so that one of two full segments in a zone takes the tail's slot.
+      let kind = usualKind(of: i, among: present.intersection(.first(i + 1)), configuration)
+      if let at = kinds.firstIndex(of: kind) { kinds.remove(at: at) }
     }
     let topology = view.nodes.map { NodePlacement(node: $0.node, zone: $0.zone) }
     // The placement is only a preference. If it fails, the least loaded nodes are chosen.

@@ -35,6 +35,7 @@ extension GroupConfiguration {
   /// Describes the members, or during a transition the nodes that receive a copy.
   fileprivate var sentence: String {
     guard isHydrating else { return "the copies are on \(targetNodes)" }
+    guard !isPromoting else { return "the pages are being copied to a tail copy" }
     let copying = copyingNodes.map(\.description).joined(separator: ", ")
     return copying.isEmpty ? "only the copies on \(targetNodes) will be used" : "data is being copied to \(copying)"
   }
@@ -50,6 +51,7 @@ extension RepairPlanner.Action {
   /// Describes the action and its reason.
   fileprivate var sentence: String {
     switch plan {
+    case .replace(let old, let member) where old == member.node: "\(reason); building a second one on \(old)"
     case .replace(_, let member): "\(reason); replacing it with \(member.node)"
     case .loseZone(let zone): "\(reason); commits continue with the copies outside zone \(zone)"
     case .returnZone(let members):
