@@ -68,7 +68,7 @@ struct BorealisTool: AsyncParsableCommand {
   ]
   private static let machines: [any ParsableCommand.Type] = [
     NodeCommand.self, HostCommand.self, ControlCommand.self, CertsCommand.self, JoinCommand.self, MachineCommand.self,
-    GlobalCommand.self, MaintenanceCommand.self, UpgradeCommand.self,
+    GlobalCommand.self, MaintenanceCommand.self, UpgradeCommand.self, DeclareLostCommand.self,
   ]
   private static let backups: [any ParsableCommand.Type] = [
     BackupsCommand.self, SnapshotCommand.self, RestoreCommand.self, CloneCommand.self, BacktrackCommand.self,

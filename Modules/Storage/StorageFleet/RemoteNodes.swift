@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisStorageBackend
+import BorealisVolume
 import BorealisVolumeHost
 
 /// The interface through which a `StorageFleet` observes and controls storage nodes in other processes.
@@ -18,6 +19,8 @@ package protocol RemoteNodes: Sendable {
   func failure(of node: NodeID) -> StorageBackendError?
   /// Asks a node's process to start it, or to stop it as `kill -9` would; blocks.
   func setRunning(_ isRunning: Bool, _ node: NodeID) throws(StorageBackendError)
+  /// Stores on the reachable machines that these nodes are lost and must never run again; blocks.
+  func exclude(_ lost: [NodeID]) throws(VolumeError)
   /// Closes the connections, and leaves the nodes running.
   func close()
 }

@@ -102,6 +102,8 @@ extension StorageFleet {
     let found = hosts.map(\.diskIdentities)
     knownDisks.withLock { known in
       func add(_ disk: NodeDisk) {
+        // A node that was down during a declaration still has the former identity of the lost disk.
+        if disk.isLost { known.removeAll { $0.node == disk.node } }
         if !known.contains(where: { $0.node == disk.node }) { known.append(disk) }
       }
       for node in found { add(node.disk) }

@@ -23,7 +23,13 @@ public final class StorageFleet: Sendable {
   /// The volume whose segments the nodes hold.
   public let volume: VolumeID
   /// All nodes and their zones, spares included.
-  public var topology: [NodePlacement] { remote?.access.topology ?? placements }
+  ///
+  /// If all nodes run in this process, those that have been declared lost are omitted.
+  public var topology: [NodePlacement] {
+    // A storage machine keeps reporting its lost nodes, because their places stay unused until its disk is replaced.
+    let lost = network == nil ? lostNodes : []
+    return remote?.access.topology ?? placements.filter { !lost.contains($0.node) }
+  }
   /// The transport to the nodes in this process.
   ///
   /// Use `access` to reach all nodes.
@@ -172,6 +178,7 @@ public final class StorageFleet: Sendable {
   /// The caller holds `lifecycleLocks[i]`.
   func begin(_ i: Int) throws(StorageBackendError) {
     if hosts.withLock({ $0[i] != nil }) { return }
+    guard !lostNodes.contains(placements[i].node) else { throw .declaredLost(placements[i].node) }
     let backend = try openBackend(placements[i])
     try check(try disk(of: i, on: backend), i, backend)
     let host = try open(i, on: backend)
@@ -259,7 +266,7 @@ public final class StorageFleet: Sendable {
   public func startFailure(of node: NodeID) -> StorageBackendError? {
     if let remote { return remote.failure(of: node) }
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return nil }
-    return failures.withLock { $0[i] }
+    return lostNodes.contains(node) ? .declaredLost(node) : failures.withLock { $0[i] }
   }
 
   func setFailure(_ error: StorageBackendError?, of i: Int) { failures.withLock { $0[i] = error } }

@@ -143,12 +143,25 @@ struct VolumeOpener: Sendable {
     }
   }
 
-  func open(succeeding former: Volume?, lost: [NodeID]) throws(VolumeError) -> Volume {
+  private func checkAreDown(_ lost: [NodeID]) throws(VolumeError) {
     for node in lost where access.transport.isListening(.node(node)) {
       throw VolumeError(
         .invalidArgument, operation: "open",
-        detail: "\(node) was declared permanently lost but is still running; stop it first")
+        detail: "\(node) cannot be declared lost, because it is still running",
+        advice: "name only the storage nodes whose data is permanently lost")
     }
+  }
+
+  /// Runs a recovery that removes lost nodes where a write quorum requires it, but starts no writer.
+  func rebuild(without lost: [NodeID], isRegion: Bool) throws(VolumeError) -> [GroupConfiguration] {
+    try checkAreDown(lost)
+    let opened = try recover(voiding: isRegion ? 0 : nil, lost: lost).opened
+    try checkAreDown(lost)
+    return opened.groups.map(\.configuration)
+  }
+
+  func open(succeeding former: Volume?, lost: [NodeID]) throws(VolumeError) -> Volume {
+    try checkAreDown(lost)
     // A secondary Region stores the primary's records with their original LSNs, so its recovery must not void the LSNs
     // that are still to come. Only the volume's pages say whether it is such a secondary, and reading them needs a
     // recovery. In a global database, the first recovery therefore voids nothing, and is repeated if the pages then
@@ -175,6 +188,18 @@ struct VolumeOpener: Sendable {
   /// It returns nil if `count` is given and the volume has no records. Such a volume does not replicate a primary yet,
   /// so the caller repeats the recovery with the full LAL.
   private func open(voiding count: UInt64?, succeeding former: Volume?, lost: [NodeID]) throws(VolumeError) -> Volume? {
+    let (metadata, opened) = try recover(voiding: count, lost: lost)
+    guard count == nil || !opened.isNew else { return nil }
+    var configuration = writerConfiguration(metadata)
+    configuration.isMirroring = count != nil
+    return try Volume(
+      metadata: metadata, opened: opened, configuration: configuration,
+      instance: .instance(opened.epoch.value), access: access, deadline: deadline, options: options,
+      former: former?.access.peers === access.peers ? former : nil)
+  }
+  private func recover(
+    voiding count: UInt64?, lost: [NodeID]
+  ) throws(VolumeError) -> (metadata: VolumeMetadata, opened: OpenedVolume) {
     var metadata: VolumeMetadata
     var epoch: VolumeEpoch
     while true {
@@ -214,19 +239,13 @@ struct VolumeOpener: Sendable {
       var recovery = VolumeRecovery(
         volume: access.volume, epoch: epoch, instance: .instance(epoch.value), nodes: access.topology.map(\.node),
         allocationLimit: limit,
-        rebuild: lost.isEmpty ? nil : VolumeRecovery.Rebuild(lost: lost, policy: options.policy), opening: opening,
+        rebuild: VolumeRecovery.Rebuild(lost: lost, policy: options.policy), opening: opening,
         now: SystemClock.now)
       recovery.voidsUnknownWriters = count == nil
       return recovery
     }
-    guard count == nil || !opened.isNew else { return nil }
     metadata.epoch = opened.epoch
-    var configuration = writerConfiguration(metadata)
-    configuration.isMirroring = count != nil
-    return try Volume(
-      metadata: metadata, opened: opened, configuration: configuration,
-      instance: .instance(opened.epoch.value), access: access, deadline: deadline, options: options,
-      former: former?.access.peers === access.peers ? former : nil)
+    return (metadata, opened)
   }
 
   private func writerConfiguration(_ metadata: VolumeMetadata) -> VolumeWriterConfiguration {

@@ -2,6 +2,7 @@ import BorealisCore
 import BorealisMetadataStore
 import BorealisSystem
 import BorealisVolume
+import BorealisWire
 
 extension VolumeWriterHost {
   /// Creates a volume on the nodes of `access` and opens it.
@@ -21,6 +22,17 @@ extension VolumeWriterHost {
     guard let found = try access.metadataStore.load() else { return true }
     guard found.isBeingCreated else { return false }
     return try RecordsProbe.firstHolder(access, until: SystemClock.now.advanced(byMilliseconds: 30_000)) == nil
+  }
+
+  /// Gives every group a write quorum without the `lost` nodes, so that any later `open` succeeds; blocks.
+  ///
+  /// The call fences the writer, and returns the resulting configurations. With `isRegion`, it leaves the voiding of
+  /// LSNs to that `open`, because a secondary Region must not void those that its primary will send.
+  package static func rebuild(
+    on access: VolumeAccess, options: VolumeOptions, without lost: [NodeID], isRegion: Bool, timeoutMilliseconds: UInt64
+  ) throws(VolumeError) -> [GroupConfiguration] {
+    try VolumeOpener(access, options, timeoutMilliseconds: timeoutMilliseconds)
+      .rebuild(without: lost, isRegion: isRegion)
   }
 
   /// Opens an existing volume as its only writer.

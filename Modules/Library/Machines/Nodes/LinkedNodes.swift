@@ -37,6 +37,22 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
       throw StorageBackendError(error)
     }
   }
+  func exclude(_ lost: [NodeID]) throws(VolumeError) {
+    guard var roster = link.roster else { return }
+    roster.add(lost: lost.map(\.value))
+    var isStored = false
+    for (address, report) in link.recentReports() where report.state.membership?.roster.volume == roster.volume {
+      // One machine suffices, because the machines merge their rosters. One of an earlier release drops the list.
+      let stored = (try? link.ask(address, .learn(roster)))?.membership?.roster.lostNodes
+      if let stored, lost.allSatisfy(stored.contains) { isStored = true }
+    }
+    guard isStored else {
+      throw VolumeError(
+        .unavailable, operation: "open",
+        detail: "the cluster can start, but no storage machine has recorded which nodes are lost",
+        advice: "keep the lost nodes stopped, and repeat the command when the other machines run this release")
+    }
+  }
 
   var processSummary: (formatLevel: Int, processes: [ProcessStatus], problems: [String]) {
     let nodes = link.processes

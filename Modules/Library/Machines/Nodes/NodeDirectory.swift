@@ -113,6 +113,7 @@ final class NodeDirectory: Sendable {
           volume: roster.volumeID, topology: roster.nodes(of: membership.machine, generation: membership.generation),
           metadataStore: known, configuration: configuration, network: network
         ) { [path] place throws(StorageBackendError) in
+          guard !roster.lostNodes.contains(place.node) else { throw .declaredLost(place.node) }
           let isNew = !isFormatted && formatted.withLock { $0.insert(place.node).inserted }
           return try FileStorageBackend(
             directory: "\(path)/node-\(place.node.value)",

@@ -201,6 +201,7 @@ public final class NodeServer: Sendable {
         throw MachinesError(.invalidArgument, "\(address) has no storage nodes")
       }
       try body(&new.roster)
+      state.withLock { $0.fleet }?.exclude(new.roster.lostNodes)
       guard new != membership || directory.hasLostFile else { return }
       // Release 0.2.0 would misread a roster with added machines or keys, so such a roster is saved with a higher
       // format level, which that release refuses. Normally the level has been raised already, but this machine may have
@@ -335,7 +336,8 @@ public final class NodeServer: Sendable {
   }
   private func problem(of node: NodeID, in fleet: StorageFleet) -> String? {
     fleet.startFailure(of: node).map {
-      "\($0.detail); to rebuild this machine's nodes, empty their directory and run `borealis machine replace`"
+      "\($0.detail); to rebuild this machine's nodes, empty their directory and run `borealis machine replace`, "
+        + "but only while the other machines have all their copies"
     }
   }
   private static func describe(_ node: StorageNodeHost) -> MachineState.Running {

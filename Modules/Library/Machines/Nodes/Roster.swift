@@ -75,7 +75,10 @@ struct Roster: Hashable, Sendable, Codable {
   var etcd: Etcd?
   /// The keys of an encrypted volume in the order of their rotations; nil if it is not encrypted.
   var keys: [VolumeKey]?
+  /// The IDs of the nodes that an operator has declared lost, in ascending order; nil if there are none.
+  var lost: [UInt32]?
 
+  var lostNodes: [NodeID] { (lost ?? []).map { NodeID($0) } }
   var volumeID: VolumeID { VolumeID(UInt64(volume, radix: 16) ?? 0) }
   private var founders: ArraySlice<Machine> { machines.prefix { $0.claim == nil } }
   private var places: Int { founders.reduce(0) { $0 + $1.places.count } }
@@ -138,6 +141,7 @@ struct Roster: Hashable, Sendable, Codable {
     guard other.volume == volume, other.founders.count == founders.count, other.isValid else { return }
     metadata = metadata ?? other.metadata
     merge(keys: other.keys)
+    add(lost: other.lost ?? [])
     if let theirs = other.etcd,
       (theirs.revision, "\(theirs.endpoints)") > (etcd?.revision ?? 0, "\(etcd?.endpoints ?? [])")
     {
@@ -149,6 +153,9 @@ struct Roster: Hashable, Sendable, Codable {
       machines[i].generation = generation
     }
     machines += other.machines.dropFirst(machines.count)
+  }
+  mutating func add(lost nodes: [UInt32]) {
+    if !nodes.isEmpty { lost = Set(nodes + (lost ?? [])).sorted() }
   }
   /// Changes the state of a machine, so that the change wins over every version that this copy has seen.
   mutating func set(_ state: Machine.State?, of machine: Int) {

@@ -25,15 +25,17 @@ extension StorageLocation {
     nodes(addresses, security: security)
   }
 
+  /// Without `isExclusive`, the location can be opened while hosts or a writer are connected to the machines.
   package static func nodes(
-    _ addresses: [String], security: TCPOptions.Security, metadataStore: (any MetadataStore)?, mayCreate: Bool
+    _ addresses: [String], security: TCPOptions.Security, metadataStore: (any MetadataStore)?, mayCreate: Bool,
+    isExclusive: Bool = true
   ) -> StorageLocation {
     StorageLocation(addresses.joined(separator: ",")) { storage throws(StorageBackendError) in
       do throws(MachinesError) {
         let link = try NodeLink(cluster: storage.owner?.cluster ?? "", addresses, security)
         do throws(MachinesError) {
           let fleet = try link.open(storage, metadataStore ?? InMemoryMetadataStore(), mayCreate: mayCreate)
-          try link.waitForEndOfWriter()
+          if isExclusive { try link.waitForEndOfWriter() }
           return fleet
         } catch {
           link.rpc.close()
