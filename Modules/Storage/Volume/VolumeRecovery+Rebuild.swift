@@ -34,7 +34,7 @@ extension VolumeRecovery {
   }
 
   /// Returns the group's configuration without the lost zone, or nil if that change is unnecessary or impossible.
-  func successor(of id: Int) -> GroupConfiguration? {
+  func successor(of id: Int, under rebuild: Rebuild?) -> GroupConfiguration? {
     guard let rebuild, let configuration = groups[id].configuration, !configuration.isHandedOver else { return nil }
     let answered = groups[id].answered
     guard !configuration.rule.isWriteQuorum(answered), haveSurvivorsResponded(id, rebuild) else { return nil }

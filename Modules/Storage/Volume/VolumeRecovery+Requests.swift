@@ -192,15 +192,18 @@ extension VolumeRecovery {
 
   private func describe(_ id: Int, _ phase: String, needs: String, missing present: MemberSet) -> String {
     guard let configuration = groups[id].configuration else { return "\(phase): pg\(id) is not known" }
-    let missing = configuration.members.enumerated().filter { !present.contains(MemberSet(member: $0.offset)) }
-    let lost = missing.filter { groups[id].lacking.contains($0.element.node) }.map(\.element.node)
-    let found = configuration.members.map(\.node).filter { node in !missing.contains { $0.element.node == node } }
+    let members = configuration.members.map(\.node)
+    let found = members.indices.filter { present.contains(MemberSet(member: $0)) }.map { members[$0] }
+    let stale = staleMembers(of: id)
+    let missing = members.filter { node in !found.contains(node) && !stale.contains { $0.node == node } }
+    let lost = missing.filter(groups[id].lacking.contains)
     return "\(phase): pg\(id) needs \(needs); it has \(VolumeRecovery.list(found)) and is missing "
-      + VolumeRecovery.list(missing.map(\.element.node))
+      + VolumeRecovery.list(missing)
+      + stale.map { "; \($0.node) responds, but its copy is stale and ends at LSN \($0.end)" }.joined()
       + (lost.isEmpty ? "" : "; nodes without a segment: \(VolumeRecovery.list(lost))")
   }
 
-  private static func list(_ nodes: [NodeID]) -> String {
+  static func list(_ nodes: [NodeID]) -> String {
     nodes.isEmpty ? "none" : nodes.map(\.description).joined(separator: ", ")
   }
 }

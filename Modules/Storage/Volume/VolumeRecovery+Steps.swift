@@ -137,7 +137,7 @@ extension VolumeRecovery {
       }
       findEnd()
       guard chain != nil else { return }
-      for id in 0..<geometry { groups[id].successor = successor(of: id) }
+      for id in 0..<geometry { groups[id].successor = successor(of: id, under: rebuild) }
       enter(.repairing)
       for id in 0..<geometry { ask(id, into: &out) }
     }
@@ -189,6 +189,7 @@ extension VolumeRecovery {
   /// The only node with the end of the log may have become unreachable, so the new responses may yield a shorter log.
   /// That is safe, because a record that a whole read quorum lacks was never acknowledged.
   mutating func sampleAgain(into out: inout [Outgoing]) {
+    lastStall = diagnosis
     for id in groups.indices {
       groups[id].answers.removeAll()
       groups[id].completeness.removeAll()

@@ -89,8 +89,10 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   var chain: RecoveredChain?
   /// Ticks since read quorums were complete.
   var ticksReady = 0
-  /// Ticks in the phase `repairing` without any progress.
+  /// Ticks in the phase `repairing` without any progress, or since the phase `preparing` began.
   var ticksStalled = 0
+  /// The diagnosis from just before recovery last discarded its responses (R6).
+  var lastStall: (state: String, advice: String?)?
   /// Whether the configuration of group 0 may be sent (R8).
   var isFirstProposed = false
   var nextResend: Instant
@@ -203,7 +205,9 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     case .repairing:
       ticksStalled += 1
       if ticksStalled >= VolumeRecovery.stallTicks { sampleAgain(into: &out) }
-    case .preparing: if isEveryGroupReady { ticksReady += 1 }
+    case .preparing:
+      ticksStalled += 1
+      if isEveryGroupReady { ticksReady += 1 }
     case .opened, .failed: return
     }
     advance(into: &out)

@@ -64,9 +64,10 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
           advice: refusals.advice)
       }
       if SystemClock.now >= deadline {
+        let (state, advice) = machine.withLock { $0.diagnosis }
         var error = VolumeError(
           .unavailable, operation: "open",
-          detail: "recovery timed out after \(timeoutMilliseconds) ms; last state: \(progress)")
+          detail: "recovery timed out after \(timeoutMilliseconds) ms; last state: \(state)", advice: advice)
         error.isLate = true
         throw error
       }
@@ -93,6 +94,7 @@ protocol OpeningMachine: ~Copyable, Sendable {
   var failure: VolumeError? { get }
   var refusedFor: VolumeEpoch? { get }
   var progress: String { get }
+  var diagnosis: (state: String, advice: String?) { get }
   var refusals: DiskRefusals { get }
   var awaitedNodes: [NodeID] { get }
 }
@@ -100,4 +102,5 @@ protocol OpeningMachine: ~Copyable, Sendable {
 extension VolumeRecovery: OpeningMachine {}
 extension VolumeCreation: OpeningMachine {
   var awaitedNodes: [NodeID] { [] }
+  var diagnosis: (state: String, advice: String?) { (progress, nil) }
 }
