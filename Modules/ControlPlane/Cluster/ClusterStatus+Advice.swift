@@ -27,7 +27,9 @@ extension ClusterStatus {
     let steps =
       (down.isEmpty ? [] : ["bring back \(names(down))"])
       + (copying.isEmpty ? [] : ["wait until \(names(copying)) have caught up"])
-    return steps.isEmpty ? "check the disks and the network of the storage nodes" : steps.joined(separator: ", or ")
+    guard !steps.isEmpty else { return "check the disks and the network of the storage nodes" }
+    let lastResort = "; if a zone and one more copy are permanently lost, use `borealis declare-lost`"
+    return steps.joined(separator: ", or ") + (down.isEmpty ? "" : lastResort)
   }
 
   /// A sentence for each process whose storage nodes need more than half of its memory for their page indexes.
