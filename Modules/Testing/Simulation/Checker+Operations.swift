@@ -11,11 +11,8 @@ struct ControlPlaneChecker {
   }
 }
 
-/// I18: no group has two members down for planned maintenance at the same time.
-///
-/// This checks only the simulator's own fault injection, which calls `allows` before `began`. It does not cover
-/// `RepairPlanner`, which enforces I18 in production.
-struct MaintenanceChecker {
+/// Limits the simulator's planned restarts to one member of each group at a time.
+struct MaintenanceSchedule {
   private var down: [NodeID] = []
 
   /// Returns whether no node that shares a group with `node` is down for maintenance.
@@ -25,14 +22,6 @@ struct MaintenanceChecker {
     }
     return true
   }
-  /// Records and checks the start of maintenance on `node`.
-  mutating func began(_ node: NodeID, configurations: [GroupConfiguration], _ verdicts: inout ViolationLog) {
-    for other in down {
-      for c in configurations where c.index(of: node) != nil && c.index(of: other) != nil {
-        verdicts.report(.i18, "\(node) is taken down for maintenance while \(other) of \(c.group) is also down")
-      }
-    }
-    down.append(node)
-  }
+  mutating func began(_ node: NodeID) { down.append(node) }
   mutating func ended(_ node: NodeID) { down.removeAll { $0 == node } }
 }

@@ -48,5 +48,6 @@ enum MessageKind {
   static let configure: UInt8 = 16
   static let gossip: UInt8 = 20
   static let records: UInt8 = 22
+  static let baseline: UInt8 = 24
   static let stream: UInt8 = 28
 }

@@ -7,8 +7,8 @@ import BorealisWire
 
 /// Simulates a writer and any number of storage nodes, with a message latency of 1 ms and no disk latency.
 ///
-/// Like the production drivers, it skips the ticks of idle state machines. It has no checkers, whose cost would limit
-/// the number of nodes and groups.
+/// Like the production drivers, it skips the ticks of idle state machines. It checks only I18, because the cost of the
+/// other checkers would limit the number of nodes and groups.
 final class FleetWorld {
   /// Counters of messages and ticks.
   struct Counts: Sendable, Equatable {
@@ -43,6 +43,10 @@ final class FleetWorld {
   var loss: UInt64 = 0
   /// Whether the writer replaces lost nodes; a change applies only to writers that are opened afterwards.
   var repairs = true
+  var repairSettings = RepairPlanner.Settings()
+  /// A node that responds but receives no records or pages, so that it falls behind.
+  var laggingNode: NodeID?
+  private(set) var replacements = ReplacementChecker()
   /// The machines over which the current writer and its successors balance the segments.
   var machines: [StorageMachine] = [] { didSet { writer?.machine.machines = machines } }
   var plantedBug: PlantedBug?
@@ -53,7 +57,7 @@ final class FleetWorld {
   private let policy: any ReplicationPolicy
   private let disks: [InMemoryStorageBackend]
   private var chance: DeterministicGenerator
-  private var recovery: RecoveryProcess?
+  private(set) var recovery: RecoveryProcess?
   private var epoch = VolumeEpoch(1)
   private var wire: [Outgoing] = []
   private var effects = VolumeEffects()
@@ -105,12 +109,13 @@ final class FleetWorld {
         truncation: TruncationList(), retention: Retention(), isNew: true))
   }
   /// Stops the writer, and starts the recovery of its successor.
-  func failOver() {
+  func failOver(lost: [NodeID] = []) {
     (writer, epoch) = (nil, epoch.next)
     let process = RecoveryProcess(
       VolumeRecovery(
         volume: Self.volume, epoch: epoch, instance: .instance(epoch.value), nodes: topology.map(\.node),
-        allocationLimit: VolumeWriterConfiguration().allocationLimit, opening: OpeningID(epoch.value), now: now))
+        allocationLimit: VolumeWriterConfiguration().allocationLimit,
+        rebuild: VolumeRecovery.Rebuild(lost: lost, policy: policy), opening: OpeningID(epoch.value), now: now))
     process.machine.start(now: now, into: &wire)
     recovery = process
   }
@@ -120,7 +125,7 @@ final class FleetWorld {
     (configuration.pageSize, configuration.cacheBytes) = (Self.pageSize, 16 * Self.pageSize)
     (configuration.extentPages, configuration.groupPages) = (Self.groupPages, Self.groupPages)
     (configuration.policy, configuration.topology) = (policy, topology)
-    (configuration.repair, configuration.plantedBug) = (repairs ? RepairPlanner.Settings() : nil, plantedBug)
+    (configuration.repair, configuration.plantedBug) = (repairs ? repairSettings : nil, plantedBug)
     writer = WriterProcess(
       VolumeWriter(opened: opened, configuration: configuration, instance: .instance(epoch.value), now: now))
     writer?.machine.machines = machines
@@ -131,6 +136,10 @@ final class FleetWorld {
     guard let writer else { return }
     try body(&writer.machine, &effects)
     wire += effects.sends
+    for case .repair(let action) in effects.events {
+      let group = writer.machine.configurations[Int(action.group.value)]
+      replacements.check(action.plan, in: group, settings: repairSettings, now: now)
+    }
     events += effects.events
     reads += effects.reads
     effects.removeAll()
@@ -142,6 +151,7 @@ final class FleetWorld {
     now = now.advanced(byMilliseconds: 1)
     let (arriving, millisecond) = (wire, now.nanoseconds / 1_000_000)
     wire = []
+    if millisecond % 10 == 0 { replacements.observe(nodes.indices.map { nodes[$0] != nil && !isCutOff[$0] }, now: now) }
     var hasWork = nodes.map { _ in false }
     for message in arriving where !delay(message) { deliver(message, &hasWork) }
     while let first = slowLink.first, first.arrival <= now { deliver(slowLink.removeFirst().message, &hasWork) }
@@ -183,6 +193,11 @@ final class FleetWorld {
     if loss > 0, chance.chance(loss, in: 1000) { return }
     if let i = message.to.node.map({ Int($0.value) }) {
       guard !isCutOff[i] else { return }
+      if message.to.node == laggingNode,
+        [MessageKind.append, MessageKind.records, MessageKind.baseline].contains(envelope.kind)
+      {
+        return
+      }
       nodes[i]?.machine.receive(message.bytes, now: now, into: &wire)
       hasWork[i] = true
     } else if message.to == Self.observer {

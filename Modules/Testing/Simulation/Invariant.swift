@@ -52,7 +52,7 @@ public enum Invariant: String, CaseIterable, Sendable, Hashable, CustomStringCon
     case .i15: "commits continue while the metadata store is unavailable"
     case .i16: "the first LSN after a recovery is above every LSN ever issued"
     case .i17: "at most one writer gets acknowledgements at any volume epoch"
-    case .i18: "no group has two members down for planned maintenance at the same time"
+    case .i18: "a running member is replaced only while no other member of its group is down"
     case .i19: "the work for a read does not grow with the amount of log that an old read point retains"
     case .i20: "every time that is shown as restorable, every snapshot and every hold can be restored"
     case .i21: "a page is either local or inherited; no discard is undone, and no copy overwrites a later write"

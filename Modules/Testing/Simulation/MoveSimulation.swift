@@ -130,6 +130,7 @@ package final class MoveSimulation {
   }
 
   private func check() throws {
+    if let text = world.replacements.violation { throw Failure(invariant: .i18, text: text) }
     let vdl = world.writer?.machine.vdl ?? .zero
     while let first = waiting.first, first.lsn <= vdl {
       waiting.removeFirst()

@@ -194,7 +194,7 @@ extension Simulation {
     let i = up[faultChance.index(up.count)]
     let node = nodes[i]
     guard maintenance.allows(node.id, configurations: recentConfigurations) else { return false }
-    maintenance.began(node.id, configurations: latestConfigurations, &verdicts)
+    maintenance.began(node.id)
     story.note(now, "maintenance of \(node.id)")
     node.isHeldDown = true
     crashNode(i, powerLoss: false, restartAfter: nil)

@@ -73,7 +73,7 @@ public final class Simulation {
   let headReads = HeadReadChecker()
   let views = ReaderViewChecker()
   let controlPlane = ControlPlaneChecker()
-  var maintenance = MaintenanceChecker()
+  var maintenance = MaintenanceSchedule()
   let prefix = PrefixChecker()
   let archives = ArchiveChecker()
 
