@@ -1,0 +1,152 @@
+#!/usr/bin/env python3
+"""Loses several copies of a volume permanently, and follows the advice of the messages."""
+
+import argparse
+import os
+import re
+import shutil
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Machines"))
+from clients import sql  # noqa: E402
+from fleet import Fleet, Place, expect  # noqa: E402
+
+OPTIONS = ("--readers", "0", "--backup-to", "none")
+LOST = ("n0", "n1", "n3")
+ROWS = 4000  # Each row has a kilobyte.
+
+
+def create(place: Place) -> None:
+    numbers = f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {ROWS})"
+    sql(place, "CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, b)")
+    sql(place, f"{numbers} REPLACE INTO t SELECT i, randomblob(1000) FROM n")
+
+
+def contents(place: Place) -> object:
+    return sql(place, "SELECT id, hex(substr(b, -8)) FROM t ORDER BY id")
+
+
+def rewrite(place: Place, megabytes: int) -> object:
+    """Produces that much log, and returns the resulting contents."""
+    for _ in range(max(1, megabytes * 1000 // ROWS)):
+        sql(place, "UPDATE t SET b = randomblob(1000)")
+    return contents(place)
+
+
+def folder(place: Place, node: str) -> Path:
+    return Path(place.directory, f"zone-{'abc'[int(node[1:]) % 3]}", f"node-{node[1:]}")
+
+
+def running(place: Place) -> set[str]:
+    return {node["identifier"] for node in (place.status() or {}).get("nodes", []) if node["isRunning"]}
+
+
+def wait_for(place: Place, field: str, count: int) -> None:
+    place.fleet.until(f"{field} is {count}", lambda: (place.status() or {}).get("redundancy", {}).get(field) == count)
+
+
+def zone_and_one(fleet: Fleet, megabytes: int) -> None:
+    """The command in the error opens the cluster without spares, and the lost disks stay unused when they return."""
+    place = fleet.place("orders").up(*OPTIONS)
+    create(place)
+    wanted = rewrite(place, megabytes)
+    expect("borealis down" in place.ask("declare-lost", *LOST, "--yes", fails=True), "a running cluster is not named")
+    place.kill()
+    for node in LOST:
+        folder(place, node).rename(Path(fleet.work, node))
+    said = place.ask("up", fails=True)
+    expect("`borealis declare-lost DIR n0 n1 n3`" in said, said)
+    expect("--yes" in place.ask("declare-lost", *LOST, fails=True), "no confirmation is required")
+    expect("still running" in place.ask("declare-lost", *LOST, "n4", "--yes", fails=True), "n4 is not refused")
+    place.ask("declare-lost", *LOST, "--yes")
+    expect(contents(place.up()) == wanted, "commits were lost")
+    wanted = rewrite(place, megabytes)
+    place.kill()
+    for node in LOST:
+        Path(fleet.work, node).rename(folder(place, node))
+    expect(contents(place.up()) == wanted, "the old disks have changed the data")
+    expect(running(place) == {"n2", "n4", "n5"}, "a lost node runs")
+
+
+def spares(fleet: Fleet, megabytes: int) -> None:
+    """An encrypted cluster returns to six copies, and then survives the loss of another zone and one more copy."""
+    fleet.tool("key", "create", f"{fleet.work}/key")
+    place = fleet.place("orders").up(*OPTIONS, "--spares", "3", "--key", f"file:{fleet.work}/key")
+    create(place)
+    for lost in (LOST, ("n2", "n4", "n5")):
+        wait_for(place, "availableCopies", 6)
+        wanted = rewrite(place, megabytes)
+        place.kill()
+        for node in lost:
+            shutil.rmtree(folder(place, node))
+        place.ask("set", *re.findall(r"spares=\d+", place.ask("declare-lost", *lost, "--yes")))
+        expect(contents(place.up()) == wanted, "commits were lost")
+
+
+def two_full_copies(fleet: Fleet, megabytes: int) -> None:
+    """A tail copy becomes a full one, which has all pages when the last original one is lost too."""
+    place = fleet.place("orders").up(*OPTIONS)
+    create(place)
+    rewrite(place, 40)
+    for node in ("n0", "n1"):
+        place.ask("chaos", "kill-node", node)
+        shutil.rmtree(folder(place, node))
+    wanted = rewrite(place, megabytes)
+    fleet.until("the copy is complete", lambda: re.search("(?s)second one.*the copies are on", place.ask("events")))
+    place.kill()
+    place.up()
+    wait_for(place, "availableFullCopies", 2)
+    place.ask("chaos", "kill-node", "n2")
+    expect(contents(place) == wanted, "the new full copy has other data")
+
+
+def hosts(fleet: Fleet, megabytes: int) -> None:
+    """Running hosts continue after the declaration, and a machine that returns stops its nodes."""
+    fleet.join()
+    a, b, c = fleet.machines
+    for machine in fleet.machines:
+        machine.start()
+    create(fleet.whole())
+    wanted = rewrite(fleet.writer(), megabytes)
+    a.kill()
+    b.kill("node")
+    shutil.rmtree(b.directory + ".node/node-1")
+    b.start("node")
+    fleet.until("three nodes run", lambda: running(c) == {"n2", "n4", "n5"})
+    expect("still running" in c.ask("declare-lost", *LOST, "n4", "--yes", fails=True), "n4 is not refused")
+    c.ask("declare-lost", *LOST, "--yes")
+    expect(contents(fleet.writer([b, c])) == wanted, "commits were lost")
+    a.start("node")
+    fleet.until("the lost nodes have stopped", lambda: "n0 was declared lost" in str(c.status()))
+    wanted = rewrite(fleet.writer([b, c]), megabytes)
+    a.kill()
+    a.wipe("node")
+    a.start("node", options=["--replace"])
+    wait_for(c, "availableCopies", 5)
+    expect(contents(fleet.writer([b, c])) == wanted, "the replacement has changed the data")
+
+
+SCENARIOS = {one.__name__.replace("_", "-"): one for one in (zone_and_one, spares, two_full_copies, hosts)}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    parser.add_argument("scenarios", nargs="*", help=f"any of {', '.join(SCENARIOS)}; all by default")
+    parser.add_argument("--megabytes", type=int, default=8, help="the log of each step; 1300 exceeds a node's log")
+    options = parser.parse_args()
+
+    def run(name: str) -> None:
+        with Fleet(os.path.realpath(options.binary), "sqlite") as fleet:
+            SCENARIOS[name](fleet, options.megabytes)
+        print(f"{name}: passed", flush=True)
+
+    # Small scenarios mostly wait for timeouts, so they run at the same time.
+    with ThreadPoolExecutor(len(SCENARIOS) if options.megabytes <= 100 else 1) as pool:
+        list(pool.map(run, options.scenarios or SCENARIOS))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,31 @@
+import BorealisCore
+import BorealisReplicationPolicy
+import BorealisVolume
+import BorealisWire
+import Testing
+
+@testable import BorealisSimulation
+
+@Suite struct LossTests {
+  @Test("repair and recovery keep every commit after the loss of several copies", arguments: UInt64(0)..<8)
+  func losses(seed: UInt64) {
+    let report = LossSimulation.run(SimulationOptions(seed: seed))
+    #expect(report.violations.isEmpty, "\(report.violations)")
+  }
+
+  @Test(
+    "I18 is violated if a writer moves a segment because it overlooks a member that is down", arguments: [false, true])
+  func overlookedFailure(overlooks: Bool) throws {
+    let world = try FleetWorld(nodes: 7, policy: FullAndTailPolicy(), seed: 1)
+    // The writer keeps the settings with which it was opened, whereas the checker uses the current ones.
+    if overlooks { world.repairSettings.downAfter *= 100 }
+    try world.create(groups: 2, nodes: 6)
+    world.repairSettings = RepairPlanner.Settings()
+    world.run(milliseconds: 2000)
+    world.stopNode(1)
+    world.run(milliseconds: 12_000)
+    world.machines = [0, 6].map { StorageMachine(nodes: [world.topology[$0]], capacity: 1 << 40, isDraining: $0 == 0) }
+    world.run(milliseconds: 3000)
+    #expect((world.replacements.violation != nil) == overlooks)
+  }
+}
