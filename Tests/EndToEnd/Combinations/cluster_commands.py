@@ -1,5 +1,6 @@
 """The commands and faults that change the instances, settings, secrets and machines of a cluster."""
 
+import re
 import shutil
 import time
 from pathlib import Path
@@ -64,6 +65,31 @@ def lose_zone(d: CommandLine, number: int) -> None:
     d.ask(place, "chaos", "zone-up", zone)
 
 
+def has_local_nodes(d: CommandLine) -> bool:
+    return d.layout == "single" and d.has_six_copies and is_whole(d) and not d.standby
+
+
+def member_nodes(d: CommandLine) -> list[int]:
+    """The numbers of the storage nodes that have segments. Node `n` is in zone `n % 3`."""
+    return [int(node["identifier"][1:]) for node in d.report(d.places[0])["nodes"] if node["segments"]]
+
+
+@operation("failures", when=lambda d: has_local_nodes(d) and not d.should_be_paused and len(member_nodes(d)) == 6)
+def declare_lost(d: CommandLine, number: int) -> None:
+    """Destroys a zone and one more copy while clients write, and rebuilds them on new spare nodes."""
+    place, members = d.places[0], member_nodes(d)
+    lost = [node for node in members if node % 3 == number % 3]
+    lost.append(pick([node for node in members if node not in lost], number // 3))
+    place.kill()
+    for node in lost:
+        shutil.rmtree(Path(place.directory, f"zone-{'abc'[node % 3]}", f"node-{node}"))
+    said = d.ask(place, "declare-lost", *[f"n{node}" for node in lost], "--yes")
+    d.ask(place, "set", *re.findall(r"spares=\d+", said))
+    d.start(place)
+    d.eventually(lambda: require(len(member_nodes(d)) == 6, "lost copies are rebuilt", said))
+    d.eventually(d.check_health)
+
+
 def cut_power(d: CommandLine, places: list[Place]) -> None:
     for place in places:
         place.kill()
@@ -124,7 +150,8 @@ def lasting_fault(d: CommandLine, number: int) -> None:
         machine.kill("node")
         d.repair = lambda: machine.start("node")
     elif d.layout == "single":
-        place, node = d.places[0], f"n{number % 6}"
+        place = d.places[0]
+        node = pick(d.report(place)["nodes"], number)["identifier"]
         d.ask(place, "chaos", "kill-node", node)
         d.repair = lambda: d.ask(place, "chaos", "start-node", node)
 
