@@ -21,6 +21,8 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case installUnsyncedPack
   case freeOpenPack
   case tailDropsUnheldRecords
+  case countDamagedCopy
+  case forgetDamageOnRestart
   case skipChangedPage
   case dropUnchangedPage
   case damagedPageBlocksCopy

@@ -62,6 +62,7 @@ struct DamageList: Sendable {
   }
 
   var isEmpty: Bool { all.isEmpty }
+  var count: Int { all.count }
   /// Whether a page from a peer has not been installed yet.
   var hasFetched: Bool { all.contains { $0.fetched != nil } }
 
