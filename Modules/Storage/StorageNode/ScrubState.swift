@@ -15,14 +15,16 @@ struct ScrubState: Sendable, Equatable {
   ///
   /// The scrubber stops there, because the log may grow faster than it is verified.
   var lastRecord: LSN?
-  /// Whether a failed read has made the current pass over the log incomplete; the journal does not store this.
+  /// Whether a failed read has made the current pass over the log incomplete.
   var hasSkippedRecords = false
-  /// Whether a failed read has made the current pass over the pages incomplete; the journal does not store this.
+  /// Whether a failed read has made the current pass over the pages incomplete.
   var hasSkippedPages: Bool = false
   /// When the current pass over the pages began.
   var pagesBeganAt: UInt32 = 0
   /// When the last complete pass over the pages, and the last one over the log, ended.
   var (pagesEndedAt, logEndedAt): (UInt32, UInt32) = (0, 0)
+  /// The values of `FastScrub.isUnverified` and `FastScrub.isRequested` that were last queued for the journal.
+  var (isUnverified, isRequested): (Bool, Bool) = (false, false)
 }
 
 // The journal stores the scrubber's state in the fields of a `SegmentFacts`, under a group ID that no real group has.
@@ -36,11 +38,16 @@ extension ScrubState {
     (pagesBeganAt, pagesEndedAt) = Self.halves(of: facts.knownVDL)
     let (index, ended) = Self.halves(of: facts.mark)
     (segment, logEndedAt) = (Int(index), ended)
+    (isUnverified, isRequested) = (facts.flags & 1 != 0, facts.flags & 2 != 0)
+    (hasSkippedPages, hasSkippedRecords) = (facts.flags & 4 != 0, facts.flags & 8 != 0)
+  }
+  private var flags: UInt32 {
+    [hasSkippedRecords, hasSkippedPages, isRequested, isUnverified].reduce(0) { $0 << 1 | ($1 ? 1 : 0) }
   }
   var facts: SegmentFacts {
     SegmentFacts(
       group: Self.group, scl: LSN(UInt64(slot)), knownVDL: LSN(UInt64(pagesBeganAt) << 32 | UInt64(pagesEndedAt)),
-      minReadPoint: record, mark: LSN(UInt64(segment) << 32 | UInt64(logEndedAt)))
+      minReadPoint: record, flags: flags, mark: LSN(UInt64(segment) << 32 | UInt64(logEndedAt)))
   }
   private static func halves(of field: LSN) -> (UInt32, UInt32) {
     (UInt32(field.value >> 32), UInt32(truncatingIfNeeded: field.value))
@@ -49,8 +56,8 @@ extension ScrubState {
 
 /// How much the scrubber reads in one step, and how long it waits between two steps.
 package struct ScrubPace: Sendable, Equatable {
-  /// The most bytes of pages in one step, which limits how long the node is locked to verify them.
-  private static let stepBytesMax = 1 << 20
+  /// The most bytes of pages or of records in one step, which limits how long the node is locked to verify them.
+  static let stepBytesMax = 1 << 20
 
   package var slots = StorageNodeLimits.scrubsPerTick
   package var records = StorageNodeLimits.scrubsPerTick
@@ -58,6 +65,12 @@ package struct ScrubPace: Sendable, Equatable {
   package var interval: UInt64 = 0
 
   init() {}
+  /// Creates the pace of a fast scrub, which is 100 MiB/s with the default `scrubInterval`.
+  init(fast configuration: StorageNodeConfiguration) {
+    slots = max(slots, min(Self.stepBytesMax / configuration.pageSize, StorageNodeLimits.damagesMax / 2))
+    records = Self.stepBytesMax / 1024
+    interval = configuration.scrubInterval / 100
+  }
   /// Creates the pace at which a node of the given size is verified within `configuration.scrubPeriod`.
   ///
   /// - Parameter isLate: Whether the pass over the pages is behind schedule. If so, its pace is doubled.

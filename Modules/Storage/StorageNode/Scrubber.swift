@@ -4,15 +4,29 @@ import BorealisWire
 
 /// Reads all page slots and log records of a node in turn, so that corruption is found before a read needs them.
 ///
-/// A *pass* is one traversal of all page slots or of the whole log. The two kinds advance independently.
+/// A *pass* is one traversal of all page slots or of the whole log. The two kinds advance independently. They
+/// pause during a pass of `FastScrub`, which reads everything at once after damage or on request.
 struct Scrubber: Sendable {
   /// The divisor that turns `scrubPeriod` into the time until the progress is first saved in the journal.
   ///
   /// `scrubPeriod` is the time in which all data is to be verified once. With its default of a week, the first save
   /// comes after one minute. The interval between later saves is ten times as long.
   private static let firstScrubSaveDivisor: UInt64 = 7 * 24 * 60
+  /// The time without progress after which damage is reported as unrepaired, in seconds.
+  private static let unrepairedSecondsMin: UInt64 = 60
 
-  private var scrubState: ScrubState = ScrubState()
+  /// The result of verifying some slots or records.
+  private struct Findings {
+    var count: Int = 0
+    /// Whether one of them was corrupt or could not be read.
+    var hasDamage: Bool = false
+    var hasEndedPass: Bool = false
+  }
+
+  private var scrubState: ScrubState
+  private var fast: FastScrub
+  /// The number of segments at the last tick.
+  private var segmentCount: Int = 0
   private var pace: ScrubPace = ScrubPace()
   private var pruneCursor: Int = 0
   private(set) var nextScrub: Instant
@@ -21,11 +35,51 @@ struct Scrubber: Sendable {
   var wallClockSeconds: UInt32 = 1
   private(set) var scrubbed: UInt64 = 0
 
-  init(configuration: StorageNodeConfiguration, durable: JournalState, now: Instant) {
+  init(configuration: StorageNodeConfiguration, durable: JournalState, opening: OpeningReport, now: Instant) {
     nextScrub = now.advanced(byNanoseconds: configuration.scrubInterval)
     nextScrubSave = now.advanced(byNanoseconds: configuration.scrubPeriod / Self.firstScrubSaveDivisor)
     // The journal stores the progress as the state of a segment, under a group ID that no real group has.
-    if let facts = durable.segment(ScrubState.group) { scrubState = ScrubState(facts) }
+    let saved = durable.segment(ScrubState.group).map { ScrubState($0) } ?? ScrubState()
+    scrubState = saved
+    let wasUnverified = saved.isUnverified && configuration.plantedBug != .forgetDamageOnRestart
+    fast = FastScrub(
+      isUnverified: wasUnverified || !opening.damagedLog.isEmpty, isRequested: saved.isRequested,
+      pause: configuration.scrubInterval)
+  }
+
+  /// Makes the next tick begin a fast scrub.
+  mutating func request() {
+    fast.request()
+    nextScrub = .zero
+  }
+
+  /// Reacts to the damage that any read has found since the last tick.
+  mutating func tick(now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: borrowing PageReader) {
+    guard state.configuration.scrubInterval > 0 else { return }
+    // The position in the log is an index into the segments, which is invalid once they have changed.
+    if segmentCount != state.segments.count, fast.pass?.isLogDone == false { fast.pass?.progress = ScrubState() }
+    segmentCount = state.segments.count
+    let (found, repaired) = reader.damages.counts
+    let counts = FastScrub.Counts(
+      found: found + UInt64(reader.damagedVersionsRead), repaired: repaired, pending: reader.damages.count)
+    let wasFast = fast.pass != nil
+    fast.tick(now: now, counts)
+    if !wasFast, fast.pass != nil { nextScrub = now }
+    if (scrubState.isUnverified, scrubState.isRequested) != (fast.isUnverified, fast.isRequested) {
+      save(now: now, state, &store)
+    }
+  }
+
+  /// Queues the state for the journal, unless the disk cannot take it now.
+  private mutating func save(now: Instant, _ state: ProtocolState, _ store: inout NodeStore) {
+    guard store.health.backgroundFailure == nil, store.health.logFailure == nil, store.log.freeSpace != .none else {
+      return
+    }
+    nextScrubSave = now.advanced(byNanoseconds: state.configuration.scrubPeriod / Self.firstScrubSaveDivisor * 10)
+    (scrubState.isUnverified, scrubState.isRequested) = (fast.isUnverified, fast.isRequested)
+    // Nothing waits for this entry to become durable. If it is lost, the scrubber continues from an earlier position,
+    // and finds the same damage again.
+    _ = store.record(.segment(scrubState.facts))
   }
 
   /// Verifies the next slots and records, and if `mayPrune` is set, frees page versions that are no longer needed.
@@ -38,15 +92,10 @@ struct Scrubber: Sendable {
     let isLate =
       Double(scrubState.slot) < Double(slotCount) * elapsed * 1e9 / Double(state.configuration.plannedScrubTime)
     pace = ScrubPace(slotCount: slotCount, logBytes: store.log.usedBytes, isLate: isLate, state.configuration)
+    if fast.pass != nil { pace = ScrubPace(fast: state.configuration) }
     nextScrub = now.next(multipleOf: pace.interval)
-    verifyNext(state, &store, &reader)
-    if now >= nextScrubSave, store.health.backgroundFailure == nil, store.health.logFailure == nil,
-      store.log.freeSpace != .none
-    {
-      nextScrubSave = now.advanced(byNanoseconds: state.configuration.scrubPeriod / Self.firstScrubSaveDivisor * 10)
-      // Nothing waits for this journal entry to become durable, because losing it only repeats some scrubbing.
-      _ = store.record(.segment(scrubState.facts))
-    }
+    if fast.pass == nil || !fast.waitsForRepairs { verifyNext(state, &store, &reader) }
+    if now >= nextScrubSave { save(now: now, state, &store) }
     guard mayPrune else { return }
     let gcPoints = state.segments.map { (group: $0.group.ahead, lsn: $0.gcPoint) }
     store.pages.stagePrune(
@@ -54,34 +103,63 @@ struct Scrubber: Sendable {
       limit: max(StorageNodeLimits.prunesPerTick, pace.slots))
   }
 
-  /// Verifies the next slots and records, and advances the progress in `scrubState` past them.
+  /// Verifies the next slots and records, and advances the progress past them.
   ///
   /// If some of their bytes have not been read from the disk yet, a read job is queued and the progress stays
   /// unchanged. The verification runs again when that job has completed.
   mutating func verifyNext(_ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
     reader.attempt(.scrub, &store) { store, reader in
+      if let pass = fast.pass { return advance(pass, state, &store, &reader) }
       var progress = scrubState
-      let count = scrubPages(&progress, state, &store, &reader) + scrubLog(&progress, state, &store, &reader)
+      let (pages, log) = (scrubPages(&progress, state, &store, &reader), scrubLog(&progress, state, &store, &reader))
       guard !reader.isLacking else { return }
       scrubState = progress
-      scrubbed += UInt64(count)
+      note(pages)
+      note(log)
     }
   }
 
-  /// Returns the number of slots that it has checked.
+  private mutating func advance(
+    _ before: FastScrub.Pass, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) {
+    guard !before.isDone else { return }
+    var pass = before
+    let findings: Findings
+    if pass.isLogDone {
+      findings = scrubPages(&pass.progress, state, &store, &reader)
+      pass.isDone = findings.hasEndedPass
+    } else {
+      findings = scrubLog(&pass.progress, state, &store, &reader)
+      pass.isLogDone = findings.hasEndedPass
+    }
+    guard !reader.isLacking else { return }
+    fast.pass = pass
+    note(findings)
+    // The regular passes keep their positions, so that no block waits for longer than one period.
+    scrubState.pagesEndedAt = max(scrubState.pagesEndedAt, pass.progress.pagesEndedAt)
+    scrubState.logEndedAt = max(scrubState.logEndedAt, pass.progress.logEndedAt)
+  }
+
+  private mutating func note(_ findings: Findings) {
+    scrubbed += UInt64(findings.count)
+    if findings.hasDamage { fast.noteDamage() }
+  }
+
   private func scrubPages(
     _ progress: inout ScrubState, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
-  ) -> Int {
+  ) -> Findings {
+    var hasDamage = false
     for count in 0..<pace.slots {
       guard let result = try? store.pages.scrub(&progress.slot, from: &reader.reads.fetched) else {
         // The backend has failed without showing whether the page is intact. The next step continues after this slot.
         progress.hasSkippedPages = true
-        return count
+        return Findings(count: count, hasDamage: true)
       }
       switch result {
       case .good: break
       case .damaged(let group, let page, let lsn):
         if state.index(of: group) != nil { reader.damages.foundDamage(page: page, lsn: lsn, group: group, store) }
+        hasDamage = true
         if group.isAhead {
           reader.replaceVersionAhead(PageStore.Key(group: group.ofAhead, page: page), lsn: lsn, &store)
         }
@@ -89,16 +167,16 @@ struct Scrubber: Sendable {
         if !progress.hasSkippedPages { progress.pagesEndedAt = wallClockSeconds }
         (progress.slot, progress.pagesBeganAt, progress.hasSkippedPages) = (0, wallClockSeconds, false)
         if !reader.isLacking { store.log.retryUnreadable() }
-        return count + 1
+        return Findings(count: count + 1, hasDamage: hasDamage, hasEndedPass: true)
       }
     }
-    return pace.slots
+    return Findings(count: pace.slots, hasDamage: hasDamage)
   }
 
-  /// Returns the number of records that it has checked.
   private func scrubLog(
     _ progress: inout ScrubState, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
-  ) -> Int {
+  ) -> Findings {
+    var findings = Findings()
     reader.entries.removeAll(keepingCapacity: true)
     if progress.segment < state.segments.count {
       let i = progress.segment
@@ -111,24 +189,50 @@ struct Scrubber: Sendable {
             from: &reader.reads.fetched)
         } catch {
           // The pass continues, so that one unreadable index does not leave the other segments unverified.
-          progress.hasSkippedRecords = true
+          (progress.hasSkippedRecords, findings.hasDamage) = (true, true)
         }
       }
+      var (bytes, buffer): (Int, [UInt8]) = (0, [])
+      for entry in reader.entries where bytes < ScrubPace.stepBytesMax {
+        (findings.count, bytes) = (findings.count + 1, bytes + Int(entry.length))
+        buffer.removeAll(keepingCapacity: true)
+        do throws(StoreReadError) { try store.log.read(entry, into: &buffer, from: &reader.reads.fetched) } catch {
+          if isObsolete(entry, i, state, &store, &reader) || reader.isLacking { continue }
+          findings.hasDamage = true
+          if case .damaged = error { reader.damages.foundDamage(record: entry, store) }
+          // A record that is listed as corrupt counts as checked. Otherwise this pass does not count as complete.
+          if !reader.damages.contains(record: entry.lsn, group: entry.group) { progress.hasSkippedRecords = true }
+          // The step ends early, so that a fast scrub can wait for the repairs before the list overflows.
+          if reader.damages.count == StorageNodeLimits.damagesMax - 1 { break }
+        }
+      }
+      reader.entries.removeLast(reader.entries.count - findings.count)
       (progress.record, progress.lastRecord) = (reader.entries.last?.lsn ?? .zero, reader.entries.isEmpty ? nil : last)
       if reader.entries.isEmpty { progress.segment += 1 }
     }
     if progress.segment >= state.segments.count {
       if !progress.hasSkippedRecords { progress.logEndedAt = wallClockSeconds }
       (progress.segment, progress.record, progress.lastRecord, progress.hasSkippedRecords) = (0, .zero, nil, false)
+      findings.hasEndedPass = true
     }
-    for k in reader.entries.indices {
-      let entry = reader.entries[k]
-      if reader.readRecord(entry, &store) { continue }
-      // The read has failed. If the record is listed in `reader.damages`, it is known to be corrupt and counts as
-      // checked. Otherwise it is unknown whether the record is intact, so this pass does not count as complete.
-      if !reader.damages.contains(record: entry.lsn, group: entry.group) { progress.hasSkippedRecords = true }
-    }
-    return reader.entries.count
+    return findings
+  }
+
+  /// Returns whether no read needs a record any more, because a stored version includes it or its page is discarded.
+  ///
+  /// If the peers have coalesced a corrupt record, the repair fetches its page, and the record itself stays corrupt
+  /// until its chunk is retired. It must not keep the node unverified for that long.
+  private func isObsolete(
+    _ entry: RecordEntry, _ i: Int, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) -> Bool {
+    if let version = store.pages.version(entry.group, entry.page) { return version >= entry.lsn }
+    let point = min(state.knownVDL, state.segments[i].scl, state.segments[i].minReadPoint)
+    guard entry.lsn <= point else { return false }
+    var later: [RecordEntry] = []
+    try? store.log.records(
+      of: entry.group, page: entry.page, after: LSN(entry.lsn.value - 1), through: point, into: &later,
+      from: &reader.reads.fetched)
+    return later.contains { $0.kind == .discard }
   }
 
   /// Reports on the pass over the pages or the pass over the log, whichever was last completed longer ago.
@@ -146,7 +250,17 @@ struct Scrubber: Sendable {
       part = (Double(progress.segment) + min(1, within)) / Double(state.segments.count)
     }
     let ended = min(progress.pagesEndedAt, progress.logEndedAt)
-    return ScrubReport(
+    var report = ScrubReport(
       percent: Int(min(0.99, part) * 100), ageSeconds: ended == 0 ? nil : UInt64(max(wallClockSeconds, ended) - ended))
+    if fast.pass != nil || fast.isRequested {
+      let slots = fast.pass.map { $0.isDone ? store.pages.slotCount : $0.progress.slot } ?? 0
+      report.fastPercent = min(99, 100 * slots / max(1, store.pages.slotCount))
+    }
+    report.isUnverified = fast.isUnverified && state.configuration.plantedBug != .countDamagedCopy
+    (report.pending, report.repaired) = (fast.counts.pending, fast.counts.repaired)
+    if let seconds = fast.unrepairedTime.map({ $0 / 1_000_000_000 }), seconds >= Self.unrepairedSecondsMin {
+      report.unrepairedSeconds = seconds
+    }
+    return report
   }
 }

@@ -36,6 +36,8 @@ extension StorageNode {
     get { scrubber.wallClockSeconds }
     set { scrubber.wallClockSeconds = newValue }
   }
+  /// Makes the node verify all its data at full speed; its copies keep counting unless it finds damage.
+  package mutating func requestScrub() { scrubber.request() }
 
   /// Whether the driver saves acknowledged commits that a recovery has voided.
   ///

@@ -20,7 +20,7 @@ import BorealisWire
 ///     membership, retention                StorageNode+Membership             P18 §4.1, protocol §8, §12
 ///     coalescing                           Coalescer, AheadVersionWriter      protocol §11
 ///     freeing space                        ChunkCleaner, SegmentReclaimer
-///     corruption                           Scrubber, DamageList
+///     corruption                           Scrubber, FastScrub, DamageList
 ///
 /// `StorageNode+Invariants` lists the invariants.
 public struct StorageNode: ~Copyable, Sendable {
@@ -96,7 +96,7 @@ public struct StorageNode: ~Copyable, Sendable {
     state = ProtocolState(id: id, volume: volume, configuration: configuration, durable: durable, report: store.opening)
     reader = PageReader(pageSize: configuration.pageSize, now: now)
     gossiper = Gossiper(id: id, configuration: configuration, now: now)
-    scrubber = Scrubber(configuration: configuration, durable: durable, now: now)
+    scrubber = Scrubber(configuration: configuration, durable: durable, opening: store.opening, now: now)
     lostCommitsExporter = LostCommitsExporter(recordedVDL: state.knownVDL)
     sampledEpoch = state.volumeEpoch
     departures = durable.departures
@@ -280,6 +280,7 @@ public struct StorageNode: ~Copyable, Sendable {
     }
     for i in state.segments.indices { repeatRequests(i, now: now, into: &out) }
     reader.damages.requestRepairs(now: now, state, &store, &reader.reads, into: &out)
+    scrubber.tick(now: now, state, &store, reader)
     if configuration.scrubInterval > 0, scrubber.nextScrub <= now { scrub(now: now) }
     if space.isDue(now) { checkSpace(now: now) }
     coalescer.tick(now: now, state, &store, &reader)

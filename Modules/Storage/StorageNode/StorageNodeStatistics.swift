@@ -87,4 +87,16 @@ package struct ScrubReport: Sendable, Hashable, Codable {
   package var percent: Int
   /// The seconds since the last complete pass ended; nil before the first one has.
   package var ageSeconds: UInt64?
+  /// The part of the pages that a fast scrub has read, from 0 to 99; nil if none is in progress.
+  package var fastPercent: Int?
+  /// Whether the node has found damage, and has not read all its data without a fault since.
+  ///
+  /// It is nil from a release without fast scrubs, as are the following properties.
+  package var isUnverified: Bool?
+  /// The number of corrupt items that are listed for repair.
+  package var pending: Int?
+  /// The number of corrupt items that were repaired since the node started.
+  package var repaired: UInt64?
+  /// The time for which the repair has made no progress; nil below one minute.
+  package var unrepairedSeconds: UInt64?
 }

@@ -70,4 +70,67 @@ import Testing
     c.nodes[0].machine.wallClockSeconds = c.nodes[1].machine.wallClockSeconds + 1000
     #expect(try #require(c.nodes[0].machine.statistics.scrub?.ageSeconds) >= before + 1000)
   }
+
+  // MARK: Fast scrubs
+
+  private static let week: UInt64 = 7 * 86_400
+  private func report(_ c: TestCluster) throws -> ScrubReport { try #require(c.nodes[0].machine.statistics.scrub) }
+
+  @Test("one damaged page leads to the repair of more pages than can be listed, and only then does the copy count")
+  func burst() throws {
+    var g = DeterministicGenerator(seed: 1)
+    let c = try cluster(periodSeconds: Self.week)
+    for page in UInt64(600)..<1200 { c.nodes[0].damageVersion(of: page, using: &g) }
+    #expect(c.read(0, testPage(900), at: LSN(1600), requiredSCL: LSN(1600)) == .refused(.damaged))
+    c.pass(milliseconds: 10)
+    for _ in 0..<500 where try report(c).isUnverified == true { c.pass(milliseconds: 10) }
+    #expect(try report(c).isUnverified == false && report(c).repaired == 600)
+    try c.nodes[0].restart(now: c.now, using: &g)
+    #expect(try report(c).isUnverified == false)
+  }
+
+  @Test("damage that no peer can repair is remembered across a restart, and is reported after a minute")
+  func unrepairedDamage() throws {
+    var g = DeterministicGenerator(seed: 1)
+    let c = try cluster(periodSeconds: Self.week)
+    c.nodes[1].isDown = true
+    c.nodes[0].damageVersion(of: 900, using: &g)
+    #expect(c.read(0, testPage(900), at: LSN(1600), requiredSCL: LSN(1600)) == .refused(.damaged))
+    c.pass(milliseconds: 10)
+    try c.nodes[0].restart(now: c.now, using: &g)
+    #expect(try report(c).isUnverified == true && report(c).unrepairedSeconds == nil)
+    pass(c, seconds: 62)
+    #expect(try report(c).isUnverified == true && report(c).unrepairedSeconds != nil)
+    #expect(c.nodes[0].machine.statistics.scrubbed < 10 * 1600, "the passes do not pause")
+    c.nodes[1].isDown = false
+    pass(c, seconds: 3)
+    #expect(try report(c).isUnverified == false && report(c).unrepairedSeconds == nil)
+  }
+
+  @Test("a read that the scrubber has skipped is repeated after a restart")
+  func skippedRead() throws {
+    var g = DeterministicGenerator(seed: 1)
+    let c = try cluster(periodSeconds: Self.week)
+    c.nodes[0].backend.inject(StorageFault("read", file: .log, operation: .read, times: nil, effect: .fail(.injected)))
+    pass(c, seconds: 2)
+    c.nodes[0].backend.heal()
+    try c.nodes[0].restart(now: c.now, using: &g)
+    #expect(try report(c).isUnverified == true && report(c).ageSeconds == nil)
+    pass(c, seconds: 1)
+    #expect(try report(c).isUnverified == false && report(c).ageSeconds != nil)
+  }
+
+  @Test("a requested scrub survives a restart, and a healthy copy keeps counting")
+  func request() throws {
+    var g = DeterministicGenerator(seed: 1)
+    let c = try cluster(periodSeconds: Self.week)
+    c.nodes[0].machine.requestScrub()
+    #expect(try report(c).fastPercent == 0)
+    c.pass(milliseconds: 50)
+    try c.nodes[0].restart(now: c.now, using: &g)
+    #expect(try report(c).fastPercent == 0 && report(c).isUnverified == false)
+    pass(c, seconds: 1)
+    #expect(try report(c).fastPercent == nil && report(c).isUnverified == false)
+    #expect(c.nodes[0].machine.statistics.scrubbed >= 1600)
+  }
 }
