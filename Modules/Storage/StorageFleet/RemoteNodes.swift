@@ -1,6 +1,7 @@
 import BorealisCore
 import BorealisStorageBackend
 import BorealisVolume
+import BorealisStorageNode
 import BorealisVolumeHost
 
 /// The interface through which a `StorageFleet` observes and controls storage nodes in other processes.
@@ -21,6 +22,8 @@ package protocol RemoteNodes: Sendable {
   func setRunning(_ isRunning: Bool, _ node: NodeID) throws(StorageBackendError)
   /// Stores on the reachable machines that these nodes are lost and must never run again; blocks.
   func exclude(_ lost: [NodeID]) throws(VolumeError)
+  /// Asks a node's process for the result of `StorageNodeHost.scrub(starts:)`; blocks.
+  func scrub(_ node: NodeID, starts: Bool) throws(StorageBackendError) -> ScrubReport?
   /// Closes the connections, and leaves the nodes running.
   func close()
 }

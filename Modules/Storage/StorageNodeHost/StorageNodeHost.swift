@@ -276,6 +276,17 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     return now
   }
 
+  /// Returns the state of the scrubber, after requesting a fast scrub if `starts` is set.
+  ///
+  /// The result is nil if the node does not respond or scrubbing is disabled.
+  package func scrub(starts: Bool) -> ScrubReport? {
+    defer { if starts { backgroundSignal.raise() } }
+    return withNode { node -> ScrubReport? in
+      if starts { node.requestScrub() }
+      return node.statistics.scrub
+    } ?? nil
+  }
+
   /// The group configurations of the node's segments, or nil if it does not respond.
   package var configurations: [GroupConfiguration]? { withNode { $0.configurations } }
   /// The volume epoch that the node has promised, or nil if it does not respond.

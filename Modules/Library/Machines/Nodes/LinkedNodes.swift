@@ -53,6 +53,18 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
         advice: "keep the lost nodes stopped, and repeat the command when the other machines run this release")
     }
   }
+  func scrub(_ node: NodeID, starts: Bool) throws(StorageBackendError) -> ScrubReport? {
+    guard let roster = link.roster, let address = link.address(ofMachine: roster.machine(of: node), in: roster) else {
+      return nil
+    }
+    if let running = link.nodes()[node]?.running, running.scrub?.isUnverified == nil {
+      throw StorageBackendError(
+        MachinesError(.invalidArgument, "\(address) runs a release that cannot scrub on request; upgrade that machine"))
+    }
+    do { return try link.reply(of: address, to: .scrub(node: node.value, starts: starts)).scrub } catch {
+      throw StorageBackendError(error)
+    }
+  }
 
   var processSummary: (formatLevel: Int, processes: [ProcessStatus], problems: [String]) {
     let nodes = link.processes

@@ -99,6 +99,10 @@ enum MachineRequest: Sendable, Codable {
   ///
   /// A machine that runs release 0.2.0 does not know this request, and sends an empty reply.
   case checkKey(VolumeKey)
+  /// Asks for the state of a node's scrubber, and first starts a fast scrub if `starts` is set.
+  ///
+  /// A machine whose reports lack `ScrubReport.isUnverified` does not know this request, and sends an empty reply.
+  case scrub(node: UInt32, starts: Bool)
 }
 
 /// The reply to a `MachineRequest`, with the machine's state after the change has become durable.
@@ -116,4 +120,6 @@ struct MachineReply: Sendable, Codable {
   var failure: MachinesError?
   /// The reply to `listGroups`; nil if a node does not run or does not respond.
   var groups: [Group]?
+  /// The reply to `scrub`; nil if the node does not run or does not respond.
+  var scrub: ScrubReport?
 }

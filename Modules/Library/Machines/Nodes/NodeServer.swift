@@ -270,6 +270,7 @@ public final class NodeServer: Sendable {
   private func answer(_ request: MachineRequest) -> MachineReply {
     var failure: MachinesError?
     var groups: [MachineReply.Group]?
+    var scrub: ScrubReport?
     do throws(MachinesError) {
       switch request {
       case .assign(let roster, let machine):
@@ -288,12 +289,14 @@ public final class NodeServer: Sendable {
       case .grant(let volume, let machine, let generation):
         try change { roster throws(MachinesError) in try roster.grant(generation, to: machine, of: volume) }
       case .run(let number, let isRunning): try run(NodeID(number), isRunning)
+      case .scrub(let number, let starts):
+        scrub = state.withLock { $0.fleet }?.host(NodeID(number))?.scrub(starts: starts)
       case .raiseFormatLevel(let level, let volume): try raiseFormatLevel(to: level, of: volume)
       }
     } catch { failure = error }
     let state = report
     rpc.broadcast(.machineState, state)
-    return MachineReply(state: state, failure: failure, groups: groups)
+    return MachineReply(state: state, failure: failure, groups: groups, scrub: scrub)
   }
   private static func groups(of fleet: StorageFleet) -> [MachineReply.Group]? {
     var groups: [MachineReply.Group] = []
