@@ -51,6 +51,14 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has lost zone {{ $labels.zone }}"
           description: No storage node of the zone is running. One more failure can stop all writes.
 
+      - alert: BorealisLastFullCopy
+        expr: borealis_full_copies_whole < clamp_max(borealis_full_copies_required, 2)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Whole full copies of cluster {{ $labels.cluster }}: {{ $value }}"
+          description: One more fault can lose pages. Run `borealis check` to see which nodes are down or damaged.
+
       - alert: BorealisFailover
         expr: increase(borealis_failovers_total[10m]) > 0
         labels: { severity: info }

@@ -52,7 +52,7 @@ extension Cluster {
       guard let machine = report.machine.map({ FleetStatus.machine(at: $0.address) }) else { continue }
       all.insert(machine)
       guard let statistics = report.statistics, !statistics.isFull, !statistics.isFailed,
-        nodeMonitor.isCurrent(report.place.node, now: now)
+        statistics.scrub?.isUnverified != true, nodeMonitor.isCurrent(report.place.node, now: now)
       else { continue }
       usable[report.place.node] = (machine, report)
     }

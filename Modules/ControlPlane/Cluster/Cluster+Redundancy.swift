@@ -112,20 +112,43 @@ extension Cluster {
     let required = configuration.storage.replication.copies
     var result = ClusterStatus.Redundancy(requiredCopies: required, availableCopies: required, hasWriteQuorum: true)
     for group in volume.groups {
-      var available = MemberSet(rawValue: 0)
+      var (available, verified) = (MemberSet(rawValue: 0), MemberSet(rawValue: 0))
       for report in writable where report.segments[group.group] != nil {
-        if let index = group.index(of: report.place.node) { available.formUnion(MemberSet(member: index)) }
+        guard let index = group.index(of: report.place.node) else { continue }
+        available.formUnion(MemberSet(member: index))
+        // An unverified copy is not counted, but it still acknowledges commits.
+        if report.statistics?.scrub?.isUnverified != true { verified.formUnion(MemberSet(member: index)) }
       }
       // A member that is still being hydrated is not in the quorum rule yet.
-      result.availableCopies = min(result.availableCopies, available.intersection(group.rule.members).count)
+      result.availableCopies = min(result.availableCopies, verified.intersection(group.rule.members).count)
       if group.members.contains(where: { $0.kind == .tail }) {
-        let full = available.intersection(group.rule.members).filter(group.members) { $0.kind == .full }
+        let full = verified.intersection(group.rule.members).filter(group.members) { $0.kind == .full }
         result.availableFullCopies = min(result.availableFullCopies ?? required, full.count)
       }
       if !group.isCommitQuorum(available) { result.hasWriteQuorum = false }
     }
+    let planned = try? configuration.storage.replication.firstConfiguration(
+      group: ProtectionGroupID(0), over: fleet.topology, proposedBy: .zero)
+    let requiredFull = (planned ?? volume.groups.first)?.members.count { $0.kind == .full } ?? required
+    result.requiredFullCopies = requiredFull
+    result.wholeFullCopies = volume.groups.reduce(requiredFull) { min($0, Self.wholeFullCopies(of: $1, reports)) }
     result.commitWaitSeconds = commitWaitSeconds
     result.criticalMachines = criticalMachines(reports, volume.groups, now: SystemClock.now)
     return result
+  }
+
+  /// Counts the copies of a group that can serve every page, as far as their nodes know.
+  private static func wholeFullCopies(of group: GroupConfiguration, _ reports: [NodeReport]) -> Int {
+    let full = group.rule.members.filter(group.members) { $0.kind == .full }
+    let best = reports.compactMap { $0.segments[group.group]?.scl }.max() ?? .zero
+    return reports.count { report in
+      guard let index = group.index(of: report.place.node), full.contains(MemberSet(member: index)),
+        let statistics = report.statistics, statistics.scrub?.isUnverified != true,
+        let segment = report.segments[group.group]
+      else { return false }
+      // The reports are not simultaneous, so under load a lag alone does not show that a copy is incomplete.
+      let keepsUp = statistics.copy == nil && !statistics.isFull && !statistics.isFailed
+      return keepsUp || best.value - segment.scl.value <= NodeMonitor.negligibleLag
+    }
   }
 }

@@ -36,6 +36,9 @@ extension Cluster {
     if let alert = nodeMonitor.alerts.first(where: { $0.node == node.value }) { return alert.message }
     guard let statistics else { return nil }
     if statistics.isFull { return "its disk is full" }
+    if let scrub = statistics.scrub, scrub.isUnverified == true {
+      return "damage was found on its disk, so its copies are unverified and are not counted; \(scrub.activity)"
+    }
     guard statistics.damageFound > 0 else { return nil }
     return
       "\(statistics.damageFound) damaged blocks were found on its disk, and \(statistics.damageRepaired) of them were repaired from its peers"

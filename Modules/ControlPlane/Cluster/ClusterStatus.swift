@@ -133,12 +133,20 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var indexBytes: UInt64?
     /// The memory that the node's process may use, for all its nodes together; nil if it is not reported.
     public var memoryLimitBytes: UInt64?
+    /// Whether the node has found damage and no scrub has found it whole since; nil if the node does not report it.
+    ///
+    /// The copies on such a node are not counted.
+    public var isUnverified: Bool?
+    /// The part of a fast scrub that is done, from 0 to 100; nil if none is in progress.
+    public var fastScrubPercent: Int?
+    /// The time for which the node has been unable to repair its damage; nil below one minute.
+    public var unrepairedSeconds: UInt64?
   }
   /// The number of available copies, for the protection group that has the fewest.
   public struct Redundancy: Sendable, Codable, Hashable {
     /// The number of copies that the replication policy requires.
     public var requiredCopies: Int
-    /// The number of copies that count in the quorum and whose nodes respond and accept writes.
+    /// The number of copies that count in the quorum and whose nodes respond, accept writes and are not unverified.
     public var availableCopies: Int
     /// Whether the available copies of every protection group form a write quorum.
     public var hasWriteQuorum: Bool
@@ -150,6 +158,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var availableFullCopies: Int?
     /// The time for which commits have waited for a write quorum without any progress; nil below five seconds.
     public var commitWaitSeconds: UInt64?
+    /// The number of full copies that are neither down, unverified nor catching up; nil from an earlier release.
+    public var wholeFullCopies: Int?
+    /// The number of full copies that the replication policy requires; nil from an earlier release.
+    public var requiredFullCopies: Int?
   }
   /// An endpoint.
   public struct Endpoint: Sendable, Codable, Hashable {
@@ -346,7 +358,9 @@ extension Cluster {
         diskTotalBytes: disk?.total, scrubPercent: statistics?.scrub?.percent,
         scrubAgeSeconds: statistics?.scrub?.ageSeconds, copy: statistics?.copy.map(ClusterStatus.Copy.init),
         diskUsedBytes: statistics?.diskBytes, uncoalescedBytes: statistics?.uncoalescedBytes,
-        indexBytes: statistics?.indexBytes, memoryLimitBytes: statistics?.memoryLimitBytes)
+        indexBytes: statistics?.indexBytes, memoryLimitBytes: statistics?.memoryLimitBytes,
+        isUnverified: statistics?.scrub?.isUnverified, fastScrubPercent: statistics?.scrub?.fastPercent,
+        unrepairedSeconds: statistics?.scrub?.unrepairedSeconds)
     }
   }
   /// Describes the segments that a replacement node on a storage machine still lacks, or returns nil if there are none.

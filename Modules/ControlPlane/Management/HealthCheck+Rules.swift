@@ -83,9 +83,15 @@ extension HealthCheck {
         (nil, "statements that enlarge a table fail until disk space is freed, because \($0)")
       }
     },
+    Rule("too-few-full-copies", .critical) { _, seen in
+      seen.status.redundancy?.fullCopiesProblem.map { [(nil, $0)] } ?? []
+    },
+    nodeRule("damage-unrepaired", .critical) { _, node in node.unrepairedDamageProblem },
     Rule("copies-missing", .warning) { _, seen in
       guard let copies = seen.status.redundancy, copies.availableCopies < copies.requiredCopies else { return [] }
-      return [(nil, "only \(copies.availableCopies) of \(copies.requiredCopies) copies of the data are available")]
+      let counts = "\(copies.availableCopies) of \(copies.requiredCopies)"
+      let full = copies.fullCopiesSummary.map { ", with \($0)" } ?? ""
+      return [(nil, "only \(counts) copies of the data are available\(full)")]
     },
     Rule("copies-unknown", .unknown) { _, seen in
       problem(

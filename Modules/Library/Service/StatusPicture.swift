@@ -47,10 +47,7 @@ extension ClusterStatus {
         "  data size \(ByteCount(dataBytes - free))\(rest); each full copy stores it, compressed if possible")
     }
     if let scrubLine { lines.append(scrubLine) }
-    if let redundancy, redundancy.availableCopies < redundancy.requiredCopies {
-      let full = redundancy.availableFullCopies.map { ", \($0) of them with pages" } ?? ""
-      lines.append("  only \(redundancy.availableCopies) of \(redundancy.requiredCopies) copies are available\(full)")
-    }
+    lines += copyLines.map { "  \($0)" }
     lines += ([writeQuorumProblem, recoveryProblem].compactMap(\.self) + indexMemoryProblems.map(\.message))
       .map { "  \($0)" }
     lines += nodes.compactMap { node in node.trouble.map { "  \(node.identifier): \($0)" } }
@@ -83,6 +80,21 @@ extension ClusterStatus {
         ? nil : "  \(instance.identifier) waits for a restart to apply \(changes.joined(separator: ", "))"
     }
     return lines + (lines.isEmpty ? [] : ["  `borealis patch` applies these changes"])
+  }
+  /// The numbers of copies, the requested scrubs, and the damage that stays unrepaired.
+  private var copyLines: [String] {
+    var lines: [String?] = [redundancy?.fullCopiesProblem ?? redundancy?.fullCopiesSummary]
+    if let redundancy, redundancy.availableCopies < redundancy.requiredCopies {
+      let full = redundancy.availableFullCopies.map { ", \($0) of them with pages" } ?? ""
+      lines.append("only \(redundancy.availableCopies) of \(redundancy.requiredCopies) copies are available\(full)")
+    }
+    for node in nodes {
+      lines.append(node.unrepairedDamageProblem.map { "\(node.identifier) \($0)" })
+      // The progress of an unverified node is part of its problem.
+      guard node.isUnverified != true, let percent = node.fastScrubPercent else { continue }
+      lines.append("\(node.identifier): the requested scrub is \(percent) % done")
+    }
+    return lines.compactMap(\.self)
   }
   /// The scrubbing progress of the storage node whose last complete pass is the oldest.
   private var scrubLine: String? {

@@ -62,6 +62,7 @@ import Testing
       ("", { $0.status.underWay = ["shop-2 waits for crash recovery to finish (9 s)"] }),
       ("endpoint-empty", { $0.status.endpoints = [empty] }),
       ("copies-missing", { $0.status.redundancy?.availableCopies = 5 }),
+      ("damage-unrepaired", { $0.status.nodes[0].unrepairedSeconds = 60 }),
       ("copies-unknown", { $0.status.redundancy = nil }),
       ("storage-node-down", { $0.status.nodes[0].isRunning = false }),
       ("storage-node-problem", { $0.status.nodes[0].trouble = "damaged" }),
@@ -87,6 +88,14 @@ import Testing
       ("region-problem", { $0.global?.regions[0].trouble = "dropped messages" }),
     ]
     for (expected, fault) in faults { #expect(try reasons(fault) == expected) }
+  }
+  @Test(arguments: [(2, 3, false), (1, 3, true), (0, 3, true), (1, 1, false), (0, 1, true)])
+  func theLastOfSeveralFullCopiesIsCritical(whole: Int, required: Int, isCritical: Bool) throws {
+    let found = try reasons {
+      $0.status.redundancy?.wholeFullCopies = whole
+      $0.status.redundancy?.requiredFullCopies = required
+    }
+    #expect(found == (isCritical ? "too-few-full-copies" : ""))
   }
   @Test func aSecondaryRegionNeedsTheWriterOfThePrimary() throws {
     func secondary(_ primary: GlobalStatus.Region.State) throws -> String {

@@ -63,7 +63,7 @@ def single(fleet: Fleet) -> None:
     reaches(place, "warning", "storage-node-down copies-missing")
     for node in ("n2", "n4"):
         place.ask("chaos", "kill-node", node)
-    reaches(place, "critical", "write-quorum-lost")
+    reaches(place, "critical", "write-quorum-lost too-few-full-copies")
     for node in ("n0", "n2", "n4"):
         place.ask("chaos", "start-node", node)
     reaches(place, "ok")

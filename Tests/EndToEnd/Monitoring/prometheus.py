@@ -97,6 +97,10 @@ def alerts(binary: str) -> None:
             cluster.run("chaos", "zone-down", "c")
             lost = {("BorealisZoneLost", "c"), ("BorealisDegraded", "copies-missing")}
             wait_until("the alerts fire", lambda: lost <= firing())
+            cluster.run("chaos", "kill-node", "n0")
+            lost |= {("BorealisLastFullCopy", ""), ("BorealisCritical", "too-few-full-copies")}
+            wait_until("the last full copy is reported", lambda: lost <= firing())
+            cluster.run("chaos", "start-node", "n0")
             cluster.run("chaos", "zone-up", "c")
             wait_until("the alerts end", lambda: not lost & firing())
             cluster.run("down")

@@ -107,6 +107,7 @@ struct HealthCheckCommand: ParsableCommand {
     let isPaused = status.instances.contains { $0.state == "paused" }
     var parts = ["cluster \(status.identifier) is \(isPaused ? "paused" : "running")"]
     if let copies = status.redundancy { parts.append("\(copies.availableCopies) of \(copies.requiredCopies) copies") }
+    if let full = status.redundancy?.fullCopiesSummary { parts.append(full) }
     if let hosts = status.processes?.count(where: { $0.kind == "host" }), hosts > 0 {
       parts.append("\(hosts) host\(hosts == 1 ? "" : "s")")
     }

@@ -55,8 +55,12 @@
     static let findings = Self(name: "borealis_check_findings", help: "The findings of `borealis check` with a reason.")
     static let failovers = Self(
       name: "borealis_failovers_total", kind: .counter, help: "The failovers since the process started.")
-    static let copies = Self(name: "borealis_copies_available", help: "The copies of the data that accept writes.")
+    static let copies = Self(
+      name: "borealis_copies_available", help: "The copies that accept writes and are not unverified.")
     static let requiredCopies = Self(name: "borealis_copies_required", help: "The copies that the policy requires.")
+    static let fullCopies = Self(name: "borealis_full_copies_whole", help: "The full copies without known damage.")
+    static let requiredFullCopies = Self(
+      name: "borealis_full_copies_required", help: "The full copies that the policy requires.")
     static let restorable = Self(
       name: "borealis_backup_latest_timestamp_seconds", help: "The latest time that can be restored.")
     static let backlog = Self(name: "borealis_backup_backlog_bytes", help: "The log that is not in the backup yet.")
@@ -76,6 +80,9 @@
       name: "borealis_node_damage_found_total", kind: .counter, help: "The corruptions found on the node's disk.")
     static let damageRepaired = Self(
       name: "borealis_node_damage_repaired_total", kind: .counter, help: "The corruptions repaired from other nodes.")
+    static let nodeUnverified = Self(
+      name: "borealis_node_unverified",
+      help: "Whether the node has found damage, and no scrub has found it whole since.")
     static let nodeFlushes = Self(
       name: "borealis_node_flush_latency_seconds", kind: .summary, help: "The time of a flush of the node's log.")
     static let pagesServed = Self(
@@ -114,6 +121,8 @@
       add(.failovers, status.failovers.count, labels)
       add(.copies, status.redundancy?.availableCopies, labels)
       add(.requiredCopies, status.redundancy?.requiredCopies, labels)
+      add(.fullCopies, status.redundancy?.wholeFullCopies, labels)
+      add(.requiredFullCopies, status.redundancy?.requiredFullCopies, labels)
       add(.restorable, status.backup?.latest.map { Double($0) / 1e9 }, labels)
       add(.backlog, status.backup?.backlogBytes, labels)
       for instance in status.instances {
@@ -133,6 +142,7 @@
         add(.nodeLag, Double(node.lagMilliseconds ?? 0) / 1000, own)
         add(.damageFound, node.damageFound, own)
         add(.damageRepaired, node.damageRepaired, own)
+        if let isUnverified = node.isUnverified { add(.nodeUnverified, isUnverified, own) }
       }
     }
 
@@ -149,6 +159,7 @@
         add(.nodeFree, freeBytes, labels)
         add(.damageFound, statistics.damageFound, labels)
         add(.damageRepaired, statistics.damageRepaired, labels)
+        if let isUnverified = statistics.scrub?.isUnverified { add(.nodeUnverified, isUnverified, labels) }
         add(.pagesServed, statistics.pagesServed, labels)
         add(.nodeFlushes, Double(statistics.flushNanoseconds) / 1e9, labels, suffix: "_sum")
         add(.nodeFlushes, Double(statistics.flushes), labels, suffix: "_count")

@@ -78,9 +78,10 @@ function nodeBox(node) {
 
 function volumeLabel({ redundancy, replication, isPaused }) {
   if (!redundancy) return badge("idle", isPaused ? "The volume is paused" : "No writer has the volume open");
-  const { availableCopies, requiredCopies, hasWriteQuorum } = redundancy;
+  const { availableCopies, requiredCopies, hasWriteQuorum, wholeFullCopies, requiredFullCopies } = redundancy;
   const quorum = !hasWriteQuorum ? ", too few for writes" : replication === "aurora" ? ", writes need 4" : "";
-  const severity = !hasWriteQuorum ? "critical" : availableCopies < requiredCopies ? "warning" : "ok";
+  const isCritical = !hasWriteQuorum || wholeFullCopies < Math.min(2, requiredFullCopies);
+  const severity = isCritical ? "critical" : availableCopies < requiredCopies ? "warning" : "ok";
   return badge(severity, `${availableCopies} of ${requiredCopies} copies${quorum}`);
 }
 

@@ -1,0 +1,41 @@
+import BorealisCore
+import BorealisStorageNode
+
+// What damage on the storage nodes means, as both `borealis status` and `borealis check` print it.
+extension ClusterStatus.Redundancy {
+  /// The number of whole full copies as a phrase; nil if the cluster's release does not count them.
+  package var fullCopiesSummary: String? {
+    guard let wholeFullCopies, let requiredFullCopies else { return nil }
+    return "\(wholeFullCopies) of \(requiredFullCopies) full copies whole"
+  }
+  /// A sentence with the remedy if no whole full copy is left, or only one of several; otherwise nil.
+  package var fullCopiesProblem: String? {
+    guard let whole = wholeFullCopies, let required = requiredFullCopies, whole < min(2, required) else { return nil }
+    let state =
+      whole == 0
+      ? "no full copy is known to be whole, so some pages may be unreadable"
+      : "only 1 of \(required) full copies is known to be whole, so one more fault can lose pages"
+    return state + "; bring back or replace the storage nodes that are down, and stop none until the repairs have ended"
+  }
+}
+
+extension ClusterStatus.Node {
+  /// The end of a sentence about the node, with the remedy, if it has damage that stays unrepaired; otherwise nil.
+  package var unrepairedDamageProblem: String? {
+    unrepairedSeconds.map { "has damage that has stayed unrepaired for \($0) s; \(ScrubReport.remedy)" }
+  }
+}
+
+extension ScrubReport {
+  /// What an operator can do about damage that stays unrepaired.
+  package static let remedy: String =
+    "bring back the storage nodes that are down, and check this node's disk; if no copy can read a page, create a "
+    + "new cluster from the backup with `borealis restore`"
+
+  /// What the fast scrub is doing, as a clause.
+  package var activity: String {
+    let state = fastPercent.map { "a fast scrub is \($0) % done" } ?? "the fast scrub will be repeated"
+    guard let pending, pending > 0 else { return state }
+    return state + ", and at least \(pending) damaged block\(pending == 1 ? " awaits" : "s await") repair"
+  }
+}
