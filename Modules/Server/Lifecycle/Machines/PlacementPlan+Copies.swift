@@ -37,6 +37,11 @@ extension PlacementPlan {
       if placement.maintenance != nil, cluster.cannotStart == true || placement.machines.contains(where: view.isLost) {
         postponeMaintenance(&placement)
       }
+      // A copy with damage that cannot be repaired never becomes complete.
+      if let maintenance = placement.maintenance, maintenance.isScrub, maintenance.began + Self.scrubTimeMax <= view.now
+      {
+        postponeMaintenance(&placement)
+      }
       return
     }
     placement.isDegraded = false
