@@ -274,6 +274,8 @@ package struct DirectoryService: Sendable {
     hooks.forwardOperation = { operation async throws(ManagementError) in
       try await host?.forward(operation: operation)
     }
+    hooks.operations[ScrubOperation.startName] = ScrubOperation.handler(starts: true)
+    hooks.operations[ScrubOperation.progressName] = ScrubOperation.handler(starts: false)
     hooks.operations[CloneDetachment.operation.name] = CloneDetachment.handler
     if let host { MergedEvents.serve(host, with: &hooks) }
     return hooks

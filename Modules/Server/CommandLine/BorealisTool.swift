@@ -63,7 +63,7 @@ struct BorealisTool: AsyncParsableCommand {
     RemoveInstanceCommand.self, ModifyCommand.self, RebootCommand.self, FailoverCommand.self, EndpointCommand.self,
     SetCommand.self, ParametersCommand.self,
     ProxyCommand.self, PatchCommand.self, BlueGreenCommand.self, ChaosCommand.self, CapacityCommand.self,
-    CostCommand.self, HealthCheckCommand.self,
+    CostCommand.self, HealthCheckCommand.self, ScrubCommand.self,
     ServeCommand.self,
   ]
   private static let machines: [any ParsableCommand.Type] = [

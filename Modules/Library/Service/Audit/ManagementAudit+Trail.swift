@@ -6,6 +6,7 @@ extension ManagementAudit {
   /// The operations that are not audited: those that only read, and the internal steps of audited operations.
   private static let unrecorded: Set = [
     ManagementOperation.listOperations.name, "availability-record", "current-metrics", "cluster-events", "host-events",
+    ScrubOperation.progressName,
     ManagedOperation.eventsName, SecurityOperation.checkKeyName, SecurityOperation.copySecretsName,
     SecurityOperation.followKeyName, ProxyOperation.holdName, ProxyOperation.confirmLoginName,
     SecurityOperation.confirmAccessName, SecurityOperation.keepLoginsName,

@@ -1,0 +1,126 @@
+#!/usr/bin/env python3
+"""Zeroes much of a full copy, adds a second fault, and checks what the cluster reports and whether the rows survive."""
+
+import argparse
+import json
+import os
+import shutil
+import signal
+import sys
+from pathlib import Path
+from typing import Any
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../Time"))
+from workspace import Workspace, contains, expect, wait_until
+
+CHUNK = 16 << 20
+FULL_COPIES = {"n0": "zone-a/node-0", "n1": "zone-b/node-1", "n2": "zone-c/node-2"}
+DIGEST = "SELECT count(*), sum(id * unicode(hex(substr(b, 500, 1)))) FROM a"
+
+
+def status(workspace: Workspace) -> dict[str, Any]:
+    return workspace.objects("status", "db")[0]
+
+
+def whole_copies(workspace: Workspace) -> int:
+    return status(workspace)["redundancy"]["wholeFullCopies"]
+
+
+def critical_reasons(workspace: Workspace) -> set[str]:
+    findings = json.loads(workspace.run(workspace.binary, "check", "db", "--json", code=2).stdout)["findings"]
+    return {one["reason"] for one in findings if one["severity"] == "critical"}
+
+
+def load(workspace: Workspace, megabytes: int) -> str:
+    """Starts a cluster with a table of this size, and returns the digest of its rows."""
+    workspace.up("db", "--readers", "0", "--backup-to", "none")
+    workspace.sql("db", "CREATE TABLE a (id INTEGER PRIMARY KEY, b BLOB)")
+    numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5000)"
+    for first in range(0, megabytes * 1000, 5000):
+        workspace.sql("db", f"{numbers} INSERT INTO a SELECT {first} + i, randomblob(1000) FROM n")
+    wait_until("the log is coalesced", lambda: status(workspace)["nodes"][0]["uncoalescedBytes"] <= CHUNK)
+    expect(whole_copies(workspace) == 3, "a healthy cluster does not have three whole copies")
+    return workspace.sql("db", DIGEST)
+
+
+def zero_pages() -> None:
+    """Zeroes a quarter of each chunk of n0, and keeps the first pages, which a start of the cluster needs."""
+    log = Path("db", FULL_COPIES["n0"], "log")
+    with log.open("r+b") as file:
+        for start in range(0, log.stat().st_size - CHUNK + 1, CHUNK):
+            file.seek(start + CHUNK // 4)
+            file.write(bytes(CHUNK // 4))
+
+
+def chaos(workspace: Workspace, fault: str, *nodes: str) -> None:
+    for node in nodes:
+        workspace.tool("chaos", "db", fault, node)
+
+
+def lose_other_copies(workspace: Workspace, digest: str) -> None:
+    wait_until("n0 has every record", lambda: status(workspace)["nodes"][0]["lagRecords"] == 0)
+    workspace.stop("db")
+    for node in ("n1", "n2"):
+        shutil.rmtree(Path("db", FULL_COPIES[node]))
+    workspace.up("db")
+    expect(workspace.sql("db", DIGEST) == digest, "the rows have changed")
+    expect(workspace.sql("db", "PRAGMA integrity_check") == "ok", "the database is corrupt")
+
+
+def requested(workspace: Workspace, digest: str) -> None:
+    """After `borealis scrub`, the repaired copy alone has every row."""
+    contains(workspace.tool("scrub", "db", "n9", code=1), "'n9' is not a storage node")
+    zero_pages()
+    contains(workspace.tool("scrub", "db"), "n0 is whole; damaged blocks repaired", "n5 is whole")
+    contains(workspace.tool("status", "db"), "3 of 3 full copies whole")
+    chaos(workspace, "kill-node", "n1", "n2")
+    expect("too-few-full-copies" in critical_reasons(workspace), "a single full copy is not critical")
+    contains(workspace.tool("scrub", "db", "n1", code=1), "n1 was not verified")
+    lose_other_copies(workspace, digest)
+
+
+def restarted(workspace: Workspace, digest: str) -> None:
+    """A crash interrupts the repair, which then continues without a command."""
+    zero_pages()
+    workspace.launch("scrub", workspace.binary, "scrub", "db", "n0")
+    wait_until("n0 finds damage", lambda: status(workspace)["nodes"][0]["damageRepaired"])
+    workspace.stop("scrub")
+    workspace.stop("db", signal.SIGKILL)
+    workspace.up("db")
+    wait_until("all copies are whole", lambda: whole_copies(workspace) == 3)
+    lose_other_copies(workspace, digest)
+
+
+def unrepaired(workspace: Workspace, digest: str) -> None:
+    """Damage on the last full copy is critical until the others return. This takes more than a minute."""
+    chaos(workspace, "kill-node", "n1", "n2")
+    zero_pages()
+    contains(workspace.tool("scrub", "db", "n0", code=1), "n0 has damage that could not be repaired")
+    reasons = critical_reasons(workspace)
+    expect({"too-few-full-copies", "damage-unrepaired"} <= reasons, f"only {reasons} are critical")
+    chaos(workspace, "kill-node", "n0")
+    chaos(workspace, "start-node", "n0")
+    expect(status(workspace)["nodes"][0]["isUnverified"], "the restart has forgotten the damage")
+    chaos(workspace, "start-node", "n1", "n2")
+    wait_until("n0 is whole", lambda: not status(workspace)["nodes"][0]["isUnverified"])
+    lose_other_copies(workspace, digest)
+
+
+def main() -> None:
+    scenarios = {one.__name__: one for one in (requested, restarted, unrepaired)}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=os.path.realpath)
+    parser.add_argument("scenarios", nargs="*", help=f"any of {', '.join(scenarios)} (default: the first two)")
+    parser.add_argument("--megabytes", type=int, default=35, help="the size of the table (default: 35)")
+    arguments = parser.parse_args()
+    if unknown := set(arguments.scenarios) - set(scenarios):
+        parser.error(f"unknown scenarios: {', '.join(sorted(unknown))}")
+    for name in arguments.scenarios or ["requested", "restarted"]:
+        with Workspace(arguments.binary) as workspace:
+            scenarios[name](workspace, load(workspace, arguments.megabytes))
+        print(f"ok {name}", flush=True)
+
+
+if __name__ == "__main__":
+    main()
