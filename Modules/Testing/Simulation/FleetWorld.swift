@@ -50,12 +50,14 @@ final class FleetWorld {
   /// The machines over which the current writer and its successors balance the segments.
   var machines: [StorageMachine] = [] { didSet { writer?.machine.machines = machines } }
   var plantedBug: PlantedBug?
+  /// The configuration of the nodes that are started from now on, apart from the size of their logs.
+  var nodeConfiguration = StorageNodeConfiguration()
   /// The nodes that fetch data from other nodes through one shared link, which carries `slowBytesPerSecond`.
   var slowNodes: [NodeID] = []
   var slowBytesPerSecond: UInt64 = 1
   private var slowLink: [(arrival: Instant, message: Outgoing)] = []
   private let policy: any ReplicationPolicy
-  private let disks: [InMemoryStorageBackend]
+  let disks: [InMemoryStorageBackend]
   private var chance: DeterministicGenerator
   private(set) var recovery: RecoveryProcess?
   private var epoch = VolumeEpoch(1)
@@ -72,7 +74,7 @@ final class FleetWorld {
 
   /// Starts a node from the data on its disk; a node that is running is restarted as after a crash.
   func startNode(_ i: Int) throws {
-    var configuration = StorageNodeConfiguration()
+    var configuration = nodeConfiguration
     (configuration.chunkSize, configuration.logLimit, configuration.openingPause) = (64 << 10, 4 << 20, 0)
     configuration.plantedBug = plantedBug
     nodes[i] = NodeProcess(

@@ -48,6 +48,7 @@ public enum PlantedBugCampaign {
     // verification, so instead of serving a wrong page, the node reports damage on a healthy disk.
     case .useStaleBytes: [.machine]
     case .freeKeptChunk, .forgetKeptChunks, .installUnsyncedPack, .freeOpenPack: [.machine]
+    case .countDamagedCopy, .forgetDamageOnRestart: [.machine]
     case .tailDropsUnheldRecords: [.i1]
     case .skipChangedPage, .dropUnchangedPage: [.i9, .i8, .i11, .machine]
     case .damagedPageBlocksCopy: [.liveness]
@@ -165,6 +166,7 @@ public enum PlantedBugCampaign {
         switch bug {
         case .commitsWaitForNewMembers: MoveSimulation.run(options)
         case .damagedPageBlocksCopy, .restoreStalePage: PageDamageSimulation.run(options)
+        case .countDamagedCopy, .forgetDamageOnRestart: ScrubSimulation.run(options)
         default: Simulation.run(options)
         }
       if !report.passed {

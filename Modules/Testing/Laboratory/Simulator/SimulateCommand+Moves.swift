@@ -4,6 +4,7 @@ import BorealisSimulation
 // `borealis sim --moves` simulates the loss of a machine while segments are being moved to other storage nodes.
 // `--damaged-pages` simulates restarts and lost nodes after pages were damaged on every copy.
 // `borealis sim --losses` simulates the permanent loss of several copies.
+// `--scrubs` simulates damage on the same kind of fleet.
 extension SimulateCommand {
   func simulateFleet(_ simulate: (SimulationOptions) -> SimulationReport) throws {
     let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }

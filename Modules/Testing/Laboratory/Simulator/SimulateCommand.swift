@@ -36,6 +36,9 @@ struct SimulateCommand: ParsableCommand {
   @Flag(help: "Simulate the loss of a machine while segments move over a slow link instead.") var moves = false
   @Flag(help: "Simulate pages that are damaged on every copy instead, on one thread.") var damagedPages = false
   @Flag(help: "Simulate the permanent loss of several copies instead, on one thread.") var losses = false
+  @Flag(
+    help: "Simulate bursts of damage on a storage node instead, followed by restarts and lost copies, on one thread.")
+  var scrubs = false
   @Option(help: "Simulate a volume with this many protection groups instead, and report its message rates and memory.")
   var groups: Int?
   @Option(help: "The number of storage nodes for --groups.") var nodes = 100
@@ -62,6 +65,7 @@ struct SimulateCommand: ParsableCommand {
     if moves { return try simulateFleet(MoveSimulation.run) }
     if damagedPages { return try simulateFleet(PageDamageSimulation.run) }
     if losses { return try simulateFleet(LossSimulation.run) }
+    if scrubs { return try simulateFleet(ScrubSimulation.run) }
     var chosen: (any ReplicationPolicy)?
     if let policy {
       guard let found = BuiltInPolicies.named(policy) else {
