@@ -306,6 +306,9 @@ class CommandLine(Deployment):
         rule = "check reports a problem if and only if there is one"
         for place in self.running():
             findings = self.findings(place.directory)
+            if "damage-node" in self.performed:
+                # A node that is whole again warns about its disk until it restarts.
+                findings = [line for line in findings if "of them were repaired from its peers" not in line]
             if self.layout != "hosts" and self.chosen[place]["endpoints"] == {"reports": "reader"}:
                 is_empty = len(self.chosen[place]["instances"]) == 1 and place is self.places[0]
                 others = [line for line in findings if "endpoint-empty" not in line]

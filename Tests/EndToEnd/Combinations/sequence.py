@@ -13,6 +13,7 @@ from deployment import Deployment, Operation  # isort: skip
 import api_deployments  # noqa: F401
 import api_operations  # noqa: F401
 import cluster_commands  # noqa: F401
+import damage_commands  # noqa: F401
 import history_commands  # noqa: F401
 from command_line import CommandLine
 from history import Violation
