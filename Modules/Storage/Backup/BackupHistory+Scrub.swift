@@ -23,7 +23,10 @@ extension BackupHistory {
     let map = try await map()
     guard let scrub = ArchiveScrub(of: map, since: start, now: now, plantedBug: place.plantedBug) else { return true }
     for copy in sourceCopies(in: map) {
-      guard try await copy.scrub(since: scrub.begin, now: now, proceeds: proceeds) else { return false }
+      if try await copy.scrub(since: scrub.begin, now: now, proceeds: proceeds) { continue }
+      // Without this record, the next call would begin a new scrub, for which the copy's progress does not count.
+      if let next = scrub.remaining.first { await record(scrub.progress(before: next)) }
+      return false
     }
     let (total, recorded) = (map.bytes(of: scrub.remaining), Set(map.recordedDamage))
     var (done, progress): (UInt64, String?) = (0, nil)
