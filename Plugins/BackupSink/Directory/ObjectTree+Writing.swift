@@ -76,6 +76,7 @@ extension ObjectTree {
     var number: Int32 = 0
     // The link is retried, because another process may remove a new, empty directory before the link is created in it.
     for _ in 0..<100 {
+      inheritOwner(file.descriptor, of: name, from: Files.parent(of: path(name)))
       number = link(file, to: name)
       switch number {
       case 0: return true
@@ -84,7 +85,9 @@ extension ObjectTree {
         // still exists, a directory of the final name is missing.
         guard Files.exists(file.path) else { return false }
         for folder in folders(above: name).dropLast().reversed() {
-          if mkdir(path(folder), 0o700) != 0, errno != EEXIST, errno != ENOENT {
+          if mkdir(path(folder), 0o700) == 0 {
+            inheritOwner(ofFolder: folder)
+          } else if errno != EEXIST, errno != ENOENT {
             throw failure(errno, name, "could not create the object's directory")
           }
         }
@@ -99,6 +102,23 @@ extension ObjectTree {
       }
     }
     throw failure(number, name, "could not move the object to its final name")
+  }
+
+  /// Gives what root creates to the owner of its folder, so that the cluster's user can still use the backup.
+  ///
+  /// Entries of the top directory are exempt, because its owner need not be allowed to read the backups in it. A
+  /// failure is ignored, because some file systems have no owners.
+  private func inheritOwner(_ descriptor: Int32, of name: String, from parent: String, at base: Int32 = AT_FDCWD) {
+    var status = stat()
+    guard geteuid() == 0, name.contains("/"), fstatat(base, parent, &status, 0) == 0, status.st_uid != 0 else { return }
+    _ = fchown(descriptor, status.st_uid, status.st_gid)
+  }
+  private func inheritOwner(ofFolder folder: String) {
+    // The parent is found through the descriptor, so that a symbolic link cannot give away an unrelated directory.
+    let descriptor = open(path(folder), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+    guard descriptor >= 0 else { return }
+    inheritOwner(descriptor, of: folder, from: "..", at: descriptor)
+    close(descriptor)
   }
 
   /// Returns 0 on success, and otherwise the value of `errno`.

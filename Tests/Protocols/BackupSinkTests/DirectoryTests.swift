@@ -22,6 +22,18 @@ import Testing
     #expect(Files.names(in: scratch.path + "/deep/backup") == ["v"])
   }
 
+  @Test(.enabled(if: geteuid() == 0, "only root writes for another user"))
+  func whatRootAddsToAHistoryBelongsToItsOwner() async throws {
+    let sink = DirectoryBackupSink(at: scratch.path)
+    try await sink.write("v/a", [1])
+    for name in ["", "/v"] { try #require(chown(scratch.path + name, 12_345, 12_345) == 0) }
+    for name in ["v/damaged/pages/a", "w/a"] { try await sink.write(name, [1]) }
+    for name in ["/v/damaged", "/v/damaged/pages", "/v/damaged/pages/a"] {
+      #expect(Files.owner(of: scratch.path + name) == 12_345)
+    }
+    for name in ["/w", "/w/a"] { #expect(Files.owner(of: scratch.path + name) == 0) }
+  }
+
   @Test func theCapacityHoldsButForSmallAndRepeatedWrites() async throws {
     let sink = DirectoryBackupSink(at: scratch.path, capacity: 300_000)
     for name in ["a", "b", "c"] { try await sink.write(name, filled(100_000)) }
