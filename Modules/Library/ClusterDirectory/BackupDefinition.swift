@@ -56,7 +56,7 @@ package struct BackupDefinition: Sendable {
   /// Reads the text of a stored definition that was found at `place`.
   package init(text: String, at place: String) throws(ControlError) {
     let document: Document = try StoredJSON.decode(
-      text, at: place, advice: "remove that object to restore the data with default settings")
+      text, at: place, advice: "move that object out of the backup to restore the data with default settings")
     original = document.file
     withheld = document.withheld
     sealed = document.sealed

@@ -57,6 +57,12 @@ extension BackupSource {
       let held = try wait {
         try await history.readableOrigin(at: point, as: hold, for: owner, isCopied: isCopied, expires: expires, places)
       }
+      // An original that still exists must not be replaced with a damaged copy. A restore from the destination alone
+      // does not wait for this, because it has no alternative.
+      if replaced != nil, file != nil {
+        onNote("verifying the backup before the new cluster takes the place of the original")
+        try wait { try await history.verifyObjects(of: point, places) }
+      }
       try makeVolume(volume, from: held.origin, adding: lost)
       try replaced?.installSecrets(for: new, in: target.staging)
       try new.save(in: target.staging)

@@ -39,6 +39,7 @@ extension RegionHost {
     var text = "\(record.primary) became the primary in a failover and may lack the last commits of \(name)."
     let snapshot = "diverged-\(record.term.generation)-\(SystemClock.wallClock / 1_000_000)"
     if cluster.configuration.backup.isOn {
+      try await cluster.verifyLatestBackup()
       text += " Snapshot '\(snapshot)' preserves the data of \(name) up to \(try await cluster.snapshot(snapshot))."
       if let directory = options.directory?.asShellWord() {
         text += " `borealis at \(directory) snapshot:\(snapshot)` reads it; delete the snapshot when you are done."

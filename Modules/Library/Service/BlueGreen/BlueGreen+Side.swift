@@ -46,11 +46,21 @@ extension BlueGreen {
       return address
     }
     private static func instances(in directory: String) throws -> [ClusterStatus.Instance] {
-      var instances: [ClusterStatus.Instance] = []
+      try status(in: directory)?.instances ?? []
+    }
+    private static func status(in directory: String) throws -> ClusterStatus? {
+      var status: ClusterStatus?
       try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
-        if case .status(let status) = reply { instances = status.instances }
+        if case .status(let found) = reply { status = found }
       }
-      return instances
+      return status
+    }
+    /// Describes the copy of the cluster's pages from a backup, or returns nil if none is in progress or stalled.
+    func unfinishedCopy() throws -> String? {
+      guard let backup = try Self.status(in: directory)?.backup, let origin = backup.origin,
+        backup.copiedBytes != nil || backup.trouble != nil
+      else { return nil }
+      return "has not copied all pages from \(origin)" + (backup.trouble.map { " (\($0))" } ?? "")
     }
     /// Returns the changes that wait for a restart of an instance.
     func pendingChanges() throws -> Set<String> {

@@ -138,6 +138,7 @@ package struct BlueGreen {
       }
     }
     try refuse(obstacles(record, production, standby))
+    try awaitPages(of: standby, timeout: timeout)
     try catchUp()
     let comparison = try BlueGreenComparison(production.server, standby.server)
     try comparison.startWatching()
@@ -150,6 +151,19 @@ package struct BlueGreen {
     try copyAuthority(from: production, to: standby)
     try catchUp()
     return comparison
+  }
+  /// Waits until the standby has copied its pages, so that damage in the backup cannot affect it as production.
+  private func awaitPages(of standby: Side, timeout: Duration) throws {
+    let deadline = ContinuousClock.now + timeout
+    while let state = try standby.unfinishedCopy() {
+      guard .now < deadline else {
+        throw ControlError(
+          "nothing was switched, because the standby \(state); try again later, and repair that backup if it is damaged"
+        )
+      }
+      onProgress("waiting: the standby \(state)")
+      ThreadSignal().wait(milliseconds: 1000)
+    }
   }
   /// Puts both clusters into their recorded roles, and returns the time at which production began to accept clients.
   @discardableResult

@@ -17,8 +17,12 @@ extension EngineService {
     let from = try await checkUpgrade(to: version, postgreSQL)
     guard arguments["check"] == nil else { return ["from": "\(from)"] }
     let (snapshot, name) = (arguments["snapshot"], engine.cluster)
-    // The snapshot needs all commits in the backup, and archiving most of them now shortens the downtime.
-    if snapshot != nil { try await cluster.archive() }
+    if snapshot != nil {
+      // The snapshot is the only way back, and the upgraded volume can no longer repair it.
+      try await cluster.verifyLatestBackup()
+      // The snapshot needs all commits in the backup, and archiving most of them now shortens the downtime.
+      try await cluster.archive()
+    }
     guard let writer = await localInstances().first(where: { $0.role == "writer" }) else {
       throw ManagementError(.refused, "the writer has moved; try again")
     }

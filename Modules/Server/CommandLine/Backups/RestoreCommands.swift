@@ -228,7 +228,10 @@ private struct NewCluster {
       print(
         "The cluster keeps the original's replication slots. Drop those without a consumer, because they retain WAL.")
     }
-    if isReplacement { print("Do not start the original again: both clusters would act as '\(file.identifier)'.") }
+    if isReplacement {
+      print("Do not start the original again: both clusters would act as '\(file.identifier)'.")
+      print("If its files still exist, keep them until the new cluster has copied all pages.")
+    }
     guard let rejection else { return }
     fflush(nil)
     printToStderr(

@@ -216,6 +216,8 @@ struct StepRunner {
     var history: String?
     if !snapshot.isEmpty {
       let (source, point) = try ClusterBackup(of: record, supervisor).resolve(.time(snapshot.created))
+      // After the deletion, no volume is left from which the final snapshot could be repaired.
+      if record.deletion != nil { try blocking { try await source.history.verifyObjects(of: point, source.places) } }
       try source.replaceSnapshot(id, at: point)
       history = source.history.identifier
     }
