@@ -218,8 +218,8 @@ let package = Package(
     .target(
       name: "BorealisManagement",
       dependencies: [
-        "BorealisBackup", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisCore",
-        "BorealisCost", "BorealisEndpointResolver",
+        "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel",
+        "BorealisCore", "BorealisCost", "BorealisEndpointResolver",
       ], path: "Modules/ControlPlane/Management"),
     .target(
       name: "BorealisMetrics",

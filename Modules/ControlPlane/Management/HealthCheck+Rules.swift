@@ -1,4 +1,3 @@
-import BorealisBackup
 import BorealisCluster
 import BorealisCore
 import BorealisCost
@@ -128,37 +127,6 @@ extension HealthCheck {
     },
   ]
 
-  private static let backupRules: [Rule] = [
-    Rule("backup-unknown", .unknown) { _, seen in
-      problem(if: seen.status.backup == nil, "the state of the backup is unknown, because no writer reports it")
-    },
-    Rule("backup-disabled", .warning) { _, seen in
-      problem(
-        if: seen.status.backup.map { $0.place == nil } ?? false,
-        "backups are disabled; enable them with `borealis up --backup-to`")
-    },
-    backupRule("backup-stalled", .critical) { _, backup, _ in backup.trouble.map { "the backup is stalled: \($0)" } },
-    backupRule("backup-not-restorable", .critical) { _, backup, _ in
-      guard backup.earliest == nil || backup.latest == nil else { return nil }
-      return "the backup has no point that is known to be restorable"
-        + (backup.fullCopyBytes == nil ? "" : "; a base backup is in progress")
-    },
-    Rule("backup-damaged", .critical) { _, seen in (seen.status.backup?.problems ?? []).map { (nil, $0) } },
-    backupRule("backup-behind", .critical) { check, backup, now in
-      guard let age = backup.latest.map({ age(of: $0, now) }), age > check.maxBackupAge else { return nil }
-      return "the latest restorable point is \(text(age)) old, and \(ByteCount(backup.backlogBytes)) of log is waiting"
-    },
-    backupRule("backup-unverified", .warning) { check, backup, now in
-      guard let age = backup.verifiedAt.map({ age(of: $0, now) }) else {
-        return "the contents of the backup destination have not been verified"
-      }
-      return age > check.maxVerificationAge ? "the backup destination was last verified \(text(age)) ago" : nil
-    },
-    backupRule("backup-gap", .warning) { _, backup, _ in
-      backup.gaps == 0 ? nil : "the restorable window has \(backup.gaps) gap\(backup.gaps == 1 ? "" : "s")"
-    },
-  ]
-
   /// The rules for the messages in `ClusterStatus.hostTroubles`, each with the text that identifies its messages.
   private static let hostProblems = [
     (reason: "etcd-unavailable", words: "but failover is unavailable"),
@@ -228,9 +196,8 @@ extension HealthCheck {
 
   // MARK: Building rules
 
-  private static func problem(if condition: Bool, _ message: String) -> [Problem] { condition ? [(nil, message)] : [] }
-  private static func age(of time: UInt64, _ now: UInt64) -> Duration { .nanoseconds(now - min(now, time)) }
-  private static func text(_ span: Duration) -> String { duration(span / .seconds(1)) }
+  static func problem(if condition: Bool, _ message: String) -> [Problem] { condition ? [(nil, message)] : [] }
+  static func text(_ span: Duration) -> String { duration(span / .seconds(1)) }
 
   private static func nodeRule(
     _ reason: String, _ severity: Severity, _ describe: @escaping @Sendable (HealthCheck, ClusterStatus.Node) -> String?
@@ -239,17 +206,6 @@ extension HealthCheck {
       seen.status.nodes.compactMap { node -> Problem? in
         describe(check, node).map { (node.identifier, "storage node \(node.identifier) in zone \(node.zone) \($0)") }
       }
-    }
-  }
-  private static func backupRule(
-    _ reason: String, _ severity: Severity,
-    _ describe: @escaping @Sendable (HealthCheck, BackupStatus, _ now: UInt64) -> String?
-  ) -> Rule {
-    Rule(reason, severity) { check, seen in
-      guard let backup = seen.status.backup, backup.place != nil, let message = describe(check, backup, seen.now) else {
-        return []
-      }
-      return [(nil, message)]
     }
   }
   private static func regionRule(

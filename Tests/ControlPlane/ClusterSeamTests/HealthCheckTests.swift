@@ -20,7 +20,7 @@ import Testing
          "lagMilliseconds": 0, "diskFreeBytes": 2000000000, "diskTotalBytes": 10000000000}],
        "redundancy": {"requiredCopies": 6, "availableCopies": 6, "hasWriteQuorum": true},
        "backup": {"place": "/b", "windowSeconds": 86400, "earliest": 1, "latest": \(9990 * Self.second),
-         "verifiedAt": \(9940 * Self.second), "backlogBytes": 0, "gaps": 0, "bytes": 1}}
+         "verifiedAt": \(9940 * Self.second), "contentsVerifiedAt": 1, "backlogBytes": 0, "gaps": 0, "bytes": 1}}
       """
     var seen = Observation(
       try JSONDecoder().decode(ClusterStatus.self, from: Data(status.utf8)), now: 10_000 * Self.second)
@@ -96,6 +96,29 @@ import Testing
       $0.status.redundancy?.requiredFullCopies = required
     }
     #expect(found == (isCritical ? "too-few-full-copies" : ""))
+  }
+  @Test func damageInTheBackupIsNamed() throws {
+    var seen = try healthy()
+    seen.status.backup?.damage = BackupDamage(
+      objects: ["pages/a"], times: [Self.second...2 * Self.second], pins: ["snapshots/s-1"], history: "h")
+    let findings = HealthCheck().findings(in: seen)
+    try #require(findings.map(\.reason) == ["backup-objects-damaged", "backup-objects-damaged"])
+    #expect(findings[0].message.contains("pages/a") && findings[1].message.contains(utc(2 * Self.second)))
+    var stored = try #require(seen.status.backup.flatMap(BackupCondition.init))
+    stored.snapshotNames = ["s-1": "monday"]
+    let first = try #require(HealthCheck.findings(in: stored, now: seen.now).first)
+    #expect(first.severity == .critical && first.message.hasPrefix("snapshot 'monday' cannot be restored"))
+  }
+  @Test func aScrubOfTheBackupIsOverdueAfterSevenDays() throws {
+    let week = 7 * 86_400 * Self.second
+    #expect(try !reasons { $0.now = week + 1 }.contains("backup-scrub-overdue"))
+    #expect(try reasons { $0.now = week + 2 }.contains("backup-scrub-overdue"))
+    #expect(try reasons { $0.status.backup?.contentsVerifiedAt = nil } == "backup-scrub-overdue")
+    let atStart = try reasons { seen in
+      seen.status.backup?.contentsVerifiedAt = nil
+      seen.status.backup?.verifiedAt = nil
+    }
+    #expect(atStart == "backup-unverified")
   }
   @Test func aSecondaryRegionNeedsTheWriterOfThePrimary() throws {
     func secondary(_ primary: GlobalStatus.Region.State) throws -> String {

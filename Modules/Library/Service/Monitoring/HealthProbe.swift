@@ -36,6 +36,20 @@ package struct HealthProbe: Sendable {
     return outcome.withLock { $0 } ?? .failed(HealthCheck.notResponding.finding(silence))
   }
 
+  /// Returns the findings for the backup of a cluster that is not running, or none if it cannot be read in time.
+  package func findingsInBackup() -> [HealthCheck.Finding] {
+    let (summary, done) = (Guarded<BackupSummary?>(nil), ThreadSignal())
+    _ = WorkerThread("backup probe") {
+      defer { done.raise() }
+      guard let file = try? ClusterFile.load(from: directory), file.backupTo != ClusterFile.noBackup else { return }
+      let found = try? BackupSource(directory, named: nil).summary()
+      summary.withLock { $0 = found }
+    }
+    _ = done.wait(milliseconds: UInt64(timeout / .milliseconds(1)))
+    return summary.withLock { $0 }.map { HealthCheck.findings(in: BackupCondition($0), now: SystemClock.wallClock) }
+      ?? []
+  }
+
   private func collect() -> Outcome {
     let start = ContinuousClock.now
     let seconds = Int((timeout / .seconds(1)).rounded(.up))
@@ -69,7 +83,7 @@ package struct HealthProbe: Sendable {
   private static func isInTransition(_ status: ClusterStatus) -> Bool {
     guard let backup = status.backup, status.redundancy != nil else { return true }
     return status.instances.contains { $0.state == "changing" }
-      || backup.place != nil && backup.trouble == nil && (backup.latest == nil || backup.verifiedAt == nil)
+      || backup.place != nil && backup.trouble == nil && (backup.latest == nil || backup.contentsVerifiedAt == nil)
       || status.nodes.contains { $0.isRunning && $0.diskFreeBytes == nil }
   }
 

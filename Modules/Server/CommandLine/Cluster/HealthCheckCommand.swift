@@ -64,16 +64,18 @@ struct HealthCheckCommand: ParsableCommand {
     do throws(ControlError) {
       let (check, reasons) = (try limits(), try ignoredReasons())
       let timeout = try span(timeout, "timeout")
-      switch HealthProbe(directory: directory, timeout: timeout ?? .seconds(8)).observe() {
+      let probe = HealthProbe(directory: directory, timeout: timeout ?? .seconds(8))
+      switch probe.observe() {
       case .observed(let seen):
         (findings, ignorable, description) = (check.findings(in: seen), reasons, describe(seen))
         if compareReaders {
           findings += ReaderComparison.findings(in: directory, seen.status, timeout: timeout ?? .seconds(3600))
           findings.sort { $0.severity > $1.severity }
         }
-      // The cluster's status could not be read, so nothing was checked. `ignorable` therefore stays empty, and
-      // `--ignore` cannot hide this finding.
-      case .failed(let finding): findings = [finding]
+      case .failed(let finding):
+        // Without the cluster's status, most rules were not checked, so `--ignore` cannot hide this finding.
+        (findings, ignorable) = ([finding], reasons.subtracting([finding.reason]))
+        if finding.reason == HealthCheck.notRunning.reason { findings += probe.findingsInBackup() }
       }
     } catch { findings = [HealthCheck.checkFailed.finding(error.description)] }
     let counted = findings.filter { !ignorable.contains($0.reason) }
