@@ -176,7 +176,8 @@ extension BackupStatus {
     }
     if let fullCopyBytes { lines.append("  base backup in progress: \(ByteCount(fullCopyBytes)) written") }
     if let trouble { lines.append("  the backup is stalled: \(trouble)") }
-    lines += (problems ?? []).map { "  \($0)" }
+    if let contentsVerifiedAt { lines.append("  all checksums verified since \(utc(contentsVerifiedAt))") }
+    lines += ((problems ?? []) + (BackupCondition(self)?.objectProblems ?? [])).map { "  \($0)" }
     if let dependsOn, place != nil { lines.append("  this backup depends on \(dependsOn)") }
     if let origin { lines.append("  unchanged pages are read from \(origin)") }
     if let copiedBytes, let bytesToCopy {
