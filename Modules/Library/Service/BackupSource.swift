@@ -188,14 +188,17 @@ package struct BackupSource: Sendable {
   }
 
   /// Returns the last commit at or before a point in time.
-  package func resolve(_ point: PointInTime) throws -> ArchivedPoint {
+  ///
+  /// A backtrack passes false for `needsAllParts`, because it reads only some pages from the backup.
+  package func resolve(_ point: PointInTime, needsAllParts: Bool = true) throws -> ArchivedPoint {
     defer { reportWarnings() }
-    return try resolve(point, end)
+    return try resolve(point, end, needsAllParts: needsAllParts)
   }
-  private func resolve(_ point: PointInTime, _ end: End) throws -> ArchivedPoint {
+  private func resolve(_ point: PointInTime, _ end: End, needsAllParts: Bool = true) throws -> ArchivedPoint {
     func search(head: ArchivePosition? = nil, reaching: LSN = .zero, complete: UInt64? = nil) throws -> ArchivedPoint {
       try wait {
-        try await history.resolve(point, head: head, reaching: reaching, complete: complete, retention: retention)
+        try await history.resolve(
+          point, head: head, reaching: reaching, complete: complete, retention: retention, needsAllParts: needsAllParts)
       }
     }
     switch end {
@@ -221,11 +224,18 @@ package struct BackupSource: Sendable {
       do { archived = try Self.archive(in: directory ?? "", seconds: 0) } catch {
         throw Self.notArchived(error, history.place)
       }
-      return try archived.history == history.number ? resolve(point, .archived(archived)) : search()
+      guard archived.history == history.number else { return try search() }
+      return try resolve(point, .archived(archived), needsAllParts: needsAllParts)
     }
   }
   /// Returns the last commit in the backup, regardless of whether the cluster has later ones that are not archived.
   package func lastArchivedCommit() throws -> ArchivedPoint { try resolve(.latest, .unknown) }
+
+  /// Makes a running cluster list its backup now, so that it learns what a verification has recorded there.
+  package func notifyCluster() {
+    // After a failure, the cluster finds the records with its next periodic listing.
+    if let directory, isRunning { _ = try? Self.archive(in: directory, seconds: 3) }
+  }
 
   package func manifest() throws -> HistoryManifest { try wait { try await history.manifest() } }
   /// Returns the default key for a cluster that is restored from this backup: the backup's key, if it is encrypted.

@@ -278,6 +278,7 @@ package struct DirectoryService: Sendable {
     hooks.operations[ScrubOperation.progressName] = ScrubOperation.handler(starts: false)
     hooks.operations[CloneDetachment.operation.name] = CloneDetachment.handler
     if let host { MergedEvents.serve(host, with: &hooks) }
+    BackupOperation.serve(with: &hooks)
     return hooks
   }
 }

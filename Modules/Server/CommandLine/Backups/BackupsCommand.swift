@@ -9,14 +9,16 @@ import Foundation
 /// `borealis backups`.
 struct BackupsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "backups", abstract: "List and verify the contents of a backup.",
+    commandName: "backups", abstract: "List, verify and repair the contents of a backup.",
     discussion: """
       Examples:
         borealis backups /srv/orders
         borealis backups verify s3://bucket/orders --rehearse
+        borealis backups repair /srv/orders
         borealis backups commits /srv/orders --around 14:03 --within 10min
       """,
-    subcommands: [List.self, Verify.self, Commits.self, Release.self], defaultSubcommand: List.self)
+    subcommands: [List.self, Verify.self, Repair.self, Base.self, Commits.self, Release.self],
+    defaultSubcommand: List.self)
 
   /// `borealis backups list`.
   struct List: ParsableCommand {
@@ -43,7 +45,7 @@ struct BackupsCommand: ParsableCommand {
       for window in summary.windows {
         print("  restorable  \(utc(window.from.time)) to \(utc(window.to.time)), any commit")
       }
-      if summary.windows.isEmpty { print("  no commit is restorable yet") }
+      if summary.windows.isEmpty { print("  no commit is restorable" + (summary.damage == nil ? " yet" : "")) }
       if let source = summary.source {
         print("  origin      backup \(source.history) in \(printable(source.place)), at \(source.point)")
         let dependency =
@@ -54,12 +56,17 @@ struct BackupsCommand: ParsableCommand {
             : "this backup contains a copy of its origin, and is self-contained"
         print("              \(dependency)")
       }
-      for pin in summary.snapshots { print("  snapshot    \(pin.name)   \(pin.point)") }
+      for pin in summary.snapshots {
+        let remark = summary.damage?.snapshots.contains(pin.name) == true ? "   DAMAGED" : ""
+        print("  snapshot    \(pin.name)   \(pin.point)\(remark)")
+      }
       for pin in summary.holds {
         print(
           "  hold        \(pin.name)   \(pin.point)   for \(printable(pin.owner))"
             + (pin.expires.map { ", until \(utc($0))" } ?? ""))
       }
+      print("  verified    \(summary.contentsVerifiedAt.map(utc) ?? "never")")
+      for problem in BackupCondition(summary).problems { print("  damage      \(printable(problem))") }
     }
   }
 
@@ -110,7 +117,11 @@ struct BackupsCommand: ParsableCommand {
   struct Verify: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "verify",
-      abstract: "Read a backup completely, and verify its checksums and the continuity of its log.")
+      abstract: "Read a backup completely, and verify its checksums and the continuity of its log.",
+      discussion: """
+        The result is recorded in the backup, unless the destination is read-only. The cluster then reports the \
+        damage, and repairs it if it can.
+        """)
     @OptionGroup var source: SourceOptions
     @Flag(help: "Also start a temporary cluster from the latest commit and run integrity_check or pg_amcheck on it.")
     var rehearse =
@@ -122,12 +133,10 @@ struct BackupsCommand: ParsableCommand {
     }
     func run() throws {
       let opened = try source.open()
-      let progress = ByteProgress("checked")
-      var problems = try wait {
-        try await opened.history.verify(sources: opened.places.places) { progress.show($0, of: $1) }
-      }
-      progress.end()
-      if rehearse, problems.isEmpty {
+      var problems = try opened.verifyShowingProgress()
+      opened.notifyCluster()
+      let isIntact = problems.isEmpty
+      if rehearse, isIntact {
         let point = try opened.lastArchivedCommit()
         printToStderr("starting a temporary cluster from \(point.described)")
         problems += try TemporaryClone.with(opened, at: point, readers: 0, adjusting: parameters.applyToCopy) {
@@ -135,6 +144,15 @@ struct BackupsCommand: ParsableCommand {
         }
       }
       for problem in problems { print("PROBLEM \(printable(problem))") }
+      if !isIntact {
+        let directory = opened.file == nil ? "DIRECTORY" : ShellWord.quoted(source.source)
+        fflush(nil)
+        printToStderr(
+          """
+          While the cluster runs, `borealis backups repair \(directory)` repairs what its volume still has. Keep any \
+          damaged objects, because snapshots, clones and the cluster may need their intact pages.
+          """)
+      }
       guard problems.isEmpty else { throw ExitCode.failure }
       print(
         "backup \(opened.history.identifier) is intact" + (rehearse ? ", and the engine's integrity check passed" : ""))
