@@ -248,6 +248,8 @@ extension Cluster {
         "a backtrack needs the commits that it undoes to be in the backup, so nothing was changed; restore or clone "
           + "that point instead, or repair the backup: \(error)")
     }
+    showProgress("reading the pages of a backtrack from the backup")
+    defer { showProgress(nil) }
     let checked = try await checkBacktrack(to: found, in: history)
     var origin = try await history.origin(
       at: found, for: "a backtrack of \(identifier)", isCopied: true, archiving.places)
@@ -312,6 +314,7 @@ extension Cluster {
   private func restart(on origin: VolumeOrigin, after step: BacktrackStep?, isApplied: Guarded<Bool>)
     async throws(ClusterError) -> ArchivePosition?
   {
+    showProgress(nil)
     if hasWriter, volume?.hasWriteQuorum == true { try await step?() }
     guard hasWriter, volume?.hasWriteQuorum == true, let writer = members.first(where: { $0.role == .writer }) else {
       throw .refused("the cluster has no writer that can commit; `borealis status` shows why")

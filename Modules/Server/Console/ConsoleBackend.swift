@@ -39,10 +39,11 @@
     static func tool(_ arguments: String...) -> ConsoleStep { tool(arguments) }
     static func tool(_ arguments: [String]) -> ConsoleStep {
       let program = Program.inheriting(ToolProgram.path, arguments)
+      // A backtrack first reads all changed pages, and the cluster would continue it after the command was killed.
+      let timeout: UInt64 = arguments.first == "backtrack" ? 86_400_000 : timeoutMilliseconds
       return ConsoleStep(command: line(["borealis"] + arguments)) {
         try await onThread(throwing: {
-          try ChildProcess.run(program, milliseconds: timeoutMilliseconds, failing: SystemError.self).joined(
-            separator: "\n")
+          try ChildProcess.run(program, milliseconds: timeout, failing: SystemError.self).joined(separator: "\n")
         })
       }
     }

@@ -13,7 +13,8 @@ struct BacktrackCommand: ParsableCommand {
     commandName: "backtrack", abstract: "Rewind a running cluster to an earlier point in time, in place.",
     discussion: """
       A backtrack closes all connections. The undone commits remain in the backup for the retention period, so \
-      another backtrack can reverse it.
+      another backtrack can reverse it. The pages that have changed are first read from the backup, and nothing is \
+      changed if that fails.
 
       Example:
         borealis backtrack /srv/orders --to '10 min ago'
@@ -35,7 +36,7 @@ struct BacktrackCommand: ParsableCommand {
         that point instead, or repair the backup: \(error)
         """)
     }
-    let point = try source.resolve(moment).described
+    let point = try source.resolve(moment, needsAllParts: false).described
     var (connections, hasProxy) = (0, false)
     try client.ask(ControlRequest(.status)) { reply in
       guard case .status(let status) = reply else { return }
@@ -59,6 +60,7 @@ struct BacktrackCommand: ParsableCommand {
     // A snapshot is passed by name, because it can be older than the retention period, and an LSN of that age would be
     // refused.
     let target: PointInTime = if case .snapshot = moment { moment } else { .lsn(point.lsn) }
+    printToStderr("reading the changed pages from the backup; clients can work until that is complete")
     try client.ask(ControlRequest(.backtrack(to: target))) { reply in
       if case .event(_, _, let text) = reply { printToStderr("waiting: \(printable(text))") }
       guard case .reply(.backtrack(let report)) = reply else { return }
