@@ -35,7 +35,7 @@
         let cluster = catalog.cluster(id: snapshot.source.id)
         return [
           "name": snapshot.identifier, "region": snapshot.region, "time": snapshot.created,
-          "status": snapshot.status.rawValue, "engine": snapshot.source.engine,
+          "status": service.reportedStatus(of: snapshot), "engine": snapshot.source.engine,
           "cluster": (cluster ?? snapshot.source).identifier, "isClusterDeleted": cluster == nil,
         ]
       }

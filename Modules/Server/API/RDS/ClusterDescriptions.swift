@@ -1,4 +1,5 @@
 #if API
+  import Borealis
   import BorealisAWSProtocol
   import BorealisLifecycle
   import BorealisSystem
@@ -33,6 +34,10 @@
       value["ReplicationSourceIdentifier"] = AWSValue(primary?.clusterARN)
       value["EarliestRestorableTime"] = AWSValue(nanoseconds: state.restorableTimes?.lowerBound)
       value["LatestRestorableTime"] = AWSValue(nanoseconds: state.restorableTimes?.upperBound)
+      if let problems = service.backupCondition(of: cluster)?.problems, !problems.isEmpty {
+        value["StatusInfos"] = .list(
+          problems.map { ["StatusType": "backup", "Normal": false, "Status": "damaged", "Message": .string($0)] })
+      }
       if cluster.backtrackWindowSeconds > 0 {
         value["BacktrackWindow"] = AWSValue(cluster.backtrackWindowSeconds)
         value["EarliestBacktrackTime"] = AWSValue(nanoseconds: cluster.earliestBacktrack(in: state))

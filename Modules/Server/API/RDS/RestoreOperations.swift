@@ -56,7 +56,7 @@
       service.catalog.deletedClusters.filter { $0.record.region == request.region }
     }
     private func automatedBackup(_ deleted: DeletedCluster, _ status: AWSValue) -> AWSValue {
-      let (cluster, times) = (deleted.record, deleted.restorableTimes)
+      let (cluster, times) = (deleted.record, service.restorableTimes(of: deleted))
       return [
         "DBClusterIdentifier": .string(cluster.identifier), "DbClusterResourceId": .string(cluster.id),
         "Status": status,
@@ -66,7 +66,8 @@
         "BackupRetentionPeriod": AWSValue(cluster.backupRetentionDays), "Port": AWSValue(Int(cluster.port)),
         "StorageEncrypted": .bool(cluster.keyName != nil), "KmsKeyId": cluster.keyARN,
         "RestoreWindow": [
-          "EarliestTime": AWSValue(nanoseconds: times.earliest), "LatestTime": AWSValue(nanoseconds: times.latest),
+          "EarliestTime": AWSValue(nanoseconds: times?.lowerBound),
+          "LatestTime": AWSValue(nanoseconds: times?.upperBound),
         ],
       ]
     }

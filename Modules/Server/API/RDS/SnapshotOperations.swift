@@ -159,6 +159,7 @@
 
     private func dbClusterSnapshot(_ snapshot: SnapshotRecord) -> AWSValue {
       var value = snapshot.commonMembers
+      value["Status"] = .string(service.reportedStatus(of: snapshot))
       value["DBClusterSnapshotIdentifier"] = .string(snapshot.identifier)
       value["DBClusterSnapshotArn"] = .string(snapshot.rdsARN("cluster-snapshot"))
       value["SourceDBClusterSnapshotArn"] = snapshot.annotations[attribute: "SourceDBClusterSnapshotArn"]
@@ -173,6 +174,7 @@
 
     private func dbSnapshot(_ snapshot: SnapshotRecord) -> AWSValue {
       var value = snapshot.commonMembers
+      value["Status"] = .string(service.reportedStatus(of: snapshot))
       value["DBSnapshotIdentifier"] = .string(snapshot.identifier)
       value["DBSnapshotArn"] = .string(snapshot.rdsARN("snapshot"))
       for name in ["DBInstanceIdentifier", "DbiResourceId"] { value[name] = snapshot.annotations[attribute: name] }
@@ -188,7 +190,7 @@
     /// The fields that the structures `DBClusterSnapshot` and `DBSnapshot` have in common.
     fileprivate var commonMembers: AWSValue {
       [
-        "Status": .string(status.rawValue), "SnapshotType": "manual", "TagList": annotations.tagList,
+        "SnapshotType": "manual", "TagList": annotations.tagList,
         "SnapshotCreateTime": AWSValue(nanoseconds: created), "PercentProgress": status == .creating ? 0 : 100,
         "Engine": .string(InstalledEngine.rdsName(of: source.engine)), "EngineVersion": .string(source.engineVersion),
         "MasterUsername": .string(source.masterUsername), "Port": AWSValue(Int(source.port)), "AllocatedStorage": 1,

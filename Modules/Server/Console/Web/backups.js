@@ -53,10 +53,11 @@ export function backupsPage(app) {
   }
 
   function timeline() {
-    const { snapshots, holds } = reply.backup;
+    const { snapshots, holds, damage } = reply.backup;
+    const labelOf = (name) => `${reply.names[name] ?? name}${damage?.snapshots.includes(name) ? " (damaged)" : ""}`;
     // Temporary and deleted clones are not shown, and a snapshot can be older than every window.
     const pins = [
-      ...snapshots.map(({ name, point }) => ({ kind: "snapshot", name, label: reply.names[name] ?? name, point })),
+      ...snapshots.map(({ name, point }) => ({ kind: "snapshot", name, label: labelOf(name), point })),
       ...holds
         .filter(({ expires, owner }) => !expires && (!app.cluster.state || reply.names[owner]))
         .map(({ owner, point }) => ({ kind: "clone", label: reply.names[owner] ?? owner, point })),

@@ -85,7 +85,7 @@ struct BackupMaintenance {
         }
       }
     }
-    try BackupSource.removeAll(at: backup.location)
+    try supervisor.backups.claiming(backup.cluster) { try BackupSource.removeAll(at: backup.location) }
     try supervisor.change { $0.retainedBackups.removeAll { $0.cluster == backup.cluster } }
   }
 }

@@ -19,6 +19,7 @@ final class Supervisor: Sendable {
   /// Each has a cluster file, and a control socket that forwards requests to one of the cluster's hosts.
   let views: ClusterViews?
   var driver: FleetDriver? { store.fleet.map { FleetDriver(fleet: $0, supervisor: self) } }
+  let backups = BackupMonitor()
   private let state = Guarded(State())
   private let maintenance = ThreadSignal()
   private let stopping = ThreadSignal()
@@ -39,6 +40,7 @@ final class Supervisor: Sendable {
     run { [self] in maintainCatalogBackup() }
     let workers = state.withLock { Array($0.workers.values) }
     _ = await onThread { waitUntil(seconds: 5) { workers.allSatisfy { $0.observation != nil } } }
+    run { [self] in backups.run(for: self) }
   }
   /// Ends the workers, stops the clusters too if `withClusters` is set, and unlocks the service's directory.
   ///
@@ -54,6 +56,7 @@ final class Supervisor: Sendable {
     for worker in workers { worker.wake() }
     maintenance.raise()
     stopping.raise()
+    backups.stopping.raise()
     await onThread { [self] in
       store.fleet?.end()
       let isIdle = waitUntil(seconds: withClusters ? 60 : store.fleet == nil ? 3 : 1) {
@@ -115,13 +118,17 @@ final class Supervisor: Sendable {
 
   func state(of record: ClusterRecord, in catalog: Catalog) -> ClusterState {
     let unobserved = views == nil ? ClusterObservation(process: .changing) : ClusterObservation(withoutProcess: record)
-    let seen = state.withLock { $0.workers[record.id] }?.observation ?? unobserved
+    var seen = state.withLock { $0.workers[record.id] }?.observation ?? unobserved
+    seen.storedWindow = seen.storedWindow.flatMap { backups.intactPart(of: $0, of: record.id) }
     return ClusterPlan(target: ClusterTarget(record, in: catalog), seen: seen).state
   }
   func observation(of id: String) -> ClusterObservation? {
     if let worker = state.withLock({ $0.workers[id] }) { return worker.observation }
     return views == nil ? nil : store.current.cluster(id: id).map(ClusterObservation.init(withoutProcess:))
   }
+  /// Returns what a running cluster last reported about its backup.
+  func backupStatus(of id: String) -> BackupStatus? { state.withLock { $0.workers[id] }?.observation?.status?.backup }
+  func backupCondition(of id: String) -> BackupCondition? { backups.condition(of: id, status: backupStatus(of: id)) }
 
   /// Records an event of the service itself in each Region that has a cluster.
   func post(_ message: String, _ category: String) {

@@ -12,6 +12,7 @@ extension LifecycleService {
   ) async throws(LifecycleError) -> ClusterRecord {
     try await submit { [self] catalog in
       let snapshot = try catalog.available(snapshot)
+      try checkIsIntact(snapshot)
       // An empty snapshot was taken before its cluster had a database. It is restored as a new database, which needs a
       // master password. That password is missing if an earlier release took the snapshot of a secondary cluster, which
       // has no master password of its own.

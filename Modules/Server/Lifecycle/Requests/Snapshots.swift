@@ -18,8 +18,9 @@ extension LifecycleService {
     _ snapshot: SnapshotRecord, to identifier: String, in region: String? = nil,
     annotations: Annotations = Annotations()
   ) async throws(LifecycleError) -> SnapshotRecord {
-    try await submit { catalog in
+    try await submit { [self] catalog in
       let original = try catalog.available(snapshot)
+      try checkIsIntact(original)
       var copy = try catalog.newSnapshot(
         identifier, in: region ?? original.region, source: original.source, time: original.created)
       copy.primaryBackup = original.primaryBackup

@@ -1,0 +1,164 @@
+import Borealis
+import BorealisArchive
+import BorealisService
+import BorealisSystem
+
+/// Scrubs the backups that no running cluster scrubs, and knows the condition of all backups of a service.
+///
+/// Those are the backups of stopped and deleted clusters, those of paused clusters in a service on several machines,
+/// and the earlier histories of recovered clusters. The results are recorded in the backups themselves, from which a
+/// restarted service or a new leader reads them again.
+final class BackupMonitor: Sendable {
+  /// What is known about the backup of one cluster.
+  private struct Entry {
+    /// The condition of each history, by its identifier.
+    var histories: [String: BackupCondition] = [:]
+    /// The latest restorable window of the histories that were examined.
+    var window: ClosedRange<UInt64>?
+    /// The history that was left to the running cluster at the last examination.
+    var runningHistory: String?
+    /// The time of the next examination, or nil before the first one.
+    var due: ContinuousClock.Instant?
+    var failure: String?
+    /// The damaged objects and the resource IDs of the damaged snapshots that events have named.
+    var reported: (objects: Set<String>, snapshots: Set<String>) = ([], [])
+
+    var condition: BackupCondition { BackupCondition(merging: histories.sorted { $0.key < $1.key }.map(\.value)) }
+    mutating func adopt(_ status: BackupStatus?) {
+      if let status, let history = status.history, let current = BackupCondition(status) {
+        histories[history] = current
+      }
+    }
+  }
+  /// The time for which one backup is scrubbed before the others get their turn.
+  private static let turn: Duration = .seconds(60)
+
+  /// The entries by the resource ID of the cluster.
+  private let entries = Guarded<[String: Entry]>([:])
+  /// The clusters whose backups are being examined or removed.
+  private let claimed = Guarded<Set<String>>([])
+  let stopping = ThreadSignal()
+
+  /// Returns the condition of a backup, or nil if it is not known yet; `status` is that of its running cluster.
+  func condition(of cluster: String, status: BackupStatus?) -> BackupCondition? {
+    var entry = entries.withLock { $0[cluster] } ?? Entry()
+    entry.adopt(status)
+    return entry.due == nil && entry.histories.isEmpty ? nil : entry.condition
+  }
+  /// Returns the part of a stopped or deleted cluster's restorable window that damage has left, if any.
+  func intactPart(of window: ClosedRange<UInt64>, of cluster: String) -> ClosedRange<UInt64>? {
+    guard let entry = entries.withLock({ $0[cluster] }), !entry.condition.damage.isEmpty else { return window }
+    return entry.window.flatMap { $0.overlaps(window) ? $0.clamped(to: window) : nil }
+  }
+  /// Runs `body` as the only user of a backup, so that a scrub leaves no records in a removed one; blocks.
+  func claiming(_ cluster: String, _ body: () throws -> Void) rethrows {
+    while !claimed.withLock({ $0.insert(cluster).inserted }) { ThreadSignal().wait(milliseconds: 50) }
+    defer { claimed.withLock { _ = $0.remove(cluster) } }
+    try body()
+  }
+
+  /// Examines the backups until the service stops; blocks.
+  func run(for supervisor: Supervisor) {
+    while !supervisor.isStopped {
+      let backups = supervisor.store.current.backups
+      let clusters = Set(backups.map(\.cluster))
+      entries.withLock { entries in entries = entries.filter { clusters.contains($0.key) } }
+      // Once another API service has taken over the backup destination, only that service may change the backups.
+      for backup in backups where !supervisor.isStopped && supervisor.store.backup.takeover == nil {
+        claiming(backup.cluster) { update(backup, supervisor) }
+      }
+      let isBusy = entries.withLock { $0.values.contains { $0.due.map { $0 <= .now } ?? false } }
+      stopping.wait(milliseconds: isBusy ? 500 : 10_000)
+    }
+  }
+  private func update(_ backup: BackupReference, _ supervisor: Supervisor) {
+    let status = supervisor.backupStatus(of: backup.cluster)
+    var entry = entries.withLock { $0[backup.cluster] } ?? Entry()
+    entry.adopt(status)
+    if entry.runningHistory != status?.history || entry.due.map({ $0 <= .now }) ?? true {
+      entry.runningHistory = status?.history
+      let earlier = entry.failure
+      examine(backup, &entry, supervisor)
+      if earlier == nil, let failure = entry.failure {
+        post("The backup could not be verified, which is tried again: \(failure)", of: backup, supervisor)
+      }
+    }
+    reportChanges(in: &entry, of: backup, supervisor)
+    entries.withLock { [entry] in $0[backup.cluster] = entry }
+  }
+  /// Continues the scrubs that are due, and reads the condition of each history that no cluster is writing.
+  private func examine(_ backup: BackupReference, _ entry: inout Entry, _ supervisor: Supervisor) {
+    // The first examination only lists, so that the recorded damage of all backups is known soon after a start.
+    let deadline = ContinuousClock.now + (entry.due == nil ? .zero : Self.turn)
+    var (isComplete, sources): (Bool, [BackupSource]) = (true, [])
+    (entry.failure, entry.window) = (nil, nil)
+    do {
+      sources = try BackupSource.existing(at: backup.location, keys: supervisor.store.current.allKeys)
+      entry.histories = entry.histories.filter { known in sources.contains { $0.history.identifier == known.key } }
+    } catch { entry.failure = "\(error)" }
+    for source in sources where source.history.identifier != entry.runningHistory {
+      do {
+        if try !source.scrubIfDue(while: { .now < deadline && !supervisor.isStopped }) { isComplete = false }
+      } catch { entry.failure = "\(error)" }
+      do {
+        let summary = try source.summary()
+        entry.histories[summary.history] = BackupCondition(summary)
+        guard let last = summary.windows.last, last.to.time >= entry.window?.upperBound ?? 0 else { continue }
+        entry.window = min(last.from.time, last.to.time)...last.to.time
+      } catch { entry.failure = "\(error)" }
+    }
+    let isHealthy = entry.failure == nil && entry.condition.damage.isEmpty
+    entry.due = .now + .seconds(!isComplete ? 0 : isHealthy ? 3600 : 300)
+  }
+
+  private func reportChanges(in entry: inout Entry, of backup: BackupReference, _ supervisor: Supervisor) {
+    let condition = entry.condition
+    let (objects, snapshots) = (Set(condition.damage.flatMap(\.objects)), Set(condition.damage.flatMap(\.snapshots)))
+    if !objects.isSubset(of: entry.reported.objects) {
+      post("The backup is damaged: " + condition.objectProblems.joined(separator: "; "), of: backup, supervisor)
+    }
+    for id in snapshots.symmetricDifference(entry.reported.snapshots).sorted() {
+      let found = supervisor.store.current.snapshots.first { $0.id == id && $0.status == .available }
+      guard let snapshot = found else { continue }
+      if snapshots.contains(id) {
+        supervisor.log.add(snapshot.damageMessage, "failure", of: snapshot)
+      } else if snapshot.history.flatMap({ entry.histories[$0] }) != nil {
+        supervisor.log.add("Snapshot \(snapshot.identifier) can be restored again", "backup", of: snapshot)
+      }
+    }
+    entry.reported = (objects, snapshots)
+  }
+  private func post(_ message: String, of backup: BackupReference, _ supervisor: Supervisor) {
+    let catalog = supervisor.store.current
+    let deleted = catalog.retainedBackups.first { $0.cluster == backup.cluster }?.source
+    guard let record = catalog.cluster(id: backup.cluster) ?? deleted else { return }
+    supervisor.log.add(message, "failure", of: record)
+  }
+}
+
+extension Catalog {
+  /// The backups of the clusters that have had a database, including the deleted ones.
+  fileprivate var backups: [BackupReference] {
+    clusters.filter { $0.phase == .created }.map(\.backup)
+      + retainedBackups.filter { $0.source.map { $0.phase == .created } ?? true }.map {
+        BackupReference(cluster: $0.cluster, location: $0.location)
+      }
+  }
+}
+
+extension BackupSource {
+  /// Continues the due scrubs of this history and of those that it depends on, and returns whether all are complete.
+  fileprivate func scrubIfDue(while proceeds: @escaping @Sendable () -> Bool) throws -> Bool {
+    try blocking {
+      let start = SystemClock.wallClock - ArchiveScrub.interval
+      guard try await history.scrub(since: start, proceeds: { _, _ in proceeds() }) else { return false }
+      // A source's own cluster gets a day to scrub it first.
+      for source in try await history.sourceHistories(places) {
+        guard try await source.scrub(since: start - ArchiveScrub.day, proceeds: { _, _ in proceeds() }) else {
+          return false
+        }
+      }
+      return true
+    }
+  }
+}
