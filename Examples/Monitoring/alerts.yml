@@ -81,3 +81,19 @@ groups:
         annotations:
           summary: "Instance {{ $labels.db_instance }} uses {{ $value | humanizePercentage }} of its connections"
           description: Close idle connections, or choose a larger instance class.
+
+      - alert: BorealisSnapshotDamaged
+        expr: max by (cluster, region, kind, name) (borealis_backup_unrestorable) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.name }} of cluster {{ $labels.cluster }} cannot be restored"
+          description: Keep the damaged objects. Start the cluster if it is stopped, and run `borealis backups repair`.
+
+      - alert: BorealisRestorableTimeLost
+        expr: min by (cluster, region) (borealis_backup_lost_from_timestamp_seconds)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has unrestorable times after {{ $value | humanizeTimestamp }}"
+          description: Run `borealis backups` for the times, and `borealis backups repair` to repair the backup.

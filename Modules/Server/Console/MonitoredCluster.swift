@@ -30,6 +30,8 @@
     var isOnMachines = false
     /// Whether a service on several machines has paused the cluster, and ended all its processes.
     var isPaused = false
+    /// What the service knows about the backup of a managed cluster.
+    var backup: BackupCondition?
     /// Copies the logs and metrics from the cluster's machines, unless that was done within the given time; blocks.
     var fetchFiles: @Sendable (Duration) -> Void = { _ in }
 
@@ -48,6 +50,7 @@
       authority = service.certificateAuthority
       isOnMachines = service.options.machine != nil
       isPaused = service.isPaused(record)
+      backup = service.backupCondition(of: record)
       fetchFiles = { service.fetchFiles(of: record, unlessWithin: $0) }
     }
 

@@ -55,6 +55,8 @@
       if let backup = status.backup, backup.place != nil {
         set(Key(label: "borealis_backup_backlog_bytes"), Double(backup.backlogBytes))
         set(Key(label: "borealis_backup_bytes"), Double(backup.bytes))
+        set(Key(label: "borealis_backup_damaged_objects"), Double(backup.damage?.objectCount ?? 0))
+        set(Key(label: "borealis_backup_verified_timestamp_seconds"), Double(backup.contentsVerifiedAt ?? 0) / 1e9)
         set(Key(label: "borealis_backup_gaps"), Double(backup.gaps))
         set(Key(label: "borealis_backup_latest_seconds"), Double(backup.latest ?? 0) / 1e9)
         set(Key(label: "borealis_backup_troubled"), backup.trouble == nil ? 0 : 1)

@@ -4,7 +4,6 @@
 import json
 import re
 import subprocess
-import time
 import urllib.parse
 from typing import Any
 
@@ -25,6 +24,9 @@ from running import (
 EXAMPLE = ROOT / "Examples/Monitoring"
 # These need a service, a second Region, or the process of a machine's storage nodes.
 ELSEWHERE = {"borealis_cluster_status", "borealis_global_replication_lag_seconds"}
+# Only a damaged backup has these metrics.
+ELSEWHERE |= {f"borealis_backup_lost_{end}_timestamp_seconds" for end in ("from", "to")}
+ELSEWHERE |= {"borealis_backup_unrestorable"}
 OF_NODES = {"borealis_node_flush_latency_seconds", "borealis_node_pages_served_total"}
 
 
@@ -134,8 +136,9 @@ def service(binary: str) -> None:
         running.rds.stop_db_cluster(DBClusterIdentifier="shop")
         running.wait("shop", "stopped")
         running.restart()
-        time.sleep(1)
-        equal(names(scrape(running.port, **token)), {"borealis_cluster_status"})
+        of_backup = {"borealis_backup_verified_timestamp_seconds", "borealis_backup_damaged_objects"}
+        wait_until("the backup is examined", lambda: names(scrape(running.port, **token)) >= of_backup)
+        equal(names(scrape(running.port, **token)), {"borealis_cluster_status"} | of_backup)
 
 
 if __name__ == "__main__":

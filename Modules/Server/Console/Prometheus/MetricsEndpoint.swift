@@ -30,9 +30,8 @@
       let path = service.directory + "/metrics-token"
       if !Files.exists(path) { try Files.writeOnce(Token.random() + "\n", to: path, mode: 0o600) }
       self.init(tokenPath: path) {
-        await service.monitoredClusters.concurrentMap { await MetricsPage(of: $0) }.reduce(into: MetricsPage()) {
-          $0.append($1)
-        }
+        let pages = await service.monitoredClusters.concurrentMap { await MetricsPage(of: $0) }
+        return pages.reduce(into: MetricsPage(ofDeletedClustersIn: service)) { $0.append($1) }
       }
     }
 

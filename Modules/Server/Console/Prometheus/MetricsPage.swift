@@ -95,8 +95,12 @@
       var labels = ["cluster": cluster.name]
       labels["region"] = cluster.record?.region
       if let status = cluster.state?.status { add(.status, true, labels + ["status": status.rawValue]) }
-      guard cluster.isMeantToRun else { return }
+      guard cluster.isMeantToRun else {
+        if let backup = cluster.backup { addWithFindings(backup, labels) }
+        return
+      }
       let (seen, findings) = await cluster.check()
+      if let backup = cluster.backup ?? seen?.status.backup.flatMap(BackupCondition.init) { add(backup, labels) }
       add(.up, seen != nil, labels)
       // If the cluster has not responded, most rules of the health check could not be evaluated. Rules without findings
       // are then omitted, because a count of 0 would claim that they have passed.
@@ -167,7 +171,7 @@
     }
   }
 
-  private func + (labels: MetricsPage.Labels, more: MetricsPage.Labels) -> MetricsPage.Labels {
+  func + (labels: MetricsPage.Labels, more: MetricsPage.Labels) -> MetricsPage.Labels {
     labels.merging(more) { $1 }
   }
 #endif
