@@ -14,13 +14,7 @@ package struct LoggedPages: Sendable {
   package func span(from page: PageID) -> PageSpan? {
     lookup.layers(from: page).compactMap { indexes[Int($0)].span(from: page) }.min { $0.first < $1.first }
   }
-  /// Whether all such pages within `range` are in `pages`.
-  package func isSubset(of pages: Set<PageID>, within range: ClosedRange<PageID>) -> Bool {
-    var next = range.lowerBound
-    while let span = span(from: next), span.first <= range.upperBound {
-      guard span.pages.allSatisfy({ $0 > range.upperBound || pages.contains($0) }) else { return false }
-      next = span.end
-    }
-    return true
+  package func overlaps(_ range: ClosedRange<PageID>) -> Bool {
+    span(from: range.lowerBound).map { $0.first <= range.upperBound } ?? false
   }
 }

@@ -9,25 +9,28 @@ package struct PartRepair: Sendable {
   /// Returns the volume's current version of a page with the LSN of its last change, or nil if the page is absent.
   package typealias Read<Failure: Error> = (PageID) throws(Failure) -> (bytes: [UInt8], lsn: LSN)?
 
-  /// The oldest base backup that contains the part.
+  /// The LSN at which the newest base backup that contains the part began.
   ///
-  /// A page that has not changed since the end of this base backup is valid in it, and in all later ones.
-  package let base: ArchiveBase
+  /// A part is reused only while none of its pages changes. A page that has not changed after this LSN therefore has
+  /// exactly the version that the part had, even if the log since an older base backup has expired.
+  package let begin: LSN
   package let pages: ClosedRange<PageID>
   /// The size in bytes that the part lists record, and that the rebuilt part must have.
   package let size: Int
-  /// The archiver runs of all base backups that contain the part.
-  package let runs: Set<UInt32>
   private let plantedBug: DamageBug?
 
-  /// Returns nil if no list in `map.lists` contains the part.
-  package init?(_ name: String, in map: ArchiveMap, plantedBug: DamageBug? = nil) {
+  /// Returns nil unless a base backup of one of the volume's archiver `runs` contains the part.
+  ///
+  /// The LSNs of another run may belong to a copy of the cluster, and then prove nothing about this volume's pages.
+  package init?(_ name: String, in map: ArchiveMap, runs: [UInt32], plantedBug: DamageBug? = nil) {
     let uses = map.allBases.compactMap { base -> (base: ArchiveBase, list: BaseList, number: Int)? in
       guard let list = map.lists[base.name] else { return nil }
       return list.parts.indices.first { list.name(ofPart: $0, of: base) == name }.map { (base, list, $0) }
     }
-    guard let (base, list, number) = uses.first else { return nil }
-    (self.base, self.plantedBug, runs) = (base, plantedBug, Set(uses.map(\.base.run)))
+    guard let (_, list, number) = uses.first, let newest = uses.last(where: { runs.contains($0.base.run) }) else {
+      return nil
+    }
+    (begin, self.plantedBug) = (newest.base.begin, plantedBug)
     (pages, size) = (list.first(ofPart: number)...list.parts[number].last, list.parts[number].size)
   }
 
@@ -55,11 +58,11 @@ package struct PartRepair: Sendable {
     return rebuilt.suffix(LayerFooter.size) == object.suffix(LayerFooter.size) ? rebuilt : nil
   }
 
-  /// Encodes the whole part from the volume, and returns it with its pages, or nil if a page has changed.
+  /// Encodes the whole part from the volume, or returns nil if a page has changed.
   ///
-  /// An absent page has no LSN, so the caller must check in the log that no other page of the range has been discarded.
+  /// An absent page has no LSN, so the caller must check in the log that no page of the range has been discarded.
   package func rewritten<Failure>(pageSize: Int, spans: (PageID) throws(Failure) -> PageSpan?, _ read: Read<Failure>)
-    throws(Failure) -> (bytes: [UInt8], pages: Set<PageID>)?
+    throws(Failure) -> [UInt8]?
   {
     var (images, next): ([(page: PageID, bytes: [UInt8])], PageID) = ([], pages.lowerBound)
     while let span = try spans(next), span.first <= pages.upperBound {
@@ -70,15 +73,15 @@ package struct PartRepair: Sendable {
       }
       next = span.end
     }
-    for compresses in [true, false] {
+    for compresses in [false, true] {
       var writer = LayerWriter(pageSize: pageSize, capacity: size, compresses: compresses)
       for image in images { writer.add(image.page, image: image.bytes) }
       let bytes = writer.finish(commits: [])
-      if bytes.count == size { return (bytes, Set(images.map(\.page))) }
+      if bytes.count == size { return bytes }
     }
     return nil
   }
-  private func isUnchanged(_ lsn: LSN) -> Bool { lsn <= base.end || plantedBug == .repairsWithChangedPages }
+  private func isUnchanged(_ lsn: LSN) -> Bool { lsn <= begin || plantedBug == .repairsWithChangedPages }
 }
 
 extension LayerWriter {

@@ -27,19 +27,22 @@ extension BackupHistory {
     _ name: String, from volume: some CurrentPages, runs: [UInt32],
     archive: () async throws(BackupError) -> ArchivePosition
   ) async throws(BackupError) -> Bool {
+    // Unlike `map`, this listing has objects that are announced for deletion, which a new hold may still keep.
+    let listed = try await listing(name)
+    guard !listed.archived.contains(name) else { return false }
     let map = try await inventory()
-    let plan = PartRepair(name, in: map, plantedBug: place.plantedBug)
+    let plan = PartRepair(name, in: map, runs: runs, plantedBug: place.plantedBug)
     let isResolved =
-      if let size = map.sizes[name] { try await isIntact(name) && size == plan?.size ?? size } else { plan == nil }
-    guard try await !listing(name).archived.contains(name) else { return false }
+      if let size = listed.sizes[name] { try await isIntact(name) && size == plan?.size ?? size } else {
+        PartRepair(name, in: map, runs: map.allBases.map(\.run)) == nil
+      }
     if !isResolved {
-      // The LSNs of another run may belong to a copy of the cluster, and then prove nothing about this volume's pages.
-      guard let plan, !plan.runs.isDisjoint(with: runs) else { return false }
+      guard let plan else { return false }
       let bytes: [UInt8]
       if try await isIntact(ArchiveName.repairs + name) {
         bytes = try await read(ArchiveName.repairs + name)
       } else {
-        guard let new = try await rebuild(name, plan, listedSize: map.sizes[name], from: volume, archive) else {
+        guard let new = try await rebuild(name, plan, listedSize: listed.sizes[name], from: volume, archive) else {
           return false
         }
         bytes = new
@@ -78,8 +81,8 @@ extension BackupHistory {
     let whole = try await onThread(throwing: { () throws(BackupError) in
       try plan.rewritten(pageSize: volume.pageSize, spans: volume.span, volume.version)
     })
-    guard let whole, let logged = try await loggedPages(after: plan.base.end, upTo: archive()) else { return nil }
-    return logged.isSubset(of: whole.pages, within: plan.pages) ? whole.bytes : nil
+    guard let whole, let logged = try await loggedPages(after: plan.begin, upTo: archive()) else { return nil }
+    return logged.overlaps(plan.pages) ? nil : whole
   }
   /// Reads a range, with zeros in place of the pieces that the sink cannot read or decrypt.
   private func salvage(_ name: String, _ range: Range<Int>) async throws(BackupError) -> [UInt8] {
