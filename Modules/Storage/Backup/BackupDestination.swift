@@ -19,7 +19,8 @@ public struct BackupDestination: Sendable {
   package var location: String
   /// Opens another destination by its location, or returns nil if it needs a different type of sink.
   let sibling: @Sendable (String) -> BackupDestination?
-  let findings: Guarded<DestinationFindings> = Guarded(DestinationFindings())
+  /// Destinations that are opened through this one share its findings, because they are opened again for each use.
+  var findings: Guarded<DestinationFindings> = Guarded(DestinationFindings())
   package var plantedBug: DamageBug?
 
   /// Creates a backup destination.
@@ -85,7 +86,11 @@ package struct KnownPlaces: Sendable {
   package func place(at address: String, own: BackupDestination?) throws(BackupError) -> BackupDestination {
     if address.isEmpty, let own { return own }
     if let found = places.first(where: { $0.location == address || $0.address == address }) { return found }
-    for known in places { if let found = known.sibling(address) { return found.using(known.keys) } }
+    for known in places {
+      guard var found = known.sibling(address) else { continue }
+      found.findings = known.findings
+      return found.using(known.keys)
+    }
     throw BackupError(
       .notFound, "'\(address)' is not a known backup destination of this cluster; add it to `Backup.sources`")
   }

@@ -20,13 +20,17 @@ extension BackupHistory {
   ) async throws(BackupError) -> Bool {
     // Without its key, an encrypted history would appear to be damaged.
     _ = try await manifest()
-    let map = try await map()
+    // Objects that are announced for deletion are read too, because a new hold may still keep them.
+    let listed = try await listing()
+    let map = ArchiveMap(listed.sizes).without(listed.archived)
     guard let scrub = ArchiveScrub(of: map, since: start, now: now, plantedBug: place.plantedBug) else { return true }
     for copy in sourceCopies(in: map) {
-      if try await copy.scrub(since: scrub.begin, now: now, proceeds: proceeds) { continue }
-      // Without this record, the next call would begin a new scrub, for which the copy's progress does not count.
-      if let next = scrub.remaining.first { await record(scrub.progress(before: next)) }
-      return false
+      do throws(BackupError) {
+        guard try await copy.scrub(since: scrub.begin, now: now, proceeds: proceeds) else { return false }
+      } catch {
+        // A copy whose manifest is unreadable is not used, and the history is shown as dependent on its source.
+        guard error.code == .damaged else { throw error }
+      }
     }
     let (total, recorded) = (map.bytes(of: scrub.remaining), Set(map.recordedDamage))
     var (done, progress): (UInt64, String?) = (0, nil)
@@ -64,7 +68,13 @@ extension BackupHistory {
   {
     let usable = listed.intact
     let found = ArchiveDamage(listed: listed, usable: usable, upTo: listed.head, since: start)
-    let pins = usable.unrestorable(try await readPins(in: listed), upTo: listed.head, now: now)
+    // A snapshot's log may have been stored during the listing, so only a second listing proves that it is missing.
+    let (all, end) = (try await readPins(in: listed), ArchivePosition(.max, run: 0))
+    var pins = usable.unrestorable(all, upTo: end, now: now)
+    if !pins.isEmpty {
+      let current = try await inventory().intact
+      pins = current.unrestorable(all, upTo: end, now: now)
+    }
     return BackupDamage(
       objects: found.objects + listed.damageOfSourceCopies, times: found.times, pins: pins, history: identifier)
   }

@@ -12,7 +12,10 @@ extension BackupHistory {
       + [origin.history, origin.commit.lsn.value].map { hexadecimal($0, digits: 16) }.joined(separator: "-") + "/"
   }
   private func destination(in folder: String) -> BackupDestination {
-    BackupDestination(place.address, sink: FolderSink(base: place.unspooled.sink, folder: "\(identifier)/\(folder)"))
+    let sink = FolderSink(base: place.unspooled.sink, folder: "\(identifier)/\(folder)")
+    var nested = BackupDestination(place.address, sink: sink)
+    nested.findings = place.findings
+    return nested
   }
   /// Returns the copies in a listing whose manifests have been written.
   func sourceCopies(in map: ArchiveMap) -> [BackupHistory] {
