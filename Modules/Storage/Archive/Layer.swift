@@ -274,9 +274,9 @@ package struct WholeLayer: Sendable {
     // Decoding cannot fail, because the initializer has decoded every entry.
     index.entry(of: page).flatMap { try? $0.changes(in: bytes[$0.range]) } ?? []
   }
-  /// Returns the index entries of the pages that have a change after `lsn`.
-  package func index(after lsn: LSN) -> LayerIndex {
-    let kept = (0..<index.count).filter { changes(of: index[$0].page).last?.lsn ?? .zero > lsn }
+  /// Returns the index entries of the pages that have a change after `lsn` and not after `end`.
+  package func index(after lsn: LSN, upTo end: LSN = .max) -> LayerIndex {
+    let kept = (0..<index.count).filter { changes(of: index[$0].page).contains { lsn < $0.lsn && $0.lsn <= end } }
     let entries = kept.flatMap { index.bytes[($0 * LayerIndex.entrySize)...].prefix(LayerIndex.entrySize) }
     return LayerIndex(bytes: entries, frames: index.frames)
   }

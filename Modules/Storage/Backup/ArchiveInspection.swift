@@ -19,7 +19,10 @@ extension BackupHistory {
   package func wholePlan(to position: ArchivePosition) async throws(BackupError) -> (ArchiveMap.Plan, BaseList)? {
     let listed = try await map()
     let map = listed.without(listed.recordedDamage)
-    return try await plan(to: position, in: map, where: map.hasParts)
+    do throws(BackupError) { return try await plan(to: position, in: map, where: map.hasParts) } catch {
+      guard error.code == .damaged else { throw error }
+      return nil
+    }
   }
   /// Returns the plan that restores `position` from the newest base backup whose part list is acceptable.
   func plan(

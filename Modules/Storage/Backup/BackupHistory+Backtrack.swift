@@ -5,16 +5,19 @@ import BorealisSystem
 // A backtrack takes from the backup only the pages that have changed since its target. It reads them before it changes
 // the volume, so that damage in the backup leads to a refusal and not to an unreadable database.
 extension BackupHistory {
-  /// Returns the pages that changed after `lsn`, or nil if that log is incomplete or damaged.
+  /// Returns the pages that changed after `lsn`, or nil if that log is incomplete or has a damaged index.
   ///
-  /// It may include pages that changed only after `end`.
+  /// If the first or the last log file has other damage, all of its pages are included.
   func loggedPages(after lsn: LSN, upTo end: ArchivePosition) async throws(BackupError) -> LoggedPages? {
     do throws(BackupError) {
       return try await repeatingAfterJoins { () async throws(BackupError) -> LoggedPages? in
         guard let steps = try await map().steps(backFrom: end, to: lsn) else { return nil }
         return LoggedPages(
           try await concurrentMap(steps) { step async throws(BackupError) in
-            try await index(of: step.layer, after: lsn)
+            do throws(BackupError) { return try await index(of: step.layer, after: lsn, upTo: step.upTo) } catch {
+              guard error.code == .damaged else { throw error }
+              return try await index(of: step.layer.name, size: step.layer.size)
+            }
           })
       }
     } catch {
@@ -41,7 +44,7 @@ extension BackupHistory {
     if try await PastPages(self, at: left).origin()?.1.left == nil {
       states.append(try await PastVolume(self, at: left, places))
     }
-    _ = try await concurrentMap(states) { state async throws(BackupError) in
+    for state in states {
       let spans = PageSpans { page throws(BackupError) in
         if let changed { changed.span(from: page) } else { try state.span(from: page) }
       }

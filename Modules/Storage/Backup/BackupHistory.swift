@@ -167,12 +167,14 @@ public struct BackupHistory: Sendable {
       count <= tail.count ? Array(tail.suffix(count).dropLast(LayerFooter.size)) : try await read(name, foot.indexRange)
     return try await decoding(name) { () throws(DecodeError) in try foot.index(bytes) }
   }
-  /// Returns the index entries of the pages that a log file changes after `lsn`.
-  func index(of layer: LogLayer, after lsn: LSN) async throws(BackupError) -> LayerIndex {
-    guard layer.after.lsn < lsn else { return try await index(of: layer.name, size: layer.size) }
-    // The index has no LSNs, so the whole file is read if `lsn` lies within it.
+  /// Returns the index entries of the pages that a log file changes after `lsn` and not after `end`.
+  func index(of layer: LogLayer, after lsn: LSN, upTo end: LSN = .max) async throws(BackupError) -> LayerIndex {
+    guard layer.after.lsn < lsn || end < layer.through.lsn else {
+      return try await index(of: layer.name, size: layer.size)
+    }
+    // The index has no LSNs, so the whole file is read if a bound lies within it.
     let whole = try await wholeLayer(layer.name)
-    return await onThread { whole.index(after: lsn) }
+    return await onThread { whole.index(after: lsn, upTo: end) }
   }
   func commits(of layer: LogLayer) async throws(BackupError) -> [ArchivedCommit] {
     let foot = try await foot(of: layer.name, size: layer.size).foot

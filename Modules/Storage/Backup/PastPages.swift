@@ -51,31 +51,38 @@ final class PastPages: Sendable {
     pageSize = try await history.manifest().pageSize
     layers = Guarded(try await Self.plan(history, position))
   }
-  private static func plan(_ history: BackupHistory, _ position: ArchivePosition, tries: Int = 4)
-    async throws(BackupError) -> Layers
-  {
+  /// Chooses the objects to read; `avoided` has those in which the current read has failed.
+  private static func plan(
+    _ history: BackupHistory, _ position: ArchivePosition, avoiding avoided: Set<String> = [], tries: Int = 4
+  ) async throws(BackupError) -> Layers {
     // The search skips objects that a backup collection has announced for deletion. The collection checks the holds
     // again before it deletes, and keeps the objects that they need. A failed search is therefore repeated after the
     // collection has ended.
-    var found = try await history.wholePlan(to: position)
-    if found == nil, try await history.waitForCollection() { found = try await history.wholePlan(to: position) }
-    // Without an intact plan, the pages outside the damaged objects can still be read.
-    var listed = ArchiveMap([:])
-    if found == nil {
-      listed = try await history.map()
-      found = try await history.plan(to: position, in: listed, where: listed.hasParts)
+    var found: (ArchiveMap.Plan, BaseList)?
+    if avoided.isEmpty {
+      found = try await history.wholePlan(to: position)
+      if found == nil, try await history.waitForCollection() { found = try await history.wholePlan(to: position) }
     }
-    if found == nil { found = try await history.plan(to: position, in: listed) { _, _ in true } }
+    // Without an intact plan, the pages outside the damage can still be read.
+    let listed = found == nil ? try await history.map().without(avoided) : ArchiveMap([:])
+    func parts(of base: ArchiveBase, _ list: BaseList) -> [(source: Source, last: PageID)] {
+      list.parts.enumerated().map { number, part in
+        let name = list.name(ofPart: number, of: base)
+        let isInRepair = listed.sizes[ArchiveName.repairs + name] == part.size
+        return (Source(name: isInRepair ? ArchiveName.repairs + name : name, size: part.size), part.last)
+      }
+    }
+    if found == nil {
+      found = try await history.plan(to: position, in: listed) { base, list in
+        !parts(of: base, list).contains { avoided.contains($0.source.name) }
+      }
+    }
     guard let (plan, list) = found else {
       throw BackupError(
         .damaged, "\(history.place.address) no longer contains LSN \(position.lsn) of backup \(history.identifier)")
     }
     var layers = Layers()
-    layers.base = list.parts.enumerated().map { number, part in
-      let name = list.name(ofPart: number, of: plan.base)
-      let isInRepair = listed.sizes[ArchiveName.repairs + name] == part.size
-      return (Source(name: isInRepair ? ArchiveName.repairs + name : name, size: part.size), part.last)
-    }
+    layers.base = parts(of: plan.base, list)
     do throws(BackupError) {
       let indexes = try await concurrentMap(plan.steps) { step async throws(BackupError) in
         try await history.index(of: step.layer.name, size: step.layer.size)
@@ -83,16 +90,17 @@ final class PastPages: Sendable {
       layers.log = zip(plan.steps, indexes).map { (Source(name: $0.layer.name, size: $0.layer.size), $1, $0.upTo) }
       layers.lookup = LayerLookup(indexes)
     } catch {
-      guard error.sinkError?.code == .notFound, tries > 1 else { throw error }
-      return try await self.plan(history, position, tries: tries - 1)
+      // A log file may have been joined, or a newer base backup with damage of its own may make it unnecessary.
+      guard error.code == .damaged, tries > 1 else { throw error }
+      return try await self.plan(history, position, avoiding: avoided, tries: tries - 1)
     }
     return layers
   }
 
   /// Returns a page, or nil if it is absent.
   func page(_ page: PageID) throws(BackupError) -> [UInt8]? {
-    try withRetries { layers throws(BackupError) in
-      var (found, name): ([PageChange], String) = ([], "")
+    try withRetries { layers, name throws(BackupError) in
+      var found: [PageChange] = []
       // Returns true if it finds a full image or a discard, which makes older changes irrelevant.
       func add(_ source: Source, _ index: LayerIndex, upTo: LSN) throws(BackupError) -> Bool {
         guard let entry = index.entry(of: page) else { return false }
@@ -111,6 +119,7 @@ final class PastPages: Sendable {
         isWhole = try add(layer.source, layer.index, upTo: layer.upTo)
       }
       if !isWhole, let part = part(from: page, layers) {
+        name = part.name
         _ = try add(part, try index(of: part), upTo: .max)
       }
       return try history.decoding(name) { () throws(DecodeError) in try PageChange.page(from: found, size: pageSize) }
@@ -118,12 +127,13 @@ final class PastPages: Sendable {
   }
   /// Returns the first span of pages at or after `page`, in any object of the volume, that may contain data.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
-    try withRetries { layers throws(BackupError) in
-      let first = try part(from: page, layers).flatMap { part throws(BackupError) in
-        try index(of: part).span(from: page)
-      }
-      let logged = layers.lookup.layers(from: page).map { layers.log[Int($0)].index.span(from: page) }
-      return ([first] + logged).compactMap(\.self).min { $0.first < $1.first }
+    try withRetries { layers, name throws(BackupError) in
+      let logged = layers.lookup.layers(from: page).compactMap { layers.log[Int($0)].index.span(from: page) }
+        .min { $0.first < $1.first }
+      // A page that can be read from the log alone must be found even if its part is damaged.
+      guard logged?.first != page, let part = part(from: page, layers) else { return logged }
+      name = part.name
+      return [try index(of: part).span(from: page), logged].compactMap(\.self).min { $0.first < $1.first }
     }
   }
 
@@ -186,24 +196,26 @@ final class PastPages: Sendable {
   /// Retries `body` while the sink is unavailable, and lists the backup objects again if one is missing or damaged.
   ///
   /// Even with a hold, a log file can disappear because it was merged into a larger one. A damaged object may have
-  /// been repaired since it was cached, or an older base backup may make it unnecessary.
-  private func withRetries<T>(_ body: (Layers) throws(BackupError) -> T) throws(BackupError) -> T {
+  /// been repaired since it was cached. After that, every base backup that does without the object is tried, so a page
+  /// that was readable stays readable when other damage is found. `body` reports the name of the object that it reads.
+  private func withRetries<T>(_ body: (Layers, inout String) throws(BackupError) -> T) throws(BackupError) -> T {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.retryTimeout)
-    var (plans, needsPlan, pause): (Int, Bool, UInt64) = (0, false, 10)
+    var (needsPlan, pause): (Bool, UInt64) = (false, 10)
+    var (name, avoided, failure): (String, Set<String>, BackupError?) = ("", [], nil)
     while true {
       do throws(BackupError) {
-        if needsPlan {
-          let new = try blocking { [history, position] () async throws(BackupError) in
-            try await Self.plan(history, position)
-          }
-          layers.withLock { $0 = new }
-          (needsPlan, plans) = (false, plans + 1)
+        guard needsPlan else { return try body(layers.withLock { $0 }, &name) }
+        let new = try blocking { [history, position, avoided] () async throws(BackupError) in
+          try await Self.plan(history, position, avoiding: avoided)
         }
-        return try body(layers.withLock { $0 })
+        layers.withLock { $0 = new }
+        needsPlan = false
+        return try body(new, &name)
       } catch {
-        if error.code == .damaged { forgetContents() }
-        if error.code == .damaged, !needsPlan, plans < (error.sinkError?.code == .notFound ? 3 : 1) {
-          needsPlan = true
+        if error.code == .damaged {
+          forgetContents()
+          guard !needsPlan, failure == nil || avoided.insert(name).inserted else { throw failure ?? error }
+          (needsPlan, failure) = (true, error)
           continue
         }
         guard error.isRetryable, SystemClock.now < deadline else { throw error }
@@ -225,6 +237,8 @@ func concurrentMap<Item: Sendable, T: Sendable>(
         do throws(BackupError) { return .success(try await body(item)) } catch { return .failure(error) }
       }
     }
+    // All calls end before an error is thrown, so that the damage that they find is recorded when the caller continues.
+    for task in tasks { _ = await task.value }
     for task in tasks { found.append(try await task.value.get()) }
   }
   return found

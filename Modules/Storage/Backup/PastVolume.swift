@@ -82,7 +82,13 @@ package final class PastVolume: InheritedPages {
   /// The reserved objects are excluded, because they are never inherited. They hold the volume's own record of its
   /// inheritance, and the archiver's state.
   package func span(from page: PageID) throws(BackupError) -> PageSpan? {
-    let spans = [try own.span(from: page), try ancestor?.volume.span(from: page)]
+    let results = [
+      Result { () throws(BackupError) in try own.span(from: page) },
+      Result { () throws(BackupError) in try ancestor?.volume.span(from: page) },
+    ]
+    // No span can precede one that begins at `page`, so a failure to read the other backup then does not matter.
+    let spans = results.map { try? $0.get() }
+    if !spans.contains(where: { $0?.first == page }) { for result in results { _ = try result.get() } }
     return spans.compactMap(\.self).filter { $0.first.object < Inheritance.firstReserved }.min { $0.first < $1.first }
   }
 
