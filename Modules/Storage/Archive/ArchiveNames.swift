@@ -72,7 +72,9 @@ package struct ArchiveBase: Hashable, Sendable {
   }
   /// The name prefix of the parts that were written for this base backup.
   package var partPrefix: String { ArchiveName.make("pages/", [UInt64(run), begin.value]) + "-" }
-  package func partName(_ number: Int) -> String { partPrefix + hexadecimal(UInt64(number), digits: 16) }
+  package func partName(_ number: Int) -> String {
+    ArchiveName.make("pages/", [UInt64(run), begin.value, UInt64(number)])
+  }
 }
 
 /// A record that the archived log was complete at some time, and of the retention period that applied then.
@@ -118,12 +120,35 @@ package enum ArchiveName {
   }
 
   static func make(_ folder: String, _ numbers: [UInt64]) -> String {
-    folder + numbers.map { hexadecimal($0, digits: 16) }.joined(separator: "-")
+    var bytes = Array(folder.utf8)
+    bytes.reserveCapacity(bytes.count + 17 * numbers.count)
+    for (position, number) in numbers.enumerated() {
+      if position > 0 { bytes.append(UInt8(ascii: "-")) }
+      for shift in stride(from: 60, through: 0, by: -4) {
+        let digit = UInt8(truncatingIfNeeded: number >> shift) & 15
+        bytes.append(digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10)
+      }
+    }
+    return String(decoding: bytes, as: UTF8.self)
   }
   static func numbers(_ name: String, in folder: String) -> [UInt64]? {
     guard name.utf8.starts(with: folder.utf8) else { return nil }
-    let parts = name.utf8.dropFirst(folder.utf8.count).split(separator: UInt8(ascii: "-"))
-    let numbers = parts.compactMap { UInt64(Substring($0), radix: 16) }
-    return numbers.count == parts.count ? numbers : nil
+    var (numbers, digits): ([UInt64], Int) = ([], 0)
+    numbers.reserveCapacity(6)
+    for byte in name.utf8.dropFirst(folder.utf8.count) {
+      let digit: UInt8
+      switch byte {
+      case UInt8(ascii: "0")...UInt8(ascii: "9"): digit = byte - UInt8(ascii: "0")
+      case UInt8(ascii: "a")...UInt8(ascii: "f"): digit = byte - UInt8(ascii: "a") + 10
+      case UInt8(ascii: "-"):
+        digits = 0
+        continue
+      default: return nil
+      }
+      guard digits < 16 else { return nil }
+      numbers.append((digits == 0 ? 0 : numbers.removeLast() << 4) | UInt64(digit))
+      digits += 1
+    }
+    return numbers
   }
 }

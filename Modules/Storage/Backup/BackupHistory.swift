@@ -184,7 +184,9 @@ public struct BackupHistory: Sendable {
   /// Reads a log file or a part of a base backup, and verifies all its checksums.
   func wholeLayer(_ name: String) async throws(BackupError) -> WholeLayer {
     let bytes = try await read(name)
-    let layer = await onThread { Result { () throws(DecodeError) in try WholeLayer(bytes) } }
+    let decode = { @Sendable in Result { () throws(DecodeError) in try WholeLayer(bytes) } }
+    // Most log files of a quiet cluster take less time to decode than a thread takes to start.
+    let layer = bytes.count <= 8 << 10 ? decode() : await onThread(decode)
     return try await decoding(name) { () throws(DecodeError) in try layer.get() }
   }
 
