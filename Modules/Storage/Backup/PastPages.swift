@@ -51,9 +51,10 @@ final class PastPages: Sendable {
     pageSize = try await history.manifest().pageSize
     layers = Guarded(try await Self.plan(history, position))
   }
-  /// Chooses the objects to read; `avoided` has those in which the current read has failed.
+  /// Chooses the objects to read; `avoided` has those in which the current read of `page` has failed.
   private static func plan(
-    _ history: BackupHistory, _ position: ArchivePosition, avoiding avoided: Set<String> = [], tries: Int = 4
+    _ history: BackupHistory, _ position: ArchivePosition, avoiding avoided: Set<String> = [],
+    for page: PageID = PageID.backedUp.lowerBound, tries: Int = 4
   ) async throws(BackupError) -> Layers {
     // The search skips objects that a backup collection has announced for deletion. The collection checks the holds
     // again before it deletes, and keeps the objects that they need. A failed search is therefore repeated after the
@@ -74,7 +75,7 @@ final class PastPages: Sendable {
     }
     if found == nil {
       found = try await history.plan(to: position, in: listed) { base, list in
-        !parts(of: base, list).contains { avoided.contains($0.source.name) }
+        parts(of: base, list).first { $0.last >= page }.map { !avoided.contains($0.source.name) } ?? true
       }
     }
     guard let (plan, list) = found else {
@@ -92,14 +93,14 @@ final class PastPages: Sendable {
     } catch {
       // A log file may have been joined, or a newer base backup with damage of its own may make it unnecessary.
       guard error.code == .damaged, tries > 1 else { throw error }
-      return try await self.plan(history, position, avoiding: avoided, tries: tries - 1)
+      return try await self.plan(history, position, avoiding: avoided, for: page, tries: tries - 1)
     }
     return layers
   }
 
   /// Returns a page, or nil if it is absent.
   func page(_ page: PageID) throws(BackupError) -> [UInt8]? {
-    try withRetries { layers, name throws(BackupError) in
+    try withRetries(for: page) { layers, name throws(BackupError) in
       var found: [PageChange] = []
       // Returns true if it finds a full image or a discard, which makes older changes irrelevant.
       func add(_ source: Source, _ index: LayerIndex, upTo: LSN) throws(BackupError) -> Bool {
@@ -127,7 +128,7 @@ final class PastPages: Sendable {
   }
   /// Returns the first span of pages at or after `page`, in any object of the volume, that may contain data.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
-    try withRetries { layers, name throws(BackupError) in
+    try withRetries(for: page) { layers, name throws(BackupError) in
       let logged = layers.lookup.layers(from: page).compactMap { layers.log[Int($0)].index.span(from: page) }
         .min { $0.first < $1.first }
       // A page that can be read from the log alone must be found even if its part is damaged.
@@ -198,7 +199,9 @@ final class PastPages: Sendable {
   /// Even with a hold, a log file can disappear because it was merged into a larger one. A damaged object may have
   /// been repaired since it was cached. After that, every base backup that does without the object is tried, so a page
   /// that was readable stays readable when other damage is found. `body` reports the name of the object that it reads.
-  private func withRetries<T>(_ body: (Layers, inout String) throws(BackupError) -> T) throws(BackupError) -> T {
+  private func withRetries<T>(for page: PageID, _ body: (Layers, inout String) throws(BackupError) -> T)
+    throws(BackupError) -> T
+  {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.retryTimeout)
     var (needsPlan, pause): (Bool, UInt64) = (false, 10)
     var (name, avoided, failure): (String, Set<String>, BackupError?) = ("", [], nil)
@@ -206,7 +209,7 @@ final class PastPages: Sendable {
       do throws(BackupError) {
         guard needsPlan else { return try body(layers.withLock { $0 }, &name) }
         let new = try blocking { [history, position, avoided] () async throws(BackupError) in
-          try await Self.plan(history, position, avoiding: avoided)
+          try await Self.plan(history, position, avoiding: avoided, for: page)
         }
         layers.withLock { $0 = new }
         needsPlan = false
