@@ -27,6 +27,8 @@ final class BackupRepairer {
   func repairAll() async throws(BackupError) {
     let begin = SystemClock.now
     try await verification.waitForNext()
+    // An attempt that is in progress may predate the damage, and so does not count.
+    while isRepairing { try await jobs.pause(since: begin, for: [.base, .verify, .log]) }
     retries = [:]
     while isRepairing || verification.suspectObjects.contains(where: { retries[$0] == nil }) {
       jobs.wake(.base)
