@@ -26,7 +26,10 @@ extension BackupHistory {
     guard let scrub = ArchiveScrub(of: map, since: start, now: now, plantedBug: place.plantedBug) else { return true }
     for copy in sourceCopies(in: map) {
       do throws(BackupError) {
-        guard try await copy.scrub(since: scrub.begin, now: now, proceeds: proceeds) else { return false }
+        if try await copy.scrub(since: scrub.begin, now: now, proceeds: proceeds) { continue }
+        // Without this record, the next call would begin a new scrub, for which the copy's progress does not count.
+        if let next = scrub.remaining.first { await record(scrub.progress(before: next)) }
+        return false
       } catch {
         // A copy whose manifest is unreadable is not used, and the history is shown as dependent on its source.
         guard error.code == .damaged else { throw error }
