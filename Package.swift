@@ -235,6 +235,12 @@ let package = Package(
         "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode", "BorealisVolume", "BorealisWire",
       ], path: "Modules/Testing/Simulation"),
     .target(
+      name: "BorealisBackupSimulation",
+      dependencies: [
+        "BorealisArchive", "BorealisBackup", "BorealisBackupSink", "BorealisCore", "BorealisSystem", "BorealisVolume",
+        "BorealisWire",
+      ], path: "Modules/Testing/BackupSimulation"),
+    .target(
       name: "BorealisConformance",
       dependencies: [
         "BorealisBackupSink", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
@@ -480,9 +486,10 @@ let package = Package(
     .executableTarget(
       name: "BorealisLaboratory",
       dependencies: [
-        "Borealis", "BorealisControl", "BorealisDemo", "BorealisEncryption", "BorealisFileSystem", "BorealisMachines",
-        "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisRADOS", "BorealisRouter", "BorealisSQLite",
-        "BorealisService", "BorealisSimulation", "BorealisSystem", "CBorealisBench", "CBorealisSQLite",
+        "Borealis", "BorealisArchive", "BorealisBackupSimulation", "BorealisControl", "BorealisDemo",
+        "BorealisEncryption", "BorealisFileSystem", "BorealisMachines", "BorealisMount", "BorealisMySQL",
+        "BorealisPostgreSQL", "BorealisRADOS", "BorealisRouter", "BorealisSQLite", "BorealisService",
+        "BorealisSimulation", "BorealisSystem", "CBorealisBench", "CBorealisSQLite",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Testing/Laboratory", exclude: ["C"]),
     .target(name: "CBorealisStandardFiles", path: "Modules/Server/CommandLine/C"),
@@ -563,8 +570,10 @@ let package = Package(
       ], path: "Tests/Protocols/BackupSinkTests"),
     .testTarget(
       name: "BackupTests",
-      dependencies: ["Borealis", "BorealisArchive", "BorealisBackup", "BorealisSystem", "BorealisTestSupport"],
-      path: "Tests/Storage/BackupTests"),
+      dependencies: [
+        "Borealis", "BorealisArchive", "BorealisBackup", "BorealisBackupSimulation", "BorealisSystem",
+        "BorealisTestSupport",
+      ], path: "Tests/Storage/BackupTests"),
     .testTarget(
       name: "ClusterSeamTests",
       dependencies: ["Borealis", "BorealisConformance", "BorealisMachines", "BorealisParsing", "BorealisSystem"],
@@ -755,7 +764,7 @@ enum Profile: String, CaseIterable {
       [
         "Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/Testing/Simulation",
         "Plugins/StorageBackend/", "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/",
-        "Plugins/Encryption/", "Plugins/Support/Crypto",
+        "Plugins/Encryption/", "Plugins/Support/Crypto", "Modules/Testing/BackupSimulation",
         // The first counts heap allocations, including its own, and the second scans every source file.
         "Tests/Storage/AllocationTests", "Tests/TidyTests",
       ]

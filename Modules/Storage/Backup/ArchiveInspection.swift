@@ -42,7 +42,7 @@ extension BackupHistory {
     return nil
   }
   /// Reads the part lists of base backups, and omits those that are missing or damaged.
-  func baseLists(_ names: [String]) async throws(BackupError) -> [(String, BaseList)] {
+  package func baseLists(_ names: [String]) async throws(BackupError) -> [(String, BaseList)] {
     let lists = try await concurrentMap(names) { name async throws(BackupError) -> BaseList? in
       do throws(BackupError) { return try await document(name) } catch {
         guard error.code == .damaged else { throw error }

@@ -7,6 +7,7 @@ import BorealisSystem
 package struct ArchivedPoint: Hashable, Sendable {
   package let commit: ArchivedCommit
   package let run: UInt32
+  package init(commit: ArchivedCommit, run: UInt32) { (self.commit, self.run) = (commit, run) }
   package var position: ArchivePosition { ArchivePosition(commit.lsn, run: run) }
   package var described: RestorePoint { RestorePoint(lsn: commit.lsn, time: commit.time) }
 }

@@ -6,7 +6,7 @@ import Foundation
 import Synchronization
 
 /// `borealis sim`.
-struct SimulateCommand: ParsableCommand {
+struct SimulateCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "sim",
     abstract: "Run Borealis in a deterministic simulator that injects faults and checks invariants.",
@@ -26,6 +26,8 @@ struct SimulateCommand: ParsableCommand {
   @Option(help: "The client workload: \(Self.workloadNames).")
   var workload: String = SimulationOptions.Workload.pages.rawValue
   @Flag(help: "Also back up the volume, and check restores, clones and backtracks from that backup.") var backup = false
+  @Flag(help: "Simulate weeks of a backup whose objects are damaged instead, with scrubs, repairs and backtracks.")
+  var backupDamage = false
   @Flag(help: "Simulate large file system commits instead, with a crash after each step of a commit.")
   var largeCommits = false
   @Flag(
@@ -56,7 +58,8 @@ struct SimulateCommand: ParsableCommand {
   private static let faultNames =
     "all, none, network, or a comma-separated list of " + FaultClass.named.map(\.name).joined(separator: ", ")
 
-  func run() throws {
+  func run() async throws {
+    if backupDamage { return try await simulateBackupDamage() }
     if let groups { return try simulateScale(groups: groups) }
     if largeCommits { return try simulateLargeCommits() }
     if machines { return try simulateMachines() }
