@@ -153,28 +153,41 @@ private struct CountingSink: BackupSink {
     await trial.end()
   }
 
-  @Test("a reused part that is lost or has decayed leads to a full base backup", arguments: [true, false])
+  @Test("a reused part is rebuilt, although the log after a snapshot that shares it is gone", arguments: [true, false])
   func damagedPart(isLost: Bool) async throws {
     let trial = try await Trial()
-    try await trial.write(6000..<6001, value: 2)
-    let history = try await trial.archiver.flush().history
-    // The rotation reaches this part with one of the next base backups.
-    let name = Array(try await trial.nextBase().names(in: "pages/"))[5]
-    var bytes = try await history.read(name)
+    let (first, (history, head)) = (try await trial.map(), try await trial.archiver.flush())
+    let point = ArchivedPoint(commit: ArchivedCommit(lsn: head.lsn, time: SystemClock.wallClock), run: head.run)
+    try await history.makeSnapshot("old", at: point, trial.settings.places)
+    try await trial.archive([6000], value: 2)
+    let expired = try await trial.map().names(in: "log/").filter { first.sizes[$0] == nil }
+    try await trial.archiver.writeBase(isFull: false)
+    for name in expired { try await history.delete(name) }
+
+    let name = Array(first.names(in: "pages/"))[2]
+    let original = try await history.read(name)
+    var bytes = original
     bytes[1000] ^= 1
     try await history.delete(name)
-    if !isLost { try await history.write(name, bytes) }
-    for _ in 0..<16 where trial.notices.withLock({ $0.isEmpty }) { _ = try await trial.nextBase() }
-    #expect(trial.notices.withLock { $0.contains { $0.contains("missing or unreadable") || $0.contains(name) } })
-    try await eventually("a base backup does without the part", seconds: 120) {
-      let (map, head) = (try await trial.map(), try await trial.archiver.flush().head)
-      return try await history.wholePlan(to: head).map { plan, list in
-        map.sizes[plan.base.name] != nil
-          && !list.parts.indices.contains { list.name(ofPart: $0, of: plan.base) == name }
-      } ?? false
+    // This write fails if the archiver has already rebuilt the missing part.
+    if !isLost { try? await history.write(name, bytes) }
+    try await history.scrub(since: SystemClock.wallClock)
+    try await trial.archiver.repair()
+    let isRebuilt = try await history.read(name) == original
+    #expect(isRebuilt && trial.archiver.status.damage == nil)
+    try await trial.compareRestore()
+    await trial.end()
+  }
+
+  @Test func aRequestedFullBaseBackupSharesNoPart() async throws {
+    let trial = try await Trial()
+    for isFull in [false, true] {
+      let before = Set(try await trial.map().names)
+      try await trial.archiver.writeBase(isFull: isFull)
+      let map = try await trial.map()
+      let base = try #require(map.allBases.last)
+      #expect(!before.contains(base.name) && before.isDisjoint(with: map.names(of: base)) == isFull)
     }
-    try await trial.write(0..<1, value: 9)
-    _ = try await trial.nextBase()
     try await trial.compareRestore()
     await trial.end()
   }

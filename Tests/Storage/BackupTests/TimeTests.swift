@@ -222,9 +222,13 @@ import Testing
     bytes[bytes.count / 2] ^= 1
     try await sink.delete(largest.name)
     try await sink.write(largest.name, bytes)
-    #expect(try await history.verify().contains { $0.contains(largest.name) })
     let restored = try await Cluster.restore(ClusterConfiguration("c"), from: history.place)
     await #expect(throws: SQLError.self) { try await restored.writer.rows("SELECT sum(length(hex(v))) FROM t") }
     await restored.stop()
+    #expect(try await history.verify().contains { $0.contains(largest.name) })
+    let error = await #expect(throws: BackupError.self) {
+      try await Cluster.restore(ClusterConfiguration("c"), from: BackupDestination("memory", sink: sink))
+    }
+    #expect(error?.code == .damaged)
   }
 }

@@ -95,6 +95,8 @@ private final class ManagedSink: BackupSink {
   func anIdleClusterRepairsLostObjects(folder: String) async throws {
     let sink = ManagedSink()
     let cluster = try await shop(sink)
+    // The change follows the first base backup, so that its parts cannot be rebuilt from the volume.
+    try await cluster.archive()
     try await insert(into: cluster)
     try await cluster.snapshot("old")
     let before = SystemClock.wallClock
