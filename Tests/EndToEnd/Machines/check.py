@@ -77,8 +77,9 @@ def single(fleet: Fleet) -> None:
     os.rename(f"{backup}.away", backup)
     reaches(place, "ok", "", "--ignore", "backup-gap")
 
-    # A new base backup repairs the window, but not a snapshot.
+    # A new base backup repairs the window, but not a snapshot whose pages have changed.
     place.ask("snapshot", "kept")
+    fleet.tool("sql", "--cluster", place.directory, "DELETE FROM t")
     for folder in backup.glob("*/pages"):
         shutil.rmtree(folder)
     # Another snapshot makes the cluster verify the destination at once.
