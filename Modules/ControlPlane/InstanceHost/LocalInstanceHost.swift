@@ -106,7 +106,13 @@ package final class LocalInstanceHost: InstanceHost {
     do throws(InstanceError) {
       do throws(BackupError) {
         let (history, head) = try await archiver.flush()
-        try await history.checkBacktrack(to: target.position, from: head, after: target.left, archiving.places)
+        do throws(BackupError) {
+          try await history.checkBacktrack(to: target.position, from: head, after: target.left, archiving.places)
+        } catch {
+          // If the release fails, the hold only keeps data, and `borealis backups` lists it.
+          try? await history.release(target.hold, at: target.position, archiving.places)
+          throw BackupError(error.code, "the backtrack cannot read its pages, so the data was not changed: \(error)")
+        }
         origin.left = head
       } catch { throw .backup(error) }
       try await storage.inherit(origin, on: volume)
