@@ -186,6 +186,7 @@ extension Cluster {
     let (places, isEphemeral) = (
       configuration.archiving(engine: engine.name).places, configuration.storage.place.isEphemeral
     )
+    if isCopied { try await history.refuseIfDamaged(point, places) }
     let (origin, rejection) = try await history.readableOrigin(
       at: point, for: "\(configuration.identifier) in \(configuration.storage.place.name)", isCopied: isCopied,
       expires: isEphemeral ? SystemClock.wallClock + temporaryHold.nanoseconds : .max, places)

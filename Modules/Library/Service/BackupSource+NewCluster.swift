@@ -22,12 +22,14 @@ extension BackupSource {
   ///   - expires: When the hold on the backup expires, in nanoseconds since 1970.
   ///   - replaced: The original cluster's definition, if the new cluster replaces it and so takes over its secrets.
   ///   - lost: Commits after `point` that the backup lacks (see `LostCommitFiles`).
+  ///   - isRecovery: Whether the original is lost. Known damage then causes only a warning, because the intact pages of
+  ///     the latest commit are better than none. A replacement from the destination alone is always a recovery.
   /// - Returns: The new volume's origin. If the backup destination refused the hold and the cluster was created without
   ///   one, `rejection` is the destination's error.
   package func makeCluster(
     _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool,
     storage: StorageAddress? = nil, expires: UInt64 = .max, replacing replaced: BackupDefinition? = nil,
-    adding lost: LostCommitFiles? = nil
+    adding lost: LostCommitFiles? = nil, isRecovery: Bool = false
   ) throws -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
     var new = described
     new.isBegun = nil
@@ -40,6 +42,12 @@ extension BackupSource {
     var plain = new
     plain.engine = EngineKind.standard.name
     try plain.configuration(in: directory).validate()
+    do throws(BackupError) {
+      if isCopied { try blocking { () async throws(BackupError) in try await history.refuseIfDamaged(point, places) } }
+    } catch {
+      guard error.code == .damaged, isRecovery || replaced != nil && file == nil else { throw error }
+      onNote("warning: the backup is damaged, so some pages may be unreadable; run `borealis check` on the new cluster")
+    }
     let (target, hold) = (try RestoreTarget(directory), BackupHistory.newHoldName())
     if let abandoned = target.abandonedHold { release(hold: abandoned) }
     var shared: SharedDirectory?

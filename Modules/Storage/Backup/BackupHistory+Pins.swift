@@ -80,8 +80,7 @@ extension BackupHistory {
   ///
   /// Without a hold, a running source cluster may delete objects that are still needed. Reads then fail with an error.
   /// If `isCopied` is false and `expires` is `.max`, the volume would run that risk forever, so the call throws instead
-  /// of continuing. With `isCopied`, it also throws if the commit is known to be damaged, because the copy could not
-  /// finish.
+  /// of continuing.
   ///
   /// - Returns: The origin, and the reason why no hold was stored, if none was.
   package func readableOrigin(
@@ -90,7 +89,6 @@ extension BackupHistory {
   ) async throws(BackupError) -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
     let origin = VolumeOrigin(
       address: place.location, history: number, commit: point.commit, run: point.run, hold: name, isCopied: isCopied)
-    if isCopied { try await refuseIfDamaged(point, places) }
     do throws(BackupError) { try await hold(point, as: name, for: owner, expires: expires, places) } catch {
       guard let rejection = error.sinkError, rejection.code == .denied || rejection.code == .full,
         rejection.name.contains(ArchiveName.holds) || rejection.name.isEmpty

@@ -47,6 +47,16 @@ extension BackupHistory {
       ).commit(at: moment)
     }
   }
+  /// Returns the end of the newest restorable window, as it would be if no object were corrupt.
+  ///
+  /// A recovery uses it, so that one corrupt page does not silently cost all later commits.
+  package func lastPoint() async throws(BackupError) -> RestorePoint? {
+    _ = try await manifest()
+    let timeline = try await Timeline(self)
+    return timeline.stretches.first?.window.map {
+      RestorePoint(lsn: LSN($0.to.lsn), time: max($0.to.time, timeline.complete ?? 0))
+    }
+  }
   /// Runs `body` again if a log file has disappeared, because a running cluster may merge small log files at any time.
   func repeatingAfterJoins<T>(_ body: () async throws(BackupError) -> T) async throws(BackupError) -> T {
     for _ in 0..<3 {
@@ -71,7 +81,7 @@ struct Timeline {
   /// Whether the newest of `stretches` ends with the last commit that is known to exist.
   private let reachesEnd: Bool
   /// The time up to which no commit followed the end of `stretches`, or nil if unknown or if `reachesEnd` is false.
-  private let complete: UInt64?
+  let complete: UInt64?
   /// The start of the retention period, which is counted back from the end of the backup.
   let start: UInt64
 

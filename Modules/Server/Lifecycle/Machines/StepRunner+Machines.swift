@@ -47,7 +47,8 @@ extension StepRunner {
     for hold in try found.source.summary().holds where hold.owner.hasSuffix("/" + record.id) && !placement.isLost {
       found.source.release(hold: hold.name)
     }
-    _ = try found.source.makeCluster(file, in: directory, at: found.point, isCopied: isCopied)
+    _ = try found.source.makeCluster(
+      file, in: directory, at: found.point, isCopied: isCopied, isRecovery: placement.isLost)
     supervisor.views?.remove(record.id)
     try update { current in
       current.placement?.isNew = false

@@ -55,9 +55,11 @@ struct ClusterBackup: Sendable {
     throw failure ?? LifecycleError(.notFound, .cluster, "there is no backup in \(reference.location)")
   }
 
-  /// Returns the last commit that the backup can restore, or nil if there is none.
+  /// Returns the last commit for which the backup has all objects, even corrupt ones, or nil if there is none.
   func lastCommit() throws -> Found? {
-    let ends = try histories().compactMap { source in try source.summary().windows.last.map { (source, $0.to) } }
+    let ends = try histories().compactMap { source in
+      try blocking { try await source.history.lastPoint() }.map { (source, $0) }
+    }
     return try ends.max { $0.1.time < $1.1.time }.map(Self.commit)
   }
   /// Returns the commit on which the cluster with the resource ID `cluster` has a hold, if any.
