@@ -237,7 +237,7 @@ extension BackupDefinition {
     for name in old { try? await sink.delete(name) }
     return name
   }
-  private static func newest(in history: BackupHistory) async throws -> (name: String, text: String)? {
+  package static func newest(in history: BackupHistory) async throws -> (name: String, text: String)? {
     var attempts = 0
     while let name = try await names(in: history).last {
       do throws(BackupSinkError) {

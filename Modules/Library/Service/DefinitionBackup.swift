@@ -4,15 +4,15 @@ import BorealisSystem
 
 /// Keeps the current cluster definition in the backup of a running cluster.
 actor DefinitionBackup {
-  /// The milliseconds between checks that the stored definition still exists, and those from a failure to its retry.
+  /// The milliseconds between checks that the stored definition is intact, and those from a failure to its retry.
   private static let (verifying, retrying): (UInt64, UInt64) = (30_000, 5000)
 
   private let store: DefinitionStore
   private let cluster: Cluster
   private let fileWriter: ClusterFileWriter
   private let place: BackupDestination?
-  /// The definition that was stored last, and the name of its object.
-  private var stored: (definition: BackupDefinition, name: String)?
+  /// The definition that was stored last, and the text of its object.
+  private var stored: (definition: BackupDefinition, text: String)?
   private var nextCheck = Instant.zero
   private var nextRetry = Instant.zero
   /// The update in progress.
@@ -31,7 +31,7 @@ actor DefinitionBackup {
     mayInherit = file.isBegun == true && file.nodes != nil && file.host == nil && file.region == nil
   }
 
-  /// Stores the definition if it has changed or its object is gone.
+  /// Stores the definition if it has changed or its object is gone or damaged.
   ///
   /// - Parameter isLast: Whether the cluster is stopping. If so, the delay after an earlier failure is ignored, and the
   ///   object of an unchanged definition is assumed to exist.
@@ -69,9 +69,11 @@ actor DefinitionBackup {
     let history = BackupHistory(number, in: place)
     nextCheck = SystemClock.now.advanced(byMilliseconds: Self.verifying)
     if isStored {
-      // A failed listing is ignored, because the next check repeats it, and the backup's status already reports an
-      // unreachable destination.
-      guard let names = try? await BackupDefinition.names(in: history), names.last != stored?.name else { return true }
+      do { if try await BackupDefinition.newest(in: history)?.text == stored?.text { return true } } catch {
+        // Other failures are ignored, because the next check repeats the read, and the backup's status already reports
+        // an unreachable destination.
+        guard (error as? BackupSinkError)?.code == .damaged else { return true }
+      }
       stored = nil
     }
     if mayInherit, try await inherit(from: history) { return false }
@@ -79,7 +81,8 @@ actor DefinitionBackup {
       throw ControlError("the definition in the backup is not replaced, because a secret cannot be read: \(problem)")
     }
     let text = await onThread { current.text(revision: revision) }
-    stored = (current, try await BackupDefinition.store(text, in: history))
+    _ = try await BackupDefinition.store(text, in: history)
+    stored = (current, text)
     return true
   }
 
