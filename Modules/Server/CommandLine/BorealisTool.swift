@@ -44,6 +44,7 @@ struct BorealisTool: AsyncParsableCommand {
   static func main() async {
     // Whatever the caller's umask is, other users must not be able to change a cluster's files or directories.
     umask(umask(0o077) | 0o022)
+    HeapMemory.limitFreeMemory()
     ToolProgram.isThisProcess.withLock { $0 = true }
     LaboratoryLauncher.executeIfRequested(Array(CommandLine.arguments.dropFirst()))
     do {

@@ -44,4 +44,25 @@ struct HeapMemoryTests {
     }
     #expect(isGivenBack)
   }
+
+  @Test("does not stay at the end of a thread's arena after large blocks")
+  func largeBlocks() async {
+    // The setting affects the whole process.
+    await #expect(processExitsWith: .success) {
+      HeapMemory.limitFreeMemory()
+      // By default, the first block would raise the thresholds, and the arena would then keep the second.
+      let kept = await onThread { [24 << 20, 16 << 20].map(HeapMemoryTests.mebibytesKept(afterFreeing:)) }
+      exit(kept.allSatisfy { $0 < 8 } ? 0 : 1)
+    }
+  }
+  /// Fills and frees a block, and returns how much of it is still resident.
+  static func mebibytesKept(afterFreeing size: Int) -> Int {
+    let zeros = open("/dev/zero", O_RDONLY | O_CLOEXEC)
+    defer { close(zeros) }
+    guard let block = malloc(size), read(zeros, block, size) == size else { return .max }
+    let samples = stride(from: 0, to: size, by: 1 << 20).map { UInt(bitPattern: block + $0) }
+    free(block)
+    HeapMemory.giveBack()
+    return resident(samples)
+  }
 }

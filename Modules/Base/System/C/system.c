@@ -324,6 +324,15 @@ void borealis_give_back_memory(void) {
 #endif
 }
 
+void borealis_set_heap_thresholds(int mapping_bytes, int trim_bytes) {
+#ifdef __GLIBC__
+  mallopt(M_MMAP_THRESHOLD, mapping_bytes);
+  mallopt(M_TRIM_THRESHOLD, trim_bytes);
+#else
+  (void)mapping_bytes; (void)trim_bytes;
+#endif
+}
+
 uint64_t borealis_resident_bytes(void) {
 #if defined(__linux__)
   FILE *f = fopen("/proc/self/statm", "r");

@@ -77,6 +77,10 @@ int borealis_leave_descriptors(void);
 /// Returns free heap memory to the operating system; it does nothing without glibc.
 void borealis_give_back_memory(void);
 
+/// Sets the block size from which `malloc` uses a separate mapping, and the free space at the end of an arena from
+/// which `free` returns it to the operating system; it does nothing without glibc.
+void borealis_set_heap_thresholds(int mapping_bytes, int trim_bytes);
+
 /// Returns the resident set size of this process in bytes, or 0 if it is unknown.
 uint64_t borealis_resident_bytes(void);
 
