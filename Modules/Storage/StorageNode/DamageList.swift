@@ -13,7 +13,7 @@ struct Damage: Sendable, Equatable {
   var request: UInt64 = 0
   /// The read point of that request.
   var readPoint = LSN.zero
-  /// The index of the group member that was asked last; members are asked in turn.
+  /// The index of the group member that was asked last; members and then former members are asked in turn.
   var member = 0
   /// The time at which the next request is sent.
   var deadline = Instant.zero
@@ -175,7 +175,11 @@ struct DamageList: Sendable {
         !state.segments[i].isHydrating
       else { continue }
       let point = all[k].kind == .page ? pointToFetch(k, i, state, &store, &reads) : .zero
-      guard let point, let peer = nextPeer(for: k, i, state) else { continue }
+      guard var point, let peer = nextPeer(for: k, i, state) else { continue }
+      // A former member receives no records from the writer, so under load it never reaches the latest read point.
+      if let former = state.segments[i].formerMembers.first(where: { $0.node == peer }), state.retention.pins.isEmpty {
+        point = min(point, max(former.scl, state.segments[i].gcPoint, all[k].lsn))
+      }
       asked += 1
       // Overdue items in a long list are requested less often, or they would use up the requests of every tick.
       let backoff = all[k].isOverdue ? 1 + UInt64(4 * all.count / StorageNodeLimits.damagesMax) : 1
@@ -201,9 +205,10 @@ struct DamageList: Sendable {
   }
 
   private mutating func nextPeer(for k: Int, _ i: Int, _ state: ProtocolState) -> NodeID? {
-    let members = state.segments[i].configuration.members
+    let (members, former) = (state.segments[i].configuration.members, state.segments[i].formerMembers)
     for _ in members.indices {
-      all[k].member = (all[k].member + 1) % members.count
+      all[k].member = (all[k].member + 1) % (members.count + former.count)
+      guard all[k].member < members.count else { return former[all[k].member - members.count].node }
       let member = members[all[k].member]
       if member.node != state.id, all[k].kind == .record || member.kind == .full { return member.node }
     }

@@ -34,6 +34,7 @@ struct Scrubber: Sendable {
   /// The wall-clock time in seconds since 1970, which the driver keeps up to date.
   var wallClockSeconds: UInt32 = 1
   private(set) var scrubbed: UInt64 = 0
+  var isUnverified: Bool { fast.isUnverified }
 
   init(configuration: StorageNodeConfiguration, durable: JournalState, opening: OpeningReport, now: Instant) {
     nextScrub = now.advanced(byNanoseconds: configuration.scrubInterval)

@@ -12,6 +12,7 @@ struct Segment: Sendable {
     /// Whether the peer has reported the same SCL, epochs and configuration since this segment last changed.
     var agrees = false
     var usedBytes: UInt64 = 0
+    var isDamaged: Bool = false
   }
   /// A request for records that has not been answered in full.
   struct Pull: Sendable, Equatable {
@@ -108,6 +109,10 @@ struct Segment: Sendable {
   /// The node ignores that configuration and keeps the segment for up to `lostZoneRetention`. If the zone is added
   /// again in that time, the segment need not copy all of the group's data.
   var leftOutAt: Instant?
+  /// What the segment knows about its successors, if it has been removed from its group and still keeps its pages.
+  var successors: Successors = Successors()
+  /// The nodes outside the group that have reported a segment while this one was damaged.
+  var formerMembers: [Peer] = []
   var holds: [Hold] = []
   /// The highest GC point of any peer that has requested a page copy.
   ///
@@ -149,6 +154,8 @@ struct Segment: Sendable {
     }.map(\.0)
     configuration = new
     leftOutAt = nil
+    successors = Successors()
+    formerMembers = []
     peers = new.members.map { member in
       old.first { $0.node == member.node } ?? Peer(node: member.node)
     }
@@ -184,6 +191,7 @@ struct Segment: Sendable {
       peers[i].scl = status.scl
       peers[i].gcPoint = status.gcPoint
       peers[i].usedBytes = status.usedBytes
+      peers[i].isDamaged = status.isDamaged
       peers[i].truncationEpoch = status.truncationEpoch
     }
   }

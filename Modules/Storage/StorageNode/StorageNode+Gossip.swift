@@ -16,6 +16,7 @@ extension StorageNode {
     if list.epoch > state.truncation.epoch, list.epoch >= sampledEpoch { adopt(list) }
     // If the list would void acknowledged commits, the node ignores messages until it has saved them to a file.
     guard unsavedLostCommits == nil else { return }
+    noteSuccession(peer, from: source, in: configuration)
     adopt(configuration)
     state.adopt(peerRetention, &store)
     guard let i = state.index(of: header.group) else { return }
@@ -42,9 +43,8 @@ extension StorageNode {
     // a newer configuration that this node has not adopted, each side finds the other behind. Such a peer gets no
     // unrequested reply, because the two would otherwise reply to each other forever.
     if isPeerBehind && !configuration.supersedes(state.segments[i].configuration) || header.membershipEpoch == .zero {
-      state.send(
-        gossiper.gossipMessage(state.segments[i], state, store, reader.damages), to: header.sender, group: header.group,
-        into: &out)
+      let reply = gossipReply(i, to: source)
+      state.send(reply, to: header.sender, group: header.group, into: &out)
     }
     // SCLs can be compared only between segments that agree on what is void.
     if peer.truncationEpoch == state.truncation.epoch, peer.scl > state.segments[i].scl {
@@ -141,6 +141,7 @@ extension StorageNode {
     if state.segments[i].pull == nil, let waiter = state.segments[i].catchUps.first {
       pull(i, from: waiter.source, through: waiter.target, now: now, into: &out)
     }
+    askSuccessors(i, now: now, into: &out)
     if copier.installingGroup == state.segments[i].group { continueCopy(now: now, into: &out) }
     copier.repeatHydration(i, now: now, &state, store, into: &out)
   }

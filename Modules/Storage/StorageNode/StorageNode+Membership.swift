@@ -79,6 +79,7 @@ extension StorageNode {
     if new.index(of: id) == nil, new.pending == nil {
       if new.proposedBy < state.volumeEpoch, !isFromWriter, state.segments[i].isJoining(id) { return }
       if waitsForItsZone(i, leftOutBy: new) { return }
+      if waitsForSuccessors(i, leftOutBy: new) { return }
       state.journal(.segmentRemoved(new.group, by: new), &store)
       drop(i, for: new)
       return

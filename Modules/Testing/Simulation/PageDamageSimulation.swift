@@ -9,7 +9,8 @@ import BorealisWire
 ///
 /// It checks that the lost nodes are replaced, and that every full copy ends with the current version of each page that
 /// still exists on any node or in the backup. A read of any other page must fail as damaged. The seed decides whether
-/// the backup is current, stale, temporarily unreadable or absent.
+/// the backup is current, stale, temporarily unreadable or absent. With an even seed, one lost node keeps its pages
+/// intact, and returns only after it has been replaced.
 package final class PageDamageSimulation {
   private static let (groups, pagesPerGroup) = (2, 12)
 
@@ -29,6 +30,7 @@ package final class PageDamageSimulation {
 
   private let world: FleetWorld
   private let backup: FleetBackup?
+  private let hasReturningNode: Bool
   private var chance: DeterministicGenerator
   private var counts = SimulationReport.Counts()
   private var pages: [Page] = []
@@ -56,6 +58,7 @@ package final class PageDamageSimulation {
 
   private init(seed: UInt64, bug: PlantedBug?) throws {
     chance = DeterministicGenerator(seed: ~seed)
+    hasReturningNode = seed % 2 == 0
     let policy: any ReplicationPolicy = chance.chance(1, in: 4) ? AuroraPolicy() : FullAndTailPolicy()
     world = try FleetWorld(nodes: 12, policy: policy, seed: seed)
     world.plantedBug = bug
@@ -74,7 +77,10 @@ package final class PageDamageSimulation {
     try run(milliseconds: 500)
     backup?.isReadable = chance.chance(1, in: 2)
     let (lost, damaged) = (chooseLostNodes(), Array(pages.indices.dropLast().filter { _ in chance.chance(1, in: 6) }))
-    for page in damaged { try damage(page, losing: lost) }
+    let returning = hasReturningNode ? lost.first : nil
+    // It stops before the damage, because it would otherwise repair the others at once.
+    if let returning { world.stopNode(returning) }
+    for page in damaged { try damage(page, losing: lost, returning: returning) }
     world.loss = [0, 0, 20][chance.index(3)]
     try disturb(damaged)
     for node in lost { world.stopNode(node) }
@@ -84,6 +90,7 @@ package final class PageDamageSimulation {
       configurations.allSatisfy { $0.pending == nil && !$0.members.contains { lost.contains(Int($0.node.value)) } }
     }
     try disturb(damaged)
+    if let returning { try world.startNode(returning) }
     world.loss = 0
     backup?.isReadable = true
     if chance.chance(1, in: 2) {
@@ -93,6 +100,14 @@ package final class PageDamageSimulation {
     }
     try verify(waitsForRepair: true)
     try verifyWriter()
+    if let returning, !pages.contains(where: \.isLost) {
+      try run(until: "the replaced node has dropped its segments") {
+        configurations.allSatisfy {
+          $0.index(of: world.topology[returning].node) != nil
+            || world.nodes[returning]?.machine.status(of: $0.group) == nil
+        }
+      }
+    }
     // A lost page must become usable again when it is overwritten. A new writer has no cached version of it, and
     // therefore logs the whole page.
     try failOver()
@@ -138,13 +153,14 @@ package final class PageDamageSimulation {
     return Array([first, others[chance.index(others.count)]].prefix(chance.index(4)))
   }
 
-  /// Damages a page on all full copies, except sometimes on one that is not about to be lost.
-  private func damage(_ page: Int, losing lost: [Int]) throws {
+  /// Damages a page on all running full copies, except sometimes on one that is not about to be lost.
+  private func damage(_ page: Int, losing lost: [Int], returning: Int?) throws {
     let copies = fullCopies(of: pages[page])
     let survivors = copies.filter { !lost.contains($0) }
     let intact = chance.chance(1, in: 4) ? survivors[chance.index(survivors.count)] : nil
     for node in copies where node != intact { try world.damage(pages[page].id, of: pages[page].group, on: node) }
-    pages[page].isLost = intact == nil && pages[page].lsn > backup?.head.lsn ?? .zero
+    let survives = intact != nil || copies.contains { $0 == returning }
+    pages[page].isLost = !survives && pages[page].lsn > backup?.head.lsn ?? .zero
     counts.faults += 1
   }
 
