@@ -111,7 +111,14 @@ extension Cluster {
     let writable = reports.filter { $0.statistics.map { !$0.isFull && !$0.isFailed } ?? false }
     let required = configuration.storage.replication.copies
     var result = ClusterStatus.Redundancy(requiredCopies: required, availableCopies: required, hasWriteQuorum: true)
+    let requiredFull = configuration.storage.replication.kinds.count { $0 == .full }
+    var wholeFull = requiredFull
     for group in volume.groups {
+      let promoted = Self.unfinishedPromotions(in: group, requiredFull: requiredFull, reports)
+      let full = group.rule.members.subtracting(promoted).filter(group.members) { $0.kind == .full }
+      wholeFull = min(wholeFull, Self.wholeCopies(among: full, of: group, reports))
+      // An earlier release cannot continue a promotion safely, so the health check must not pass during one.
+      if !promoted.isEmpty { result.availableCopies = min(result.availableCopies, required - 1) }
       var (available, verified) = (MemberSet(rawValue: 0), MemberSet(rawValue: 0))
       for report in writable where report.segments[group.group] != nil {
         guard let index = group.index(of: report.place.node) else { continue }
@@ -122,24 +129,30 @@ extension Cluster {
       // A member that is still being hydrated is not in the quorum rule yet.
       result.availableCopies = min(result.availableCopies, verified.intersection(group.rule.members).count)
       if group.members.contains(where: { $0.kind == .tail }) {
-        let full = verified.intersection(group.rule.members).filter(group.members) { $0.kind == .full }
-        result.availableFullCopies = min(result.availableFullCopies ?? required, full.count)
+        result.availableFullCopies = min(result.availableFullCopies ?? required, verified.intersection(full).count)
       }
       if !group.isCommitQuorum(available) { result.hasWriteQuorum = false }
     }
-    let planned = try? configuration.storage.replication.firstConfiguration(
-      group: ProtectionGroupID(0), over: fleet.topology, proposedBy: .zero)
-    let requiredFull = (planned ?? volume.groups.first)?.members.count { $0.kind == .full } ?? required
-    result.requiredFullCopies = requiredFull
-    result.wholeFullCopies = volume.groups.reduce(requiredFull) { min($0, Self.wholeFullCopies(of: $1, reports)) }
+    (result.requiredFullCopies, result.wholeFullCopies) = (requiredFull, wholeFull)
     result.commitWaitSeconds = commitWaitSeconds
     result.criticalMachines = criticalMachines(reports, volume.groups, now: SystemClock.now)
     return result
   }
 
-  /// Counts the copies of a group that can serve every page, as far as their nodes know.
-  private static func wholeFullCopies(of group: GroupConfiguration, _ reports: [NodeReport]) -> Int {
+  /// Returns the members that are listed as full copies, but may still be copying the pages after their promotion.
+  private static func unfinishedPromotions(
+    in group: GroupConfiguration, requiredFull: Int, _ reports: [NodeReport]
+  ) -> MemberSet {
     let full = group.rule.members.filter(group.members) { $0.kind == .full }
+    guard !group.isPromoting, full.count > requiredFull else { return group.promotedMembers }
+    // If the absent full copies return, the transition can end before the copying does.
+    return full.filter(group.members) { member in
+      reports.contains { $0.place.node == member.node && $0.statistics?.copy != nil }
+    }
+  }
+
+  /// Counts the copies of a group that can serve every page, as far as their nodes know.
+  private static func wholeCopies(among full: MemberSet, of group: GroupConfiguration, _ reports: [NodeReport]) -> Int {
     let best = reports.compactMap { $0.segments[group.group]?.scl }.max() ?? .zero
     return reports.count { report in
       guard let index = group.index(of: report.place.node), full.contains(MemberSet(member: index)),
