@@ -626,8 +626,8 @@ let package = Package(
     .testTarget(
       name: "MachinesTests",
       dependencies: [
-        "BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisStorageNode", "BorealisSystem",
-        "BorealisTCP", "BorealisTestSupport",
+        "BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisStorageFleet", "BorealisStorageNode",
+        "BorealisSystem", "BorealisTCP", "BorealisTestSupport",
       ],
       path: "Tests/Library/MachinesTests", resources: [.copy("Fixtures")]),
     .testTarget(
