@@ -104,14 +104,15 @@ def upgrade(commit: str, script: str) -> str:
     return f"old=$(Tests/EndToEnd/Upgrade/build-release.sh {commit}); " + aws(script, '"$old"', "Upgrade")
 
 
-def campaign(name: str, option: str, seeds: int, seconds: int) -> list[Part]:
-    """A simulator campaign on new seeds: a tenth of `seeds` in every run, all for a release, and more in a soak."""
+def campaign(name: str, option: str, seeds: int, seconds: int, quick: int = 0) -> list[Part]:
+    """A simulator campaign on new seeds: `quick` (or a tenth) in every run, `seeds` for a release, more in a soak."""
+    quick = quick or seeds // 10
     run = f'"$BOREALIS" sim {option} --threads 1 --seed'
     minutes = int(os.environ.get("SIM_MINUTES") or 5)
     long, soak = f'{run} "$((SEED + {seeds}))" --seeds {seeds}', f'{run} "$((SEED + {2 * seeds}))" --minutes {minutes}'
     return [
-        Part(f"sim-{name}", PRODUCT, seconds // 10, 900, f'{run} "$SEED" --seeds {seeds // 10}', computes=True),
-        Part(f"sim-{name}-long", LONG, seconds, 1800, long, computes=True),
+        Part(f"sim-{name}", PRODUCT, seconds * quick // seeds, 900, f'{run} "$SEED" --seeds {quick}', computes=True),
+        Part(f"sim-{name}-long", LONG, seconds, max(1800, 5 * seconds), long, computes=True),
         # This one ends by the clock, so it must not run at low priority.
         Part(f"sim-{name}-soak", SOAK, 60 * minutes, 1800 + 60 * minutes, soak),
     ]
@@ -183,6 +184,22 @@ PARTS = [
     *campaign("hosts", "--machines", 110, 30),
     *campaign("regions", "--regions", 200, 70),
     *campaign("backup", "--backup", 1000, 200),
+    *campaign("backup-damage", "--backup-damage", 20000, 800, quick=300),
+    *campaign("scrubs", "--scrubs", 300, 150, quick=4),
+    *campaign("losses", "--losses", 200, 150, quick=4),
+    *campaign("damaged-pages", "--damaged-pages", 300, 150, quick=4),
+
+    # Damage that is followed by a second fault.
+    Part("damaged-pages", PRODUCT, 15, 600, 'Tests/EndToEnd/Damage/pages.py "$BOREALIS" --scenario query'),
+    Part("damaged-pages-long", LONG, 70, 1200,
+         'Tests/EndToEnd/Damage/pages.py "$BOREALIS" --scenario rebuild --scenario no-backup'),
+    Part("scrub", LONG, 130, 1200, 'Tests/EndToEnd/Damage/scrub.py "$BOREALIS" requested restarted unrepaired'),
+    Part("lost-copies", LONG, 180, 1800, 'Tests/EndToEnd/Damage/lost_copies.py "$BOREALIS"', alone=True,
+         needs=("etcd",)),
+    Part("damaged-backups", LONG, 180, 1800,
+         scripts("Damage", backups="") + "; " + scripts("Damage", backups="stopped_in_service final_snapshot"),
+         needs=("aws",)),
+    Part("backup-costs", LONG, 60, 1200, 'Tests/EndToEnd/Damage/costs.py "$BOREALIS"'),
 
     # The real programs, used from outside.
     Part("restore", PRODUCT, 30, 900,

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisStorageBackend
-import BorealisVolume
 import BorealisStorageNode
+import BorealisVolume
 import BorealisVolumeHost
 
 /// The interface through which a `StorageFleet` observes and controls storage nodes in other processes.

@@ -50,7 +50,7 @@ final class FleetWorld {
   /// The machines over which the current writer and its successors balance the segments.
   var machines: [StorageMachine] = [] { didSet { writer?.machine.machines = machines } }
   var plantedBug: PlantedBug?
-  /// The configuration of the nodes that are started from now on, apart from the size of their logs.
+  /// The configuration of the nodes that are started from now on, apart from their log sizes and `plantedBug`.
   var nodeConfiguration = StorageNodeConfiguration()
   /// The nodes that fetch data from other nodes through one shared link, which carries `slowBytesPerSecond`.
   var slowNodes: [NodeID] = []

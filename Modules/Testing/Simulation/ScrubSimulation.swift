@@ -47,7 +47,7 @@ package final class ScrubSimulation {
     let policy: any ReplicationPolicy = chance.chance(1, in: 4) ? AuroraPolicy() : FullAndTailPolicy()
     world = try FleetWorld(nodes: 6, policy: policy, seed: seed)
     (world.repairs, world.plantedBug) = (false, bug)
-    (world.nodeConfiguration.scrubPeriod, world.nodeConfiguration.plantedBug) = (Self.scrubPeriod, bug)
+    world.nodeConfiguration.scrubPeriod = Self.scrubPeriod
     world.nodeConfiguration.packsPages = chance.chance(3, in: 4)
     for node in world.nodes.indices { try world.startNode(node) }
   }
