@@ -56,7 +56,7 @@ SERVICES = {
 }
 # The calls that take the name of an event first, and a message or a level after it. An HTTP POST has JSON there.
 EVENT_CALLS = re.compile(
-    r"(?:\b(?:post|announce|onEvent|ClusterEvent)\??\(|\b(?:BackupNotice|StorageAlert)\(\s*name:|\.event\([\w.]+,)"
+    r"(?:\b(?:post|announce|notify|onEvent|ClusterEvent)\??\(|\b(?:BackupNotice|StorageAlert)\(\s*name:|\.event\([\w.]+,)"
     r'\s*(?:[^\n,"]+ \? "(\w+)" : )?"([a-z]\w*)",(?!\s*#?"\{)'
 )
 
@@ -180,7 +180,7 @@ def problems(update: bool) -> list[str]:
         "StatusEventsMetrics.md": {"Metrics": library_metrics(named["MetricSeries"])},
         "Metrics.md": {
             "Recorded metrics": recorded_metrics(named["ClusterMetric"]),
-            "Further metrics in Prometheus": prometheus_metrics(named["MetricsPage"]),
+            "Further metrics in Prometheus": prometheus_metrics(named["MetricsPage"] + named["MetricsPage+Backup"]),
         },
         "AWSAPI.md": operation_tables(files),
     }
