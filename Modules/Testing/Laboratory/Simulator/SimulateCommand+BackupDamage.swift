@@ -29,7 +29,7 @@ extension SimulateCommand {
           totals.sum.addCounts(of: report)
           if isVerbose { print(report.story.joined(separator: "\n")) }
           guard let violation = report.violation else { return }
-          print("seed \(seed): \(violation)")
+          print("seed \(seed): FAILED \(violation)")
           totals.failed += 1
         }
       }
