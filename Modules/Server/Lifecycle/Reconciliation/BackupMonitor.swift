@@ -41,8 +41,16 @@ final class BackupMonitor: Sendable {
 
   /// Returns the condition of a backup, or nil if it is not known yet; `status` is that of its running cluster.
   func condition(of cluster: String, status: BackupStatus?) -> BackupCondition? {
-    var entry = entries.withLock { $0[cluster] } ?? Entry()
-    entry.adopt(status)
+    let entry = entries.withLock { entries in
+      // The cluster may stop again before `run` has seen it, so what it reports is remembered here.
+      if let history = status?.history {
+        entries[cluster]?.adopt(status)
+        entries[cluster]?.runningHistory = history
+      }
+      var entry = entries[cluster] ?? Entry()
+      entry.adopt(status)
+      return entry
+    }
     return entry.due == nil && entry.histories.isEmpty ? nil : entry.condition
   }
   /// Returns the part of a stopped or deleted cluster's restorable window that damage has left, if any.
