@@ -82,6 +82,7 @@ package final class LossSimulation {
       configurations[0].pending == nil && configurations[0].members.count { $0.kind == .full } == 4
     }
     world.slowNodes = []
+    try outlastLeases()
     try load(Self.overflow)
     // Only the promoted segment can now serve the pages of group 0.
     let last = 3 - lost[0] - lost[1]
@@ -111,6 +112,7 @@ package final class LossSimulation {
     }
     try verify()
     try commit(milliseconds: 12_000)
+    try outlastLeases()
     try load(Self.overflow)
     try addSpares(replacing: lost)
   }
@@ -145,6 +147,9 @@ package final class LossSimulation {
   }
 
   // MARK: Steps
+
+  /// Waits until the sources of finished page copies coalesce again, because the small logs would fill before that.
+  private func outlastLeases() throws { try commit(milliseconds: world.nodeConfiguration.baselineHold / 1_000_000) }
 
   private func addSpares(replacing lost: [Int]) throws {
     for spare in 6..<12 { try world.startNode(spare) }
