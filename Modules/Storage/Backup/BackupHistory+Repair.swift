@@ -17,7 +17,7 @@ extension BackupHistory {
   /// The unit in which the readable bytes of an object are saved, which is the unit of encryption.
   private static let salvageBytes: Int = 16 << 10
 
-  /// Reads an object that appears to be damaged again, and rebuilds it if it is a part whose pages the volume still has.
+  /// Reads a suspect object again, and rebuilds it if it is a part whose pages the volume still has.
   ///
   /// - Parameters:
   ///   - runs: The archiver runs of the volume.
