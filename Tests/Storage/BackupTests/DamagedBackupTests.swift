@@ -8,7 +8,7 @@ import Testing
   private let sink = DamageableSink()
 
   private func configuration(_ name: String, _ sink: DamageableSink) -> ClusterConfiguration {
-    var backup = Backup(to: sink.destination)
+    var backup = Backup(to: BackupDestination(name, sink: sink))
     backup.adjust = { ($0.compresses, $0.collectionInterval) = (false, .milliseconds(100)) }
     return ClusterConfiguration(name) {
       Storage(.inMemory, replication: .single)
@@ -30,7 +30,7 @@ import Testing
     try await cluster.writeBaseBackup(isFull: true)
     for name in lists + parts { sink[name] = nil }
     try await cluster.snapshot("before")
-    try await cluster.writer.execute("UPDATE hot SET n = 2, padding = 'later-mark'")
+    try await cluster.writer.execute("UPDATE hot SET n = 2, padding = 'LATER'")
     try await cluster.archive()
     return cluster
   }
@@ -70,7 +70,7 @@ import Testing
 
   @Test(
     "a backtrack and its undo succeed with damage in unchanged pages, or in the log that is undone",
-    arguments: [("cold-mark", "/pages/"), ("later-mark", "/log/")])
+    arguments: [("cold-mark", "/pages/"), ("LATER", "/log/")])
   func backtrackAndUndo(mark: String, folder: String) async throws {
     let cluster = try await shop()
     flip(mark, in: folder, of: sink)
