@@ -32,11 +32,14 @@ extension VolumeRecovery {
         return "\(member.node) is too old to catch up from the remaining copies, so " + restore
       }
     }
-    // A group whose responding members form a write quorum needs only more time.
+    // A group whose responding members form a write quorum needs only more time, unless a stale member was copying
+    // the pages of a missing one, which its status does not show.
     let short = waiting.filter { id in
       groups[id].successor == nil && groups[id].configuration?.rule.isWriteQuorum(groups[id].answered) == false
     }
-    guard !short.isEmpty else { return "the stale copies are catching up, so try again" }
+    guard !short.isEmpty else {
+      return "try again while the stale copies catch up. If their LSNs do not rise, " + restore
+    }
     guard let policy = rebuild?.policy else { return nil }
     for id in short where successor(of: id, under: Rebuild(lost: missing, policy: policy)) == nil { return restore }
     let names = missing.map(\.description).joined(separator: " ")

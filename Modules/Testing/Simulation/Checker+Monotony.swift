@@ -61,6 +61,7 @@ struct MonotonyChecker {
           "SCL of \(node) \(group) went from \(segment.scl) back to \(status.scl)")
       }
       segment.exists = true
+      segment.gcPoint = max(segment.gcPoint, status.gcPoint)
       segment.scl = status.scl
       segment.truncationEpoch = status.truncationEpoch
       segment.highest = max(segment.highest, status.scl)

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisReplicationPolicy
 import BorealisWire
 
 /// The observed history of one node's segment of one group.
@@ -11,6 +12,8 @@ struct SegmentHistory {
   var highest = LSN.zero
   /// The highest durable SCL of this segment and of the group's earlier segments that the node has since deleted.
   var highestEver = LSN.zero
+  /// The highest GC point that was seen.
+  var gcPoint: LSN = .zero
   /// The SCL at the last check, which is valid for the truncation list of `truncationEpoch`.
   var scl = LSN.zero
   var truncationEpoch = VolumeEpoch.zero
@@ -55,6 +58,12 @@ final class FleetHistory {
   /// Members that promised `epoch` or a higher one.
   func promised(_ configuration: GroupConfiguration, _ epoch: VolumeEpoch) -> MemberSet {
     members(configuration) { $0.reportedEpoch >= epoch }
+  }
+  /// Whether `left` has only one full segment, which is so far behind that it may be copying the pages of another.
+  func dependsOnPageCopy(_ left: MemberSet, in configuration: GroupConfiguration) -> Bool {
+    let full = left.filter(configuration.members) { $0.kind == .full }
+    let point = configuration.members.map { self[$0.node][configuration.group].gcPoint }.max() ?? .zero
+    return full.count == 1 && full.intersection(holders(configuration, of: point)).isEmpty
   }
   /// Members whose disk is not lost.
   func existing(_ configuration: GroupConfiguration) -> MemberSet { members(configuration) { !$0.isLost } }

@@ -169,7 +169,7 @@ extension Simulation {
       for (k, member) in group.members.enumerated() where !fleet[member.node][group.group].exists {
         left.remove(MemberSet(member: k))
       }
-      guard group.rule.isWriteQuorum(left) else { return false }
+      guard group.rule.isWriteQuorum(left), !fleet.dependsOnPageCopy(left, in: group) else { return false }
     }
     if options.disksVanish, node.isUp {
       // This simulates files that are deleted while they are open. The node keeps using them, and their contents

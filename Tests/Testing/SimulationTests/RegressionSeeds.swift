@@ -5,6 +5,7 @@ import BorealisReplicationPolicy
 /// What a seed means changes when the drawing of options does: then these are as good as any others.
 enum RegressionSeeds {
   static let all: [UInt64] = [
+    277_702_834_421_873,  // Two full copies were lost while the third was copying their pages.
     163,  // Folding left out records of younger chunks that had come out of order.
     78, 29, 133,  // A repeated record tore the segment chain.
     39, 8,  // A read of the writer ended in the middle of a mini-transaction.
