@@ -66,7 +66,10 @@ extension BackupHistory {
   }
 
   /// Returns the known damage within a listing from `inventory`, without reading the contents of the history.
-  package func damage(in listed: ArchiveMap, since start: UInt64, now: UInt64) async throws(BackupError)
+  ///
+  /// `others` has the object names of further snapshots that cannot be restored.
+  package func damage(in listed: ArchiveMap, since start: UInt64, now: UInt64, adding others: [String] = [])
+    async throws(BackupError)
     -> BackupDamage?
   {
     let usable = listed.intact
@@ -79,7 +82,8 @@ extension BackupHistory {
       pins = current.unrestorable(all, upTo: end, now: now)
     }
     return BackupDamage(
-      objects: found.objects + listed.damageOfSourceCopies, times: found.times, pins: pins, history: identifier)
+      objects: found.objects + listed.damageOfSourceCopies, times: found.times, pins: pins + others, history: identifier
+    )
   }
 
   /// Reads every object that a restorable window, snapshot or hold needs, and verifies its checksums.

@@ -84,6 +84,24 @@ extension BackupHistory {
     // After a backtrack, the volume inherits from an earlier position of its own history.
     return origin.history == number ? try await otherOrigin(at: origin.position) : origin
   }
+  /// Returns the object names of the snapshots that inherit pages from a damaged source, or nil if none is damaged.
+  ///
+  /// A source that cannot be reached does not count as damaged, because it may only have moved.
+  func snapshotsOnDamagedSource(in map: ArchiveMap, _ places: KnownPlaces) async throws(BackupError) -> [String]? {
+    guard let origin = try await oldestOrigin(in: map) else { return nil }
+    let found =
+      if let copy = try await copy(of: origin) { Optional(copy) } else {
+        try? await places.history(of: origin, own: place)
+      }
+    guard let source = found, (try? await source.manifest()) != nil,
+      try await source.wholePlan(to: origin.position) == nil
+    else { return nil }
+    var names: [String] = []
+    for (name, pin) in try await readablePins(in: ArchiveName.snapshots) where map.plan(to: pin.position) != nil {
+      if try await otherOrigin(at: pin.position) != nil { names.append(ArchiveName.snapshots + name) }
+    }
+    return names
+  }
   /// Describes the source backup of this history, or returns nil if no state in this history inherits from one.
   func source(in timeline: Timeline, _ places: KnownPlaces) async throws(BackupError) -> BackupSummary.Source? {
     guard let origin = try await oldestOrigin(in: timeline.map) else { return nil }

@@ -72,17 +72,21 @@ extension BackupHistory {
       let timeline = try await Timeline(self, retention: retention)
       return (timeline, try await timeline.windows())
     }
-    var source: BackupSummary.Source?
+    var (source, onDamagedSource): (BackupSummary.Source?, [String]?) = (nil, nil)
     // Damage is ignored here, so that a damaged backup can still be listed. `verify` reports the damage.
-    do throws(BackupError) { source = try await self.source(in: timeline, places) } catch {
+    do throws(BackupError) {
+      source = try await self.source(in: timeline, places)
+      if source != nil { onDamagedSource = try await snapshotsOnDamagedSource(in: timeline.map, places) }
+    } catch {
       guard error.code == .damaged else { throw error }
     }
     return BackupSummary(
       history: identifier, cluster: manifest.cluster, engine: manifest.engine,
-      windows: windows,
+      windows: onDamagedSource != nil && source?.isNeededForLatest == true ? [] : windows,
       snapshots: try await described(ArchiveName.snapshots), holds: try await described(ArchiveName.holds),
       bytes: timeline.map.bytes(of: timeline.map.names), source: source,
-      damage: try await damage(in: timeline.listed, since: timeline.start, now: SystemClock.wallClock),
+      damage: try await damage(
+        in: timeline.listed, since: timeline.start, now: SystemClock.wallClock, adding: onDamagedSource ?? []),
       contentsVerifiedAt: timeline.listed.verifiedAt(now: SystemClock.wallClock))
   }
 }

@@ -87,10 +87,13 @@ import Testing
     let parent = try await shop()
     let clone = try await parent.clone(configuration("clone", own))
     try await waitUntil("the source is copied") { try await clone.backups().summary().source?.isNeeded == false }
+    try await clone.snapshot("cloned")
     for cluster in [clone, parent] { await cluster.stop() }
     flip("cold-mark", in: "/source/", of: own)
     own.isReadOnly = true
-    let problems = try await BackupHistory.find(in: own.destination).verify()
+    let history = try await BackupHistory.find(in: own.destination)
+    let problems = try await history.verify()
+    #expect(try await history.summary().damage?.snapshots == ["cloned"])
     #expect(problems.contains { $0.contains("the latest commit cannot be restored") })
   }
 }

@@ -156,6 +156,7 @@ final class BackupVerification {
     let readsPins = isPeriodic || hasDamage || verifiedRun != current.number
     let pins = readsPins ? try await history.readPins(in: objects) : nil
     if isPeriodic || hasDamage || sourceProblem != nil { await verifySource() }
+    let inheriting = readsPins ? await snapshotsOnDamagedSource(of: history, in: readable) : []
     let wasManifestLost = try await history.repair(context.manifest)
     await space.refreshFreeBytes()
     guard progress.run?.number == current.number else { return false }
@@ -169,7 +170,9 @@ final class BackupVerification {
     }
     // For the check of the pins, objects that are announced for deletion count as present, because a collection keeps
     // those that a snapshot or hold turns out to need.
-    if let pins { unrestorablePins = readable.without(unusable).unrestorable(pins, upTo: current.head, now: time) }
+    if let pins {
+      unrestorablePins = readable.without(unusable).unrestorable(pins, upTo: current.head, now: time) + inheriting
+    }
     reportDamage(report.damage, in: readable, of: history)
     for warning in settings.place.sink.warnings where warnings.insert(warning).inserted { context.warn(warning) }
     adopt(report, of: current)
@@ -204,6 +207,16 @@ final class BackupVerification {
       : "the volume depends on pages in \(cause ?? "a backup that does not answer"), so queries may fail\(undo ?? "")"
     if let problem, sourceProblem == nil { context.notify(.damaged(problem)) }
     sourceProblem = problem
+  }
+
+  /// Returns the snapshots that need a damaged source backup, also after the volume itself has become independent.
+  private func snapshotsOnDamagedSource(of history: BackupHistory, in map: ArchiveMap) async -> [String] {
+    let (places, dependency) = (settings.places, context.status.withLock { $0.dependsOn })
+    guard sourceProblem != nil || context.inherited == nil && dependency != nil else { return [] }
+    // An error is ignored, because a source must not stall the verification of this backup.
+    return await withTimeout(milliseconds: 5000) {
+      (try? await history.snapshotsOnDamagedSource(in: map, places)) ?? []
+    } ?? []
   }
 
   /// Publishes the verified window, reports losses and repairs, and starts a base backup if one is needed.
