@@ -156,6 +156,7 @@ struct ControlTests {
   @Test("who interrupts a statement is told just that, and goes on")
   func interrupted() async throws {
     try await withServer { _, directory in
+      try ClusterFile(identifier: "orders", readers: 1, size: "local.small").save(in: directory)
       let told: [String] = await withCheckedContinuation { continuation in
         Thread.detachNewThread {
           guard let made = try? ControlExecutor(directory: directory, endpoint: "cluster") else {
