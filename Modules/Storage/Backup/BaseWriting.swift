@@ -112,6 +112,11 @@ extension PageSource {
     // so the number of examined pages is limited too.
     while let from = next, writer.size < partBytes, looked < 1 << 16 {
       let span = try span(from: from)
+      // The pages with internal state change at every start. In a part of their own, they do not prevent the repair of
+      // unchanged data.
+      if let span, let last, last.object < Inheritance.firstReserved, span.first.object >= Inheritance.firstReserved {
+        break
+      }
       next = span.flatMap { $0.end <= end ? $0.end : nil }
       for page in span?.pages ?? [] where page <= end {
         looked += 1

@@ -68,8 +68,8 @@ def damage_backup(d: CommandLine, number: int) -> None:
     earlier = set(folder.glob("[0-9a-f]*"))
     d.ask(place, "backups base", "--full")
     snapshot(d, number)
-    # A clone that has changed nothing has no parts of its own.
-    if not (parts := sorted(set(folder.glob("[0-9a-f]*")) - earlier)):
+    # The last part has only internal state, and a clone that has changed nothing has no other.
+    if not (parts := sorted(set(folder.glob("[0-9a-f]*")) - earlier)[:-1]):
         return
     part = pick(parts, number // 3)
     intact = part.read_bytes()

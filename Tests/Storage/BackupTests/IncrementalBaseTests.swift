@@ -123,7 +123,7 @@ private struct CountingSink: BackupSink {
     try await trial.write(2200..<2210, value: 0)
     let second = try await trial.nextBase().names(in: "pages/")
     // The last part has the backup's own state, which changes with every base backup.
-    #expect(first.count >= 7 && Set(first).subtracting(second).count == 2)
+    #expect(first.count >= 7 && Set(first).subtracting(second).count == 3)
     try await trial.compareRestore()
     try await trial.write(0..<1030, value: 0)
     try await trial.write(3000..<4500, value: 3)
