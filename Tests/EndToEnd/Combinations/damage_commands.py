@@ -85,7 +85,7 @@ def damage_backup(d: CommandLine, number: int) -> None:
         # A database server and a recovery change pages even without clients.
         require(d.is_server or number % 3 == 2, "a part whose pages are unchanged is repaired", failure)
         rule = "check reports a problem if and only if there is one"
-        d.eventually(lambda: require("backup-damaged" in str(d.findings(place.directory)), rule, part))
+        d.eventually(lambda: require("backup-objects-damaged" in str(d.findings(place.directory)), rule, part))
         overwrite(part, 0, intact)
         d.ask(place, "backups repair")
     d.ask(place, "backups verify")

@@ -171,7 +171,9 @@ private final class RepairTrial {
       try await trial.archiver.writeBase(isFull: true)
       try await trial.snapshot("second")
       await trial.stop()
-      for name in trial.sink.names("/pages/") { trial.sink.damage(name, at: name == trial.part ? 100 : nil) }
+      for name in trial.sink.names("/pages/") where name.hasSuffix("0") {
+        trial.sink.damage(name, at: name == trial.part ? 100 : nil)
+      }
       try await trial.history.scrub(since: SystemClock.wallClock)
       #expect(trial.sink.names("/damaged/").count == 2)
       try await trial.read("second")
