@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisTestSupport
 import Foundation
 import Synchronization
 import Testing
@@ -287,6 +288,8 @@ struct ControlTests {
       guard case .failover(let report) = try #require(moved.replies.first) else { return #expect(Bool(false)) }
       #expect(report.oldWriter == "orders-1" && report.cause == .planned)
       _ = try await ask(directory, ControlRequest("modify", ["instance": "orders-2", "tier": "0"])).result.get()
+      // A reader that is still attaching to the new writer ranks last, whatever its tier.
+      try await eventually { await cluster.status().instances.allSatisfy { $0.state == "available" } }
       #expect(try await ask(directory, ControlRequest("chaos", ["fault": "kill-writer"])).result.get() == "extra")
       try await cluster.writer.execute("CREATE TABLE t (id INTEGER)")
       #expect(await cluster.failoverReports.last?.newWriter == "orders-2")
