@@ -1,8 +1,12 @@
 import BorealisCore
+import BorealisVolume
 import BorealisWire
 
 /// The LSNs at which a backup can reproduce a volume's pages, from which the source of a page repair is chosen.
 package struct RestorableRanges: Sendable {
+  /// The maximum number of positions that are tried in each range of a request.
+  private static let positionsMax = 6
+
   /// The range that each base backup restores, newest first, with the log files of its stretch.
   private var ranges: [(lsns: ClosedRange<LSN>, steps: [ArchiveMap.Step])] = []
   private let runs: [UInt32]
@@ -24,6 +28,10 @@ package struct RestorableRanges: Sendable {
     }
   }
 
+  /// Returns the positions at which to try to read a requested page, in order.
+  package func positions(for request: BackupPageRequest) -> [ArchivePosition] {
+    request.ranges.flatMap { positions(in: $0).prefix(Self.positionsMax) }
+  }
   /// Returns restorable positions within `wanted`, newest first, or none if the backup cannot restore any such LSN.
   ///
   /// The further positions are alternatives in case an object is corrupt: they need less log or another base backup.

@@ -7,15 +7,17 @@ package struct BackupPageRequest: Sendable {
   fileprivate static let queuedMax = 2048
 
   package let page: PageID
-  /// The LSNs at which the page has exactly the requested version, beginning with the LSN of that version.
-  package let range: ClosedRange<LSN>
+  /// The LSN of the requested version.
+  package let version: LSN
+  /// The LSNs at which the page certainly has that version, newest first; there is at least one range.
+  package let ranges: [ClosedRange<LSN>]
   fileprivate let node: PeerID
   fileprivate let number: UInt64
   fileprivate let envelope: MessageHeader
 
-  /// Returns the reply that carries the page as of an LSN in `range`; `image` is nil if the page is discarded there.
+  /// Returns the reply that carries the page as of an LSN in `ranges`; `image` is nil if the page is discarded there.
   package func reply(with image: [UInt8]?) -> Outgoing {
-    let message = Message.pageImage(request: number, lsn: range.lowerBound, image: image ?? [])
+    let message = Message.pageImage(request: number, lsn: version, image: image ?? [])
     return Outgoing(to: node, bytes: message.encoded(envelope))
   }
 }
@@ -33,18 +35,28 @@ extension VolumeWriter {
     guard tap.archive.isOpen, isOpen, page.object != .catalog, number < groups.count, header.volumeEpoch == epoch,
       header.opening == opening, version > .zero, version <= currentThrough, currentThrough <= vdl
     else { return }
-    var end = currentThrough
-    if catalog.group(of: page) != header.group {
-      // The page's extent was discarded, and may have been written in another group since.
-      end = version
-    } else if groups[number].tail.required(at: vdl) <= currentThrough {
-      // The last record of an idle group can be older than every base backup. Only the writer knows that none follows.
-      end = vdl
-    }
-    backupPageRequests.removeAll { $0.number == request && $0.node == header.sender && $0.range.lowerBound == version }
+    // The last record of an idle group can be older than every base backup. Only the writer knows that none follows.
+    let end = groups[number].tail.required(at: vdl) <= currentThrough ? vdl : currentThrough
+    backupPageRequests.removeAll { $0.number == request && $0.node == header.sender && $0.version == version }
     guard backupPageRequests.count < BackupPageRequest.queuedMax else { return }
     backupPageRequests.append(
       BackupPageRequest(
-        page: page, range: version...end, node: header.sender, number: request, envelope: envelope(number)))
+        page: page, version: version, ranges: provenRanges(of: page, unchangedIn: header.group, during: version...end),
+        node: header.sender, number: request, envelope: envelope(number)))
+  }
+
+  /// Returns the parts of `range` in which no other group can have held a different version of the page.
+  ///
+  /// The version at the start of the range may be a tombstone. Its extent may then have been written in another group,
+  /// and may even have returned, without any record of the page in this group.
+  private func provenRanges(of page: PageID, unchangedIn group: ProtectionGroupID, during range: ClosedRange<LSN>)
+    -> [ClosedRange<LSN>]
+  {
+    guard groups.count > 1 else { return [range] }
+    let start = range.lowerBound...range.lowerBound
+    guard let entry = catalog.entry(of: page).map({ catalog.entries[$0] }), entry.group == group.value,
+      entry.changedAt <= range.upperBound
+    else { return [start] }
+    return entry.changedAt <= range.lowerBound ? [range] : [entry.changedAt...range.upperBound, start]
   }
 }

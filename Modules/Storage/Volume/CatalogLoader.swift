@@ -63,7 +63,7 @@ struct CatalogLoader: Sendable {
         while bytes.count % VolumeCatalog.entrySize != 0 { bytes.append(0) }
         let first = Int(page.index - 1) * catalog.entriesPerPage
         try bytes.withUnsafeBytesTyped { raw throws(DecodeError) in
-          try catalog.apply(entries: raw, from: first, lsn: readPoint)
+          try catalog.apply(entries: raw, from: first, lsn: lsn)
         }
         loaded += 1
       default: return

@@ -31,8 +31,10 @@ struct VolumeCatalog: Sendable {
   struct Entry: Sendable {
     var object: UInt64 = 0
     var extent: UInt64 = 0
-    /// The LSN of the record that discarded the extent, if the state is `dying`.
-    var diedAt = LSN.zero
+    /// The LSN at which the entry became `live` or `dying`; for a loaded entry, that of its page's last change.
+    ///
+    /// The extent has been in no other group since then.
+    var changedAt = LSN.zero
     var group: UInt32 = 0
     /// The offset within the extent, in pages, at and after which no page has ever been written.
     var touched: UInt32 = 0
@@ -181,12 +183,15 @@ struct VolumeCatalog: Sendable {
     precondition(entries[number].state == .planned)
     release(number)
   }
-  mutating func makeLive(_ number: Int) { entries[number].state = .live }
+  mutating func makeLive(_ number: Int, at lsn: LSN) {
+    entries[number].state = .live
+    entries[number].changedAt = lsn
+  }
   /// Marks an entry as discarded by the record at `lsn`.
   mutating func markDying(_ number: Int, at lsn: LSN) {
     precondition(entries[number].state == .live)
     entries[number].state = .dying
-    entries[number].diedAt = lsn
+    entries[number].changedAt = lsn
     entries[number].hasRecords = false
     dying.append(UInt32(number))
   }
@@ -195,7 +200,7 @@ struct VolumeCatalog: Sendable {
     while let number = dying.first {
       let entry = entries[Int(number)]
       if entry.state == .dying {
-        guard entry.diedAt <= readPoint else { return }
+        guard entry.changedAt <= readPoint else { return }
         release(Int(number))
       }
       dying.popFirst()
@@ -331,15 +336,15 @@ struct VolumeCatalog: Sendable {
     // If a discarded extent is written again before its entry is freed, the entry only becomes live again. If any field
     // differs, the writer has freed and reused the entry, so the old mapping is replaced below.
     if old.state != .free, old.object == object, old.extent == extent, old.group == group {
-      entries[number].state = .live
-      return
+      return makeLive(number, at: lsn)
     }
     if old.state != .free { release(number) }
     if find(object: object, extent: extent) != nil { throw DecodeError(.invalidField, "catalog.entry") }
     if let at = freeEntries.lastIndex(of: UInt32(number)) { freeEntries.remove(at: at) }
     // Earlier writes to the extent are unknown, so every page counts as written.
     entries[number] = Entry(
-      object: object, extent: extent, group: group, touched: UInt32(truncatingIfNeeded: layout.size(of: extent)),
+      object: object, extent: extent, changedAt: lsn, group: group,
+      touched: UInt32(truncatingIfNeeded: layout.size(of: extent)),
       state: .live)
     link(number)
   }

@@ -200,7 +200,7 @@ extension VolumeWriter {
     guard !newEntries.isEmpty else { return }
     for i in newEntries.indices {
       let number = newEntries[i]
-      catalog.makeLive(number)
+      catalog.makeLive(number, at: nextLSN)
       emitEntry(number, now: now, into: &e)
     }
     emitSuperblock(now: now, into: &e)

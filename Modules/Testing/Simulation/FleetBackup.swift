@@ -45,7 +45,7 @@ final class FleetBackup {
     writer.machine.holdLog(after: isArchiving ? head.lsn : nil)
     for request in writer.machine.takeBackupPageRequests() where isReadable {
       let ranges = RestorableRanges(sink.map, upTo: head, runs: runs, truncation: opened.truncation)
-      guard let position = ranges.positions(in: request.range).first else { continue }
+      guard let position = ranges.positions(for: request).first else { continue }
       out.append(request.reply(with: try SimulatedPast(sink, at: position, sinks).own(request.page)))
     }
     world.send(out)

@@ -33,12 +33,12 @@ struct ExtentLayoutTests {
     for object in 0..<UInt64(450_000) {
       let planned = catalog.plan(PageID(object: ObjectID(object + 2), index: 0), groupCount: 3)
       let entry = try #require(planned)
-      catalog.makeLive(entry)
+      catalog.makeLive(entry, at: .zero)
     }
     // Big extents find room beside small ones.
     let planned = catalog.plan(PageID(object: ObjectID(1), index: 5000), groupCount: 3)
     let big = try #require(planned)
-    catalog.makeLive(big)
+    catalog.makeLive(big, at: .zero)
     #expect(catalog.checkInvariants() == [])
     var superblock: [UInt8] = []
     catalog.encodeSuperblock(into: &superblock)

@@ -112,7 +112,7 @@ struct StructureTests {
         if random.chance(1, in: 5) {
           catalog.unplan(entry)
         } else {
-          catalog.makeLive(entry)
+          catalog.makeLive(entry, at: .zero)
           model[id] = entry
         }
       }

@@ -20,8 +20,6 @@ final class DamagedPageRestorer {
   private static let activeTime: UInt64 = 5_000_000_000
   /// The longest pause between attempts for one version, and the shortest between two notices of one kind.
   private static let pauseMax: UInt64 = 60_000_000_000
-  /// The maximum number of positions at which one attempt tries to restore a page.
-  private static let positionsMax = 6
 
   private let context: ArchiverContext
   private let progress: ArchiverProgress
@@ -53,7 +51,7 @@ final class DamagedPageRestorer {
 
   /// Tries to answer a request, or returns false if no attempt is due.
   private func attempt(_ request: BackupPageRequest) async -> Bool {
-    let version = Version(page: request.page, lsn: request.range.lowerBound)
+    let version = Version(page: request.page, lsn: request.version)
     guard progress.run != nil, SystemClock.now >= failures[version]?.retryAt ?? .zero else { return false }
     let subject = "no storage node could supply page \(version.page) as of LSN \(version.lsn)"
     do throws(BackupError) {
@@ -75,16 +73,16 @@ final class DamagedPageRestorer {
 
   /// Returns the requested version of a page, or nil if that version is a discard.
   private func read(_ request: BackupPageRequest) async throws(BackupError) -> [UInt8]? {
-    if let opened, request.range.contains(opened.position.lsn) {
+    if let opened, request.ranges.contains(where: { $0.contains(opened.position.lsn) }) {
       // The error occurs again below, unless another position avoids it.
       do throws(BackupError) { return try await read(request.page, from: opened) } catch {}
     }
-    if progress.run?.archived.lsn ?? .zero < request.range.lowerBound {
-      try await progress.waitForLog(upTo: request.range.lowerBound, returnsOnProblem: true)
+    if progress.run?.archived.lsn ?? .zero < request.ranges[0].lowerBound {
+      try await progress.waitForLog(upTo: request.ranges[0].lowerBound, returnsOnProblem: true)
     }
     var failure = BackupError(.notRestorable, "\(context.settings.place.address) does not have that version")
     guard let run = progress.run else { throw failure }
-    for position in try await ranges(of: run).positions(in: request.range).prefix(Self.positionsMax) {
+    for position in try await ranges(of: run).positions(for: request) {
       do throws(BackupError) {
         let past = try await PastPages(run.history, at: position)
         opened = past
