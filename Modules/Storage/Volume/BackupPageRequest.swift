@@ -26,17 +26,23 @@ extension VolumeWriter {
   /// Removes and returns the storage nodes' requests for pages from the backup.
   package mutating func takeBackupPageRequests() -> [BackupPageRequest] { exchange(&backupPageRequests, with: []) }
 
-  /// Queues a node's request for the archiver, if there is one.
+  /// Queues a node's request for the backup, or answers it if it concerns the catalog.
   mutating func receiveBackupPageRequest(
-    _ header: MessageHeader, request: UInt64, _ page: PageID, version: LSN, currentThrough: LSN
+    _ header: MessageHeader, request: UInt64, _ page: PageID, version: LSN, currentThrough: LSN,
+    into e: inout VolumeEffects
   ) {
     let number = Int(header.group.value)
-    // The catalog is not archived, so the backup would report its pages as absent.
-    guard tap.archive.isOpen, isOpen, page.object != .catalog, number < groups.count, header.volumeEpoch == epoch,
+    guard isOpen, number < groups.count, header.volumeEpoch == epoch,
       header.opening == opening, version > .zero, version <= currentThrough, currentThrough <= vdl
     else { return }
     // The last record of an idle group can be older than every base backup. Only the writer knows that none follows.
     let end = groups[number].tail.required(at: vdl) <= currentThrough ? vdl : currentThrough
+    guard page.object != .catalog else {
+      // The catalog is not archived. The one in memory has the requested version if it has not changed since `end`.
+      guard max(loader.readPoint, lastCatalogRecord) <= end else { return }
+      let reply = Message.pageImage(request: request, lsn: version, image: catalog.image(ofPage: page.index))
+      return e.sends.append(Outgoing(to: header.sender, bytes: reply.encoded(envelope(number))))
+    }
     backupPageRequests.removeAll { $0.number == request && $0.node == header.sender && $0.version == version }
     guard backupPageRequests.count < BackupPageRequest.queuedMax else { return }
     backupPageRequests.append(

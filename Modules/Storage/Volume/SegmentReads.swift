@@ -59,6 +59,8 @@ struct SegmentReads: Sendable {
     var rounds: UInt64 = 0
     var lastAsked: Instant
     var sawDamage = false
+    /// Whether the timeout has passed, which only a read of the catalog survives.
+    var isLate = false
   }
   private struct Latency: Sendable {
     var node: NodeID
@@ -89,7 +91,7 @@ struct SegmentReads: Sendable {
     "no reachable copy can read the page, and no backup has supplied its current version"
   private static let damageAdvice =
     "start any stopped storage nodes, check the backup's destination, and try again; if the error persists, restore "
-    + "the database from a backup"
+    + "the database from a backup with `borealis restore`"
 
   /// - Parameter firstRequest: The first request number, which must be far from those of earlier instances so that late
   ///   responses to them cannot match a new request.
@@ -100,6 +102,15 @@ struct SegmentReads: Sendable {
     nextRequest = firstRequest
   }
   var count: Int { pending.count }
+  /// The error for a damaged page of the catalog that no node has supplied within the timeout, if there is one.
+  var catalogDamage: VolumeError? {
+    guard let read = pending.first(where: { $0.isLate && $0.sawDamage }) else { return nil }
+    return VolumeError(
+      .damaged, operation: "open", page: read.page, group: read.group,
+      detail: "no reachable copy can read the page, which belongs to the volume's catalog",
+      advice: "start any stopped storage nodes and try again; if the error persists, create a new cluster from the "
+        + "backup with `borealis restore`, which does not need the catalog")
+  }
   /// Sets the volume epoch of requests, which a reader learns only when it attaches.
   mutating func setEpoch(_ epoch: VolumeEpoch, of opening: OpeningID) {
     envelope.volumeEpoch = epoch
@@ -228,7 +239,8 @@ struct SegmentReads: Sendable {
   ) {
     var at = 0
     while at < pending.count {
-      if now.nanoseconds(since: pending[at].respondedAt) >= timeout, pending[at].purpose != .catalog {
+      pending[at].isLate = now.nanoseconds(since: pending[at].respondedAt) >= timeout
+      if pending[at].isLate, pending[at].purpose != .catalog {
         let read = pending.remove(at: at)
         let error = VolumeError(
           read.sawDamage ? .damaged : .unavailable, operation: "read", lsn: read.readPoint, page: read.page,

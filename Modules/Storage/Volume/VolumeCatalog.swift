@@ -275,6 +275,16 @@ struct VolumeCatalog: Sendable {
     b.appendInteger(UInt32(isMapped ? 1 : number < entries.count ? 2 : 0))
     b.appendInteger(UInt64(0))
   }
+  /// Returns the current contents of a page of the catalog, which may omit trailing zeros.
+  func image(ofPage index: UInt64) -> [UInt8] {
+    var image: [UInt8] = []
+    if index == 0 {
+      encodeSuperblock(into: &image)
+    } else if index <= page(ofEntry: entries.count).index {
+      for number in Int(index - 1) * entriesPerPage..<Int(index) * entriesPerPage { encodeEntry(number, into: &image) }
+    }
+    return image
+  }
   /// Appends the superblock.
   func encodeSuperblock(into b: inout [UInt8]) {
     b.appendInteger(VolumeCatalog.magic)

@@ -421,6 +421,7 @@ extension VolumeWriter {
     let start = header.beginEncoding(into: &groups[group].open)
     groups[group].lastIssued = lsn
     lastRecord = lsn
+    if page.object == .catalog { lastCatalogRecord = lsn }
     nextLSN = lsn.advanced(by: 1)
     unsealed = Unsealed(group: group, start: start, lsn: lsn)
     if !touched.contains(group) { touched.append(group) }

@@ -39,7 +39,7 @@ extension VolumeWriter {
       acknowledge(status.scl, from: node, header, now: now, into: &e)
       receiveStatus(status, from: node, header, now: now, into: &e)
     case .readPage(let request, let page, let readPoint, let version):
-      receiveBackupPageRequest(header, request: request, page, version: version, currentThrough: readPoint)
+      receiveBackupPageRequest(header, request: request, page, version: version, currentThrough: readPoint, into: &e)
     case .inventory(let held):
       if repair != nil { receiveInventory(held, from: node, into: &e) } else { counters.messagesDropped += 1 }
     default: counters.messagesDropped += 1

@@ -89,6 +89,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   // State
   var fenced = false
   var loader = CatalogLoader()
+  /// The LSN of the last record of the catalog that this writer has issued.
+  var lastCatalogRecord = LSN.zero
   var catalog: VolumeCatalog
   /// Whether a commit has failed with `.wouldBlock`, so that the effects must report when to retry it.
   var isBlocked = false
@@ -212,9 +214,9 @@ public struct VolumeWriter: ~Copyable, Sendable {
   public var isOpen: Bool { loader.phase == .done && !fenced }
   /// Whether another writer has opened the volume, which makes this one permanently unusable.
   public var isFenced: Bool { fenced }
-  /// The error if the volume cannot be opened because its catalog is invalid.
+  /// The error if the volume cannot be opened because its catalog is invalid or unreadable.
   public var openFailure: VolumeError? {
-    guard loader.phase == .failed else { return nil }
+    guard loader.phase == .failed else { return pages.segments.catalogDamage }
     return VolumeError(.damaged, operation: "open", detail: loader.failure?.description ?? "")
   }
   /// The configuration of every group, indexed by group ID.

@@ -41,7 +41,6 @@ import Testing
     volume.receive(message.encoded(header))
   }
   private func ranges(_ id: PageID, version: LSN) -> [ClosedRange<LSN>] {
-    _ = volume.writer.takeDurableBatches()
     receive(.readPage(request: 1, page: id, readPoint: volume.writer.vdl, requiredSCL: version))
     return volume.writer.takeBackupPageRequests().flatMap(\.ranges)
   }
@@ -61,5 +60,36 @@ import Testing
     volume.settle()
     #expect(ranges(page(1, 0), version: tombstone) == [returned...end, tombstone...tombstone])
     #expect(ranges(page(1, 1), version: written) == [written...end])
+  }
+
+  @Test(arguments: [UInt64(0), 1]) func theWriterSuppliesOnlyTheCurrentCatalog(index: UInt64) throws {
+    let id = PageID(object: .catalog, index: index)
+    let old = try write(page(1, 0), group: 0)
+    let current = try write(page(2, 0), group: 1)
+    for point in [old, current] {
+      let stored = try #require(volume.nodes[0].segments[ProtectionGroupID(0)]?.page(id, at: point, pageSize: 512))
+      receive(.readPage(request: 1, page: id, readPoint: point, requiredSCL: stored.lsn))
+      let images = try volume.inFlight.compactMap { sent -> [UInt8]? in
+        guard case .pageImage(1, stored.lsn, let image) = try Message.decode(sent.bytes).message else { return nil }
+        return image + [UInt8](repeating: 0, count: 512 - image.count)
+      }
+      #expect(images == (point == current ? [stored.image] : []))
+    }
+  }
+
+  @Test(arguments: [RejectReason.damaged, .notComplete])
+  func onlyLastingDamageOfTheCatalogFailsTheOpening(reason: RejectReason) throws {
+    try write(page(1, 0), group: 0)
+    reopen()
+    while let sent = volume.inFlight.popLast() {
+      guard case .readPage(let request, _, _, _) = try Message.decode(sent.bytes).message else { continue }
+      receive(.reject(request: request, reason: reason, configuration: nil), from: sent.to)
+    }
+    volume.tick(milliseconds: 1000)
+    let early = volume.writer.openFailure
+    volume.tick(milliseconds: 5000)
+    let late = volume.writer.openFailure
+    #expect(early == nil)
+    #expect(late?.hint.contains("borealis restore") == (reason == .damaged ? true : nil))
   }
 }
