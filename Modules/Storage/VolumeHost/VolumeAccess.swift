@@ -58,6 +58,8 @@ public struct VolumeAccess: Sendable {
   ///
   /// It is nil if this process has no access to backups.
   package var openInherited: (@Sendable ([UInt8]) throws(VolumeError) -> any InheritedPages)?
+  /// Sends the storage nodes a damaged page from the backup while no archiver runs, and returns whether it did; blocks.
+  package var restorePage: (@Sendable (PageID, Volume) -> Bool)?
   let peers = PeerNumbers()
   /// The nodes for which a recovery in this process was last seen waiting.
   let recoveryWait = Guarded((nodes: [NodeID](), at: Instant.zero))

@@ -19,6 +19,9 @@ extension VolumeWriterHost {
   /// Loads the inheritance header, if there is one; called once when the volume is opened.
   func loadInheritance() throws(VolumeError) {
     guard rawPagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
+    do throws(VolumeError) { _ = try Inheritance.whole(Inheritance.headerPage, size: pageSize, readHead) } catch {
+      guard error.code == .damaged, access.restorePage?(Inheritance.headerPage, self) == true else { throw error }
+    }
     inheritedSlot.set(try InheritedPageReader.find(on: access, readHead))
   }
 

@@ -11,7 +11,7 @@ import BorealisVolume
 // the `MirrorMark`, therefore tells recovery to void fewer. `gate` is set only if a Region has opened the volume. All
 // methods block.
 extension VolumeWriterHost {
-  private func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
+  package func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
     try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
       try driver.read(page, at: nil, into: buffer)
     }.bytes
@@ -56,7 +56,8 @@ extension VolumeWriterHost {
     }
     // The volume is mirroring, so the write must wait for an LSN gap. That is unnecessary if the page already has these
     // bytes, which happens when the write of an earlier call was performed after that call had timed out.
-    guard !(try ownPage(page).starts(with: bytes)) else {
+    // An unreadable page is written too, because a write of the whole page ends its damage.
+    guard (try? ownPage(page))?.starts(with: bytes) != true else {
       return try waitUntilStored(driver.withWriter { $0.lastRecord })
     }
     try gapWrite.submit(PageWrite(page, bytes)) { !hasEnded && !isFenced }

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisArchive
 import BorealisSystem
 import BorealisTestSupport
 import Testing
@@ -35,11 +36,16 @@ import Testing
       }
     }
   }
-
-  @Test("the page comes from the backup only if that has its current version", arguments: [true, false])
-  func restoring(isCurrent: Bool) async throws {
-    let disk = InMemoryStorageBackend()
-    let (fleet, volume) = try await onThread(throwing: { () throws -> (StorageFleet, Volume) in
+  private static func damageCoalesced(_ image: [UInt8], on disk: InMemoryStorageBackend, of fleet: StorageFleet)
+    async throws
+  {
+    try await eventually("the page is coalesced", seconds: 120) {
+      fleet.host(fleet.topology[0].node)?.statistics.uncoalescedBytes ?? .max <= 512 << 10
+    }
+    try await onThread(throwing: { () throws in try Self.damage(image, on: disk) })
+  }
+  private static func create(on disk: InMemoryStorageBackend) async throws -> (StorageFleet, Volume) {
+    try await onThread(throwing: { () throws -> (StorageFleet, Volume) in
       var options = VolumeOptions()
       (options.policy, options.cacheBytes) = (SingleCopyPolicy(), .kibibytes(256))
       let fleet = try StorageFleet(
@@ -48,6 +54,35 @@ import Testing
       ) { _ in disk }
       return (fleet, try Volume.create(on: fleet, options: options))
     })
+  }
+  private static func reopen(_ fleet: StorageFleet, backup place: BackupDestination) async throws -> Volume {
+    try await onThread(throwing: { () throws -> Volume in
+      var (access, options) = (fleet.access, VolumeOptions())
+      options.policy = SingleCopyPolicy()
+      access.findOrigins(in: KnownPlaces([place]), own: place)
+      return try Volume.open(on: access, options: options)
+    })
+  }
+  /// Runs an archiver until everything is restorable, and returns its messages.
+  @discardableResult private static func backUp(_ volume: Volume, to place: BackupDestination) async throws -> [String]
+  {
+    let settings = ArchiverSettings(
+      place: place, places: KnownPlaces([place]), cluster: "pages", engine: "none", window: .days(1),
+      interval: .milliseconds(10))
+    let messages = Guarded<[String]>([])
+    let archiver = LogArchiverHost(
+      volume, settings, onEvent: { _ in }, onNotice: { notice in messages.withLock { $0.append(notice.message) } })
+    await archiver.start()
+    _ = try await archiver.flush()
+    await archiver.stop(isOrderly: true)
+    volume.holdLog(after: nil)
+    return messages.withLock { $0 }
+  }
+
+  @Test("the page comes from the backup only if that has its current version", arguments: [true, false])
+  func restoring(isCurrent: Bool) async throws {
+    let disk = InMemoryStorageBackend()
+    let (fleet, volume) = try await Self.create(on: disk)
     let (place, notices) = (BackupDestination("memory", sink: InMemoryBackupSink()), Guarded<[String]>([]))
     let settings = ArchiverSettings(
       place: place, places: KnownPlaces([place]), cluster: "pages", engine: "none", window: .days(1),
@@ -67,10 +102,7 @@ import Testing
     }
     let image = Self.randomPage()
     try await Self.write(image, to: volume)
-    try await eventually("the page is coalesced", seconds: 120) {
-      fleet.host(fleet.topology[0].node)?.statistics.uncoalescedBytes ?? .max <= 512 << 10
-    }
-    try await onThread(throwing: { () throws in try Self.damage(image, on: disk) })
+    try await Self.damageCoalesced(image, on: disk, of: fleet)
 
     if isCurrent {
       try await eventually("the page is readable", seconds: 120) { (try? await volume.read(Self.page(0))) != nil }
@@ -85,6 +117,44 @@ import Testing
     }
     await archiver.stop(isOrderly: false)
     volume.close()
+    await onThread { fleet.stop() }
+  }
+
+  @Test(arguments: [true, false]) func theOpeningRestoresOnlyACurrentInheritanceHeader(isCurrent: Bool) async throws {
+    let (disk, place, image) = (InMemoryStorageBackend(), BackupDestination.inMemory(), Self.randomPage())
+    let (fleet, first) = try await Self.create(on: disk)
+    if !isCurrent { try await Self.backUp(first, to: place) }
+    try await onThread(throwing: { () throws in try first.writeOwn(image, to: Inheritance.headerPage) })
+    if isCurrent { try await Self.backUp(first, to: place) }
+    try await Self.write(Self.randomPage(), to: first)
+    try await Self.damageCoalesced(image, on: disk, of: fleet)
+    first.close()
+    if isCurrent {
+      try await eventually("the volume opens with its header", seconds: 120) {
+        guard let second = try? await Self.reopen(fleet, backup: place) else { return false }
+        defer { second.close() }
+        return (try? await second.read(Inheritance.headerPage))?.bytes == image
+      }
+    } else {
+      let error = await #expect(throws: VolumeError.self) { try await Self.reopen(fleet, backup: place) }
+      #expect(error?.code == .damaged && error?.hint.contains("borealis restore") == true)
+    }
+    await onThread { fleet.stop() }
+  }
+
+  @Test func aLostLineageBeginsANewBackup() async throws {
+    let (disk, place, image) = (InMemoryStorageBackend(), BackupDestination.inMemory(), Self.randomPage())
+    let (fleet, first) = try await Self.create(on: disk)
+    try await onThread(throwing: { () throws in try first.writeOwn(image, to: VolumeLineage.page) })
+    try await Self.write(Self.randomPage(), to: first)
+    try await Self.damageCoalesced(image, on: disk, of: fleet)
+    first.close()
+    for isLost in [true, false] {
+      let volume = try await Self.reopen(fleet, backup: place)
+      let messages = try await Self.backUp(volume, to: place)
+      #expect(messages.contains { $0.contains("a new backup begins") } == isLost)
+      volume.close()
+    }
     await onThread { fleet.stop() }
   }
 }
