@@ -146,6 +146,7 @@ extension KnownPlaces {
 extension VolumeAccess {
   /// Enables writers and readers to open the volume's inherited pages; they share one `PastVolume` and its caches.
   package mutating func findOrigins(in places: KnownPlaces, own: BackupDestination?) {
+    if let own { restorePage = { page, volume in volume.restore(page, from: own) } }
     let last = Guarded<(origin: [UInt8], volume: PastVolume)?>(nil)
     openInherited = { bytes throws(VolumeError) in
       if let known = last.withLock({ $0 }), known.origin == bytes { return known.volume }

@@ -61,26 +61,27 @@ struct ArchiverContext: Sendable {
   }
   /// Reads the volume's record of its backup history and archiver runs.
   ///
-  /// If the record is missing or cannot be decoded, the result describes a new history.
+  /// If the record is missing, lost or malformed, the result describes a new history.
   func readLineage() async throws(BackupError) -> VolumeLineage {
     let (volume, new) = (volume, VolumeLineage(history: .random(in: 1...UInt64.max)))
     guard volume.rawPagesInUse(of: VolumeLineage.page.object, from: 0) != nil else { return new }
     let page = try await onThread(throwing: { () throws(BackupError) -> [UInt8] in
-      let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: volume.pageSize, alignment: 16)
-      defer { buffer.deallocate() }
-      do throws(VolumeError) { try volume.read(VolumeLineage.page, at: nil, into: buffer) } catch {
+      do throws(VolumeError) { return try volume.lineagePage { warnOfNewHistory("it is damaged on all copies") } } catch
+      {
         throw BackupError(error)
       }
-      return Array(buffer)
     })
     guard page.contains(where: { $0 != 0 }) else { return new }
     do throws(DecodeError) { return try VolumeLineage(decoding: page) } catch {
       // Refusing to continue would leave all later commits without a backup.
-      warn(
-        "the volume's record of its backup cannot be read (\(error)), so a new backup begins in "
-          + "\(settings.place.address); earlier commits and snapshots remain in the previous one")
+      warnOfNewHistory("\(error)")
       return new
     }
+  }
+  private func warnOfNewHistory(_ reason: String) {
+    warn(
+      "the volume's record of its backup cannot be read (\(reason)), so a new backup begins in "
+        + "\(settings.place.address); earlier commits and snapshots remain in the previous one")
   }
   /// Commits the volume's record of its backup history and archiver runs.
   ///
