@@ -33,6 +33,7 @@ extension Cluster {
   func problem(of node: NodeID, _ statistics: StorageNodeStatistics?) -> String? {
     // Check this before `statistics`, because a node whose files were lost may still be running.
     if let reason = openFailure(node) { return reason }
+    if let page = statistics?.scrub?.blockingPage { return ScrubReport.problem(blockedBy: page) }
     if let alert = nodeMonitor.alerts.first(where: { $0.node == node.value }) { return alert.message }
     guard let statistics else { return nil }
     if statistics.isFull { return "its disk is full" }

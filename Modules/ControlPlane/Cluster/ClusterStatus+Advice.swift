@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisStorageNode
 
 // What an operator has to do about the storage nodes, as both `borealis status` and `borealis check` print it.
 extension ClusterStatus {
@@ -27,9 +28,12 @@ extension ClusterStatus {
     let steps =
       (down.isEmpty ? [] : ["bring back \(names(down))"])
       + (copying.isEmpty ? [] : ["wait until \(names(copying)) have caught up"])
-    guard !steps.isEmpty else { return "check the disks and the network of the storage nodes" }
+    let blocked = candidates.filter { $0.blockingPage != nil }
+    let damage = blocked.first?.blockingPage.map { "on \(names(blocked)), \(ScrubReport.problem(blockedBy: $0))" }
+    guard !steps.isEmpty else { return damage ?? "check the disks and the network of the storage nodes" }
     let lastResort = "; if a zone and one more copy are permanently lost, use `borealis declare-lost`"
-    return steps.joined(separator: ", or ") + (down.isEmpty ? "" : lastResort)
+    let advice = steps.joined(separator: ", or ") + (down.isEmpty ? "" : lastResort)
+    return damage.map { "\(advice); \($0)" } ?? advice
   }
 
   /// A sentence for each process whose storage nodes need more than half of its memory for their page indexes.

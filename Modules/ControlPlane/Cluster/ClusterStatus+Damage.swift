@@ -32,6 +32,13 @@ extension ScrubReport {
     "bring back the storage nodes that are down, and check this node's disk; if no copy can read a page, create a "
     + "new cluster from the backup with `borealis restore`"
 
+  /// Describes the effect of a `blockingPage`, with the remedy.
+  static func problem(blockedBy page: String) -> String {
+    "the log cannot be freed, because it has changes to the damaged page \(page), which no copy or backup has "
+      + "supplied; commits stop when the log is full; bring back any storage nodes that are down and check the backup's "
+      + "destination, or else create a new cluster with `borealis restore` or from an export of the readable data"
+  }
+
   /// What the fast scrub is doing, as a clause.
   package var activity: String {
     let state = fastPercent.map { "a fast scrub is \($0) % done" } ?? "the fast scrub will be repeated"

@@ -141,6 +141,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var fastScrubPercent: Int?
     /// The time for which the node has been unable to repair its damage; nil below one minute.
     public var unrepairedSeconds: UInt64?
+    /// A damaged page whose later changes keep the node from freeing its log; nil if there is none.
+    public var blockingPage: String?
   }
   /// The number of available copies, for the protection group that has the fewest.
   public struct Redundancy: Sendable, Codable, Hashable {
@@ -360,7 +362,7 @@ extension Cluster {
         diskUsedBytes: statistics?.diskBytes, uncoalescedBytes: statistics?.uncoalescedBytes,
         indexBytes: statistics?.indexBytes, memoryLimitBytes: statistics?.memoryLimitBytes,
         isUnverified: statistics?.scrub?.isUnverified, fastScrubPercent: statistics?.scrub?.fastPercent,
-        unrepairedSeconds: statistics?.scrub?.unrepairedSeconds)
+        unrepairedSeconds: statistics?.scrub?.unrepairedSeconds, blockingPage: statistics?.scrub?.blockingPage)
     }
   }
   /// Describes the segments that a replacement node on a storage machine still lacks, or returns nil if there are none.

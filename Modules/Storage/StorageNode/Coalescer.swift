@@ -286,10 +286,12 @@ struct Coalescer: Sendable {
       // which costs no write. Such a page is not advanced to `reach`, because a later chunk may discard it before it
       // ever has to be written.
       let stays = store.log.freeSpace == .enough && passEntries.last.flatMap { store.log.placeToKeep($0) } != nil
+      // Only a record that replaces a lost page lets the pass continue, and it can be anywhere in the log.
+      let reach = reader.damages.blocksCoalescing(of: first) ? LSN.max : point.reach
       let newest =
         stays
         ? point.through
-        : max(point.through, min(point.reach, state.coalescePoint(i, now: now, store), reader.reads.horizon))
+        : max(point.through, min(reach, state.coalescePoint(i, now: now, store), reader.reads.horizon))
       let isWhole = passEntries.last?.kind != .delta || current.isBulkLoad
       switch pageCoalescer.coalescePage(
         i, first.page, through: newest, chunk: current.sequence, mayBeWhole: isWhole, state, &store, &reader)
@@ -297,7 +299,9 @@ struct Coalescer: Sendable {
       case .journalOnly: skipBudget -= StorageNodeLimits.skippedPagesMax / StorageNodeLimits.journalOnlyPages
       case .done: budget -= 1 + reader.entries.count / StorageNodeLimits.recordsPerPage
       case .jobFull: return .paused
-      case .failed: return .failed
+      case .failed:
+        reader.damages.coalescingFailed(at: first)
+        return .failed
       }
     }
     guard !reader.isLacking else { return .paused }
@@ -409,7 +413,9 @@ struct Coalescer: Sendable {
             {
             case .done, .journalOnly: budget -= 1
             case .jobFull: return .paused
-            case .failed: return .failed
+            case .failed:
+              reader.damages.coalescingFailed(at: entry)
+              return .failed
             }
             if !reader.isLacking { pace.spendCredit(records: 1) }
           }

@@ -31,6 +31,8 @@ struct Damage: Sendable, Equatable {
   var backupDeadline = Instant.zero
   /// Whether the next request to the backup is for the stored version instead of the newest coalescible one.
   var requestsStoredVersion = false
+  /// Whether a coalescing pass has failed at this item's page.
+  var blocksCoalescing = false
 
   static func == (a: Damage, b: Damage) -> Bool {
     a.kind == b.kind && a.group == b.group && a.page == b.page && a.lsn == b.lsn
@@ -75,6 +77,20 @@ struct DamageList: Sendable {
   func hasOverdueRepairs(_ group: ProtectionGroupID, now: Instant) -> Bool { now < overdueUntil[group] ?? .zero }
   func isOverdue(_ page: PageID, group: ProtectionGroupID) -> Bool {
     all.contains { $0.isOverdue && $0.page == page && $0.group == group }
+  }
+
+  /// A page that the peers have not supplied, and without which the log cannot be freed.
+  ///
+  /// Its records are never dropped instead, because a node that returns or the backup may have an earlier version,
+  /// from which only these records produce the current one.
+  var blockingPage: PageID? { all.first { $0.blocksCoalescing && $0.isOverdue }?.page }
+  func blocksCoalescing(of record: RecordEntry) -> Bool {
+    all.contains { $0.blocksCoalescing && $0.isOverdue && $0.page == record.page && $0.group == record.group }
+  }
+  mutating func coalescingFailed(at record: RecordEntry) {
+    for k in all.indices where all[k].page == record.page && all[k].group == record.group {
+      all[k].blocksCoalescing = true
+    }
   }
 
   /// Adds an item unless it is already listed.

@@ -335,6 +335,7 @@ public struct StorageNode: ~Copyable, Sendable {
     s.indexBytes = UInt64(store.pages.table.memoryBytes)
     s.indexesRead = store.log.indexesRead
     s.scrub = scrubber.report(state, store)
+    s.scrub?.blockingPage = reader.damages.blockingPage.map { "\($0)" }
     for segment in state.segments { s.pageBytes += store.pages.bytes(of: segment.group) }
     return s
   }

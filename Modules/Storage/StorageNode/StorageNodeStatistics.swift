@@ -99,4 +99,6 @@ package struct ScrubReport: Sendable, Hashable, Codable {
   package var repaired: UInt64?
   /// The time for which the repair has made no progress; nil below one minute.
   package var unrepairedSeconds: UInt64?
+  /// A damaged page whose later changes keep the node from freeing its log.
+  package var blockingPage: String?
 }

@@ -46,6 +46,13 @@ import Testing
     #expect(try reasons { $0.global?.areCommitsWaiting = true } == "")
     #expect(try reasons { $0.status.backup?.latest = .max } == "")
   }
+  @Test func waitingCommitsNameThePageThatBlocksTheLog() throws {
+    var seen = try healthy()
+    seen.status.redundancy?.commitWaitSeconds = 5
+    seen.status.nodes[0].blockingPage = "1:7"
+    let message = try #require(HealthCheck().findings(in: seen).first).message
+    #expect(message.contains("damaged page 1:7") && message.contains("borealis restore"))
+  }
   @Test func eachFaultHasItsReason() throws {
     let host = ProcessStatus(kind: "host", name: "a", release: "", highestFormatLevel: 1, droppedMessages: 0)
     let endpoint = #"{"name": "reports", "kind": "reader", "members": [], "staticMembers": ["writer"]}"#

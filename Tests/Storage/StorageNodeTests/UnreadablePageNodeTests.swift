@@ -13,8 +13,11 @@ import Testing
     var log = TestLog()
     var chance = DeterministicGenerator(seed: 1)
 
-    init(pages: UInt64 = 20, damaged: Range<UInt64> = 7..<8) throws {
-      cluster = try TestCluster(3) { ($0.chunkSize, $0.baselinePages, $0.scrubInterval) = (16 << 10, 5, 0) }
+    init(pages: UInt64 = 20, damaged: Range<UInt64> = 7..<8, scrubs: Bool = false) throws {
+      cluster = try TestCluster(3) {
+        ($0.chunkSize, $0.baselinePages) = (16 << 10, 5)
+        if !scrubs { $0.scrubInterval = 0 }
+      }
       cluster.create()
       for k in 1...2 { cluster.nodes[k].isDown = true }
       append { log in for page in 0..<pages { log.write(page, at: 0, [UInt8](repeating: 9, count: 300)) } }
@@ -92,6 +95,27 @@ import Testing
     #expect(try trial.read(7) == trial.current(7))
     trial.fillChunks()
     #expect(trial.cluster.status(0)?.isDamaged == false)
+    #expect(try trial.read(7) == trial.current(7))
+  }
+
+  @Test(arguments: [false, true]) func aPageThatBlocksCoalescingIsReportedUntilItIsReplaced(overwrites: Bool) throws {
+    let trial = try Trial(scrubs: true)
+    func reported() -> String? { trial.cluster.nodes[0].machine.statistics.scrub?.blockingPage }
+    #expect(trial.read(7) == .refused(.damaged))
+    trial.fillChunks()
+    #expect(reported() == nil)
+    let change = trial.log.next
+    trial.append { log in _ = log.write(7, at: 400, [1]) }
+    trial.fillChunks()
+    #expect(reported() == "\(testPage(7))")
+    if overwrites {
+      trial.append { log in _ = log.append(7, .image, [1, 2, 3]) }
+    } else {
+      try trial.supply(7, as: try #require(trial.requests(for: 7).last).number, at: LSN(8))
+    }
+    trial.cluster.pass(milliseconds: 3000)
+    #expect(reported() == nil)
+    #expect(try #require(trial.cluster.status(0)).gcPoint >= change)
     #expect(try trial.read(7) == trial.current(7))
   }
 
