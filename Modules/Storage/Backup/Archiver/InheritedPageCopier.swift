@@ -25,6 +25,15 @@ final class InheritedPageCopier {
   private var volume: Volume { context.volume }
   private var settings: ArchiverSettings { context.settings }
 
+  /// Publishes the origin, and a copy that needs no request, before the writer accepts clients.
+  func showOrigin() {
+    guard let (origin, source) = context.inherited else { return }
+    let point = ArchivedPoint(commit: origin.commit, run: origin.run)
+    context.status.withLock { status in
+      status.origin = "\(source.history.place.address), \(point.described)"
+      if origin.isCopied { status.copiedBytes = 0 }
+    }
+  }
   /// Makes a clone copy its inherited pages, even after a restart, and returns whether it inherits any.
   ///
   /// The request is recorded by storing the copy's cursor. It cannot be stored in the page that records the origin
@@ -50,8 +59,6 @@ final class InheritedPageCopier {
   /// Copies the inherited pages, resuming where an earlier writer stopped, and ends the inheritance.
   private func copyPages() async throws(BackupError) {
     guard let reader = volume.inheritedReader, let (origin, source) = context.inherited else { return }
-    let (history, point) = (source.history, ArchivedPoint(commit: origin.commit, run: origin.run))
-    context.status.withLock { $0.origin = "\(history.place.address), \(point.described)" }
     if !origin.isCopied, try await !onVolume({ [volume] () throws(VolumeError) in try volume.hasBegunCopy(as: reader) })
     {
       // A clone waits here until `detach` sets `copiedBytes`.
@@ -60,6 +67,7 @@ final class InheritedPageCopier {
         await jobs.sleep(.copy, for: .seconds(3600))
       }
     }
+    context.status.withLock { $0.copiedBytes = $0.copiedBytes ?? 0 }
     let (spans, volume) = (differing(from: source, origin), volume)
     let total = try await onThread(throwing: { () throws(BackupError) in
       try spans.count(from: PageID(object: ObjectID(1), index: 0))

@@ -111,6 +111,7 @@ package actor LogArchiverHost {
   }
   /// Starts the jobs that copy inherited pages to the volume and to its backup, if either needs them.
   package func startCopying() {
+    pageCopier.showOrigin()
     tasks.append(Task { await sourceCopier.runJob() })
     tasks.append(Task { await jobs.run(.copy) { () async throws(BackupError) in try await pageCopier.runJob() } })
   }
