@@ -13,7 +13,7 @@ extension HealthCheck {
         if: seen.status.backup.map { $0.place == nil } ?? false,
         "backups are disabled; enable them with `borealis up --backup-to`")
     },
-    backupRule("backup-stalled", .critical) { _, backup, _ in backup.trouble.map { "the backup is stalled: \($0)" } },
+    backupStalled,
     backupRule("backup-not-restorable", .critical) { _, backup, _ in
       guard backup.earliest == nil || backup.latest == nil else { return nil }
       return "the backup has no point that is known to be restorable"
@@ -35,6 +35,9 @@ extension HealthCheck {
     },
   ]
 
+  package static let backupStalled = backupRule("backup-stalled", .critical) { _, backup, _ in
+    backup.trouble.map { "the backup is stalled: \($0)" }
+  }
   private static let backupDamaged = Rule("backup-damaged", .critical) { _, seen in
     (seen.status.backup?.problems ?? []).map { (nil, $0) }
   }

@@ -36,18 +36,27 @@ package struct HealthProbe: Sendable {
     return outcome.withLock { $0 } ?? .failed(HealthCheck.notResponding.finding(silence))
   }
 
-  /// Returns the findings for the backup of a cluster that is not running, or none if it cannot be read in time.
+  /// Returns the findings for the backup of a cluster that is not running, including a failure to read it in time.
   package func findingsInBackup() -> [HealthCheck.Finding] {
-    let (summary, done) = (Guarded<BackupSummary?>(nil), ThreadSignal())
+    let silence = Self.unreadableBackup("no answer within \(duration(timeout / .seconds(1)))")
+    let (findings, done) = (Guarded([silence]), ThreadSignal())
     _ = WorkerThread("backup probe") {
-      defer { done.raise() }
-      guard let file = try? ClusterFile.load(from: directory), file.backupTo != ClusterFile.noBackup else { return }
-      let found = try? BackupSource(directory, named: nil).summary()
-      summary.withLock { $0 = found }
+      let found = examineBackup()
+      findings.withLock { $0 = found }
+      done.raise()
     }
     _ = done.wait(milliseconds: UInt64(timeout / .milliseconds(1)))
-    return summary.withLock { $0 }.map { HealthCheck.findings(in: BackupCondition($0), now: SystemClock.wallClock) }
-      ?? []
+    return findings.withLock { $0 }
+  }
+  private func examineBackup() -> [HealthCheck.Finding] {
+    do {
+      guard let file = try ClusterFile.load(from: directory), file.backupTo != ClusterFile.noBackup else { return [] }
+      let summary = try BackupSource(directory, named: nil).summary()
+      return HealthCheck.findings(in: BackupCondition(summary), now: SystemClock.wallClock)
+    } catch { return [Self.unreadableBackup("\(error)")] }
+  }
+  private static func unreadableBackup(_ reason: String) -> HealthCheck.Finding {
+    HealthCheck.backupStalled.finding("the backup cannot be read, so check its destination: \(reason)")
   }
 
   private func collect() -> Outcome {
