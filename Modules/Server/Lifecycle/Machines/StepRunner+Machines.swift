@@ -71,6 +71,7 @@ extension StepRunner {
     post(
       "All copies of the cluster were lost, so it is restored from its backup, whose last commit is from "
         + "\(utc(found.point.described.time)). Any later commits are lost", "recovery")
+    warnIfDamaged(found)
   }
 
   private func startHosts(_ views: ClusterViews) throws {

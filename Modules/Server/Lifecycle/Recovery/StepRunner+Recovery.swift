@@ -95,6 +95,16 @@ extension StepRunner {
     post(
       "The cluster's directory was lost, so the cluster is restored from its backup, whose last commit is from "
         + "\(utc(found.point.described.time)). Any later commits are lost", "recovery")
+    warnIfDamaged(found)
+  }
+  /// Posts a failure event if the commit from which a cluster was recovered needs a damaged backup object.
+  func warnIfDamaged(_ found: ClusterBackup.Found) {
+    do { try blocking { try await found.source.history.refuseIfDamaged(found.point, found.source.places) } } catch {
+      let state = (error as? BackupError)?.code == .damaged ? "is damaged" : "could not be checked (\(error))"
+      post(
+        "The backup from which the cluster is restored \(state), so some pages may be unreadable. Check the data, and "
+          + "restore an earlier time or a snapshot if queries fail", "failure")
+    }
   }
 
   /// Marks the recovery as complete once the cluster runs and is backed up again.
