@@ -252,10 +252,8 @@ extension Cluster {
     showProgress("reading the pages of a backtrack from the backup")
     defer { showProgress(nil) }
     let checked = try await checkBacktrack(to: found, in: history)
-    var origin = try await history.origin(
-      at: found, for: "a backtrack of \(identifier)", isCopied: true, archiving.places)
-    // An empty address means the volume's own backup destination, and stays valid if the cluster directory moves.
-    (origin.address, origin.left) = ("", checked)
+    var origin = try await history.backtrackOrigin(at: found, of: identifier, archiving.places)
+    origin.left = checked
     let step = await backtrackPreparation.current?()
     let isApplied = Guarded(false)
     let left: ArchivePosition?

@@ -41,6 +41,10 @@ package struct ArchiveDamage: Sendable {
     }
     (self.objects, self.times) = (objects.sorted(), times.sorted { $0.lowerBound < $1.lowerBound })
   }
+  /// Returns `times` together with the times up to `now` in which backtracks were copying from damaged targets.
+  package func times(adding copies: [ClosedRange<UInt64>], now: UInt64) -> [ClosedRange<UInt64>] {
+    copies.reduce(times) { $0 + $1.clamped(to: 0...now).subtracting(all: $0) }.sorted { $0.lowerBound < $1.lowerBound }
+  }
 }
 
 extension ArchiveMap {
@@ -68,6 +72,10 @@ extension ArchiveMap {
 }
 
 extension ClosedRange<UInt64> {
+  /// Returns the parts that are outside all of `others`, in ascending order.
+  package func subtracting(all others: [Self]) -> [Self] {
+    others.reduce([self]) { rest, other in rest.flatMap { $0.subtracting(other) } }
+  }
   fileprivate func subtracting(_ other: Self) -> [Self] {
     guard overlaps(other) else { return [self] }
     var rest: [Self] = []

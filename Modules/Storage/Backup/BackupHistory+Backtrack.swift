@@ -5,6 +5,16 @@ import BorealisSystem
 // A backtrack takes from the backup only the pages that have changed since its target. It reads them before it changes
 // the volume, so that damage in the backup leads to a refusal and not to an unreadable database.
 extension BackupHistory {
+  /// Holds the target of a backtrack that is about to begin, and returns the origin to store in the volume.
+  package func backtrackOrigin(at point: ArchivedPoint, of cluster: String, _ places: KnownPlaces)
+    async throws(BackupError) -> VolumeOrigin
+  {
+    let name = BacktrackHold.name(in: number, at: SystemClock.wallClock)
+    try await hold(point, as: name, for: "a backtrack of \(cluster)", places)
+    // An empty address means the volume's own backup destination, and stays valid if the cluster directory moves.
+    return VolumeOrigin(address: "", history: number, commit: point.commit, run: point.run, hold: name, isCopied: true)
+  }
+
   /// Returns the pages that changed after `lsn`, or nil if that log is incomplete or has a damaged index.
   ///
   /// If the first or the last log file has other damage, all of its pages are included.

@@ -122,9 +122,14 @@ extension BackupHistory {
     async throws(BackupError)
   {
     let (now, point) = (SystemClock.wallClock, ArchivedPoint(commit: origin.commit, run: origin.run))
-    try await hold(
-      point, as: "\(origin.hold)-\(now / 1_000_000)", for: "the window of \(owner)", expires: now + window.nanoseconds,
-      places)
+    let name = "\(origin.hold)-\(now / 1_000_000)"
+    let pin = ArchivePin(
+      point.position, time: point.commit.time, expires: now + window.nanoseconds, owner: "the window of \(owner)")
+    do throws(BackupError) { try await hold(point, as: name, for: pin.owner, expires: pin.expires, places) } catch {
+      // The hold on a backtrack's damaged target records until when commits depended on it (`BacktrackHold`).
+      guard error.code == .damaged, origin.left != nil else { throw error }
+      try await write(ArchiveName.hold(name, at: point.position), pin.encoded)
+    }
     try await release(origin.hold, at: origin.position, places)
   }
   /// Releases a hold that `summary()` lists.

@@ -171,7 +171,12 @@ struct Timeline {
   /// The windows within the retention period that can be restored without a damaged object, oldest first.
   func windows() async throws(BackupError) -> [RestoreWindow] {
     var windows: [RestoreWindow] = []
-    for stretch in listed.intact.stretches(upTo: head) {
+    let intact = listed.intact
+    let holds = listed.sizes.filter { $0.key.hasPrefix(ArchiveName.holds + BacktrackHold.prefix) }
+    // Expired holds count too, because the retention period of a stopped cluster does not advance.
+    let damaged = intact.unrestorable(try await history.readPins(in: ArchiveMap(holds)), upTo: head, now: 0)
+    let copies = BacktrackHold.times(of: damaged, in: history.number)
+    for stretch in intact.stretches(upTo: head) {
       guard let window = stretch.window else { continue }
       let isNewest = stretch.steps.last?.upTo == stretches.first?.steps.last?.upTo
       let to = RestorePoint(lsn: LSN(window.to.lsn), time: max(window.to.time, isNewest ? complete ?? 0 : 0))
@@ -181,9 +186,24 @@ struct Timeline {
         let first = try await search(.time(start, complete: complete)).first
         from = first.map { RestorePoint(lsn: $0.commit.lsn, time: min(roundedUp(start), to.time)) } ?? to
       }
-      windows.append(RestoreWindow(from: from, to: to))
+      windows += try await parts(of: RestoreWindow(from: from, to: to), outside: copies).reversed()
     }
     return windows.reversed()
+  }
+  private func parts(of window: RestoreWindow, outside times: [ClosedRange<UInt64>]) async throws(BackupError)
+    -> [RestoreWindow]
+  {
+    guard !times.isEmpty, window.from.time <= window.to.time else { return [window] }
+    var parts: [RestoreWindow] = []
+    for part in (window.from.time...window.to.time).subtracting(all: times) {
+      let from = part.lowerBound == window.from.time ? window.from : try await point(at: part.lowerBound)
+      let to = part.upperBound == window.to.time ? window.to : try await point(at: part.upperBound)
+      if let from, let to { parts.append(RestoreWindow(from: from, to: to)) }
+    }
+    return parts
+  }
+  private func point(at time: UInt64) async throws(BackupError) -> RestorePoint? {
+    try await search(.time(time, complete: complete)).first.map { RestorePoint(lsn: $0.commit.lsn, time: time) }
   }
 }
 

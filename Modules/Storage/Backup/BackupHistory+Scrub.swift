@@ -81,9 +81,9 @@ extension BackupHistory {
       let current = try await inventory().intact
       pins = current.unrestorable(all, upTo: end, now: now)
     }
+    let times = found.times(adding: BacktrackHold.times(of: pins, in: number), now: now)
     return BackupDamage(
-      objects: found.objects + listed.damageOfSourceCopies, times: found.times, pins: pins + others, history: identifier
-    )
+      objects: found.objects + listed.damageOfSourceCopies, times: times, pins: pins + others, history: identifier)
   }
 
   /// Reads every object that a restorable window, snapshot or hold needs, and verifies its checksums.

@@ -252,20 +252,33 @@ final class BackupVerification {
     }
     let problems = (isDamaged ? [remedy] : []) + damageProblems + [sourceProblem].compactMap(\.self)
     let (last, completeAt) = (report.windows.first?.upperBound, plan == nil ? 0 : progress.run?.completeAt ?? 0)
+    var windows = report.windows
+    // While the head can be restored, the newest window keeps growing.
+    if plan != nil, let newest = windows.first { windows[0] = newest.lowerBound...UInt64.max }
+    let copies = damagedCopyTimes(in: current.history)
+    windows = windows.flatMap { $0.subtracting(all: copies).reversed() }
+    let latest = windows.first.map { max($0.lowerBound, min($0.upperBound, max(last ?? 0, completeAt))) }
     context.status.withLock { status in
-      (status.earliest, status.latest) = (report.windows.last?.lowerBound, last.map { max($0, completeAt) })
-      status.gaps = max(0, report.windows.count - (plan == nil ? 0 : 1))
+      (status.earliest, status.latest) = (windows.last?.lowerBound, latest)
+      status.gaps = max(0, windows.count - (plan == nil ? 0 : 1))
       status.problems = problems.isEmpty ? nil : problems
     }
     // Wake the base backup job, which decides whether a base backup is needed. If the previous verification attempt
     // failed, an outage has just ended, and that job may still be in a long backoff.
     if isFirst || wasRestorable != isRestorable || jobs.problem(of: .verify) != nil { jobs.wake(.base) }
   }
+  /// Returns the times whose commits inherit pages from a backtrack's target that cannot be restored.
+  private func damagedCopyTimes(in history: BackupHistory) -> [ClosedRange<UInt64>] {
+    // A crash can leave the hold of a backtrack from which the volume does not inherit.
+    BacktrackHold.times(of: unrestorablePins, in: history.number)
+      .filter { $0.upperBound < .max || sourceProblem != nil }
+  }
   /// Publishes the damaged objects with the snapshots, holds and times that need them, and reports newly affected ones.
   private func reportDamage(_ found: ArchiveDamage, in listed: ArchiveMap, of history: BackupHistory) {
     let inSourceCopy = listed.damageOfSourceCopies
+    let times = found.times(adding: damagedCopyTimes(in: history), now: SystemClock.wallClock)
     let damage = BackupDamage(
-      objects: found.objects + inSourceCopy, times: found.times, pins: unrestorablePins, history: history.identifier)
+      objects: found.objects + inSourceCopy, times: times, pins: unrestorablePins, history: history.identifier)
     var problems = damage?.pinProblems ?? []
     if !inSourceCopy.isEmpty {
       problems.append(
