@@ -89,9 +89,35 @@ package final class LocalInstanceHost: InstanceHost {
     await archiver.start(succeeding: former)
     await archiver.reportPosition(end: nil)
     var taken = VolumeOpenResult(epoch: new.epoch)
-    if case .backtrack(let origin) = mode { taken.left = try await backtrack(new, to: origin, archiver) }
+    if case .backtrack(let origin) = mode {
+      taken.left = try await backtrack(new, to: origin, archiver)
+    } else {
+      try await replaceBacktrack(of: new, archiver)
+    }
     await archiver.startCopying()
     return taken
+  }
+  private static func origin(of volume: Volume) -> VolumeOrigin? {
+    volume.inheritedReader.flatMap { try? VolumeOrigin(decoding: $0.inheritance.origin) }
+  }
+  /// Carries out the backtrack that an operator has requested in place of an unfinished one, if any.
+  private func replaceBacktrack(of volume: Volume, _ archiver: LogArchiverHost) async throws(InstanceError) {
+    guard let unfinished = Self.origin(of: volume) else { return }
+    let history = BackupHistory(unfinished.history, in: archiving.place)
+    guard let point = await history.replacement(of: unfinished) else { return }
+    let target: VolumeOrigin
+    do throws(BackupError) {
+      target = try await history.beginReplacement(of: unfinished, with: point, for: cluster, archiving.places)
+    } catch {
+      volume.close()
+      throw .backup(error)
+    }
+    // A reader that a failover promotes must not keep what it has cached of the previous state.
+    for running in state.withLock({ $0.running }) where !running.isTerminated { terminate(running.run) }
+    let left = try await backtrack(volume, to: target, archiver)
+    // The commit is needed only for the event.
+    guard let from = try? await history.resolve(.latest, head: left, needsAllParts: false) else { return }
+    notify(.backup(.backtracked(to: point.described, from: from.described)))
   }
   /// Archives the volume's current state, and then makes the volume inherit the pages of the target state.
   ///
@@ -102,7 +128,7 @@ package final class LocalInstanceHost: InstanceHost {
     var origin = target
     // The previous origin is needed only to let its hold in the backup expire. If the origin cannot be decoded, the
     // hold stays, which only keeps backup data for longer than necessary.
-    let former = volume.inheritedReader.flatMap { try? VolumeOrigin(decoding: $0.inheritance.origin) }
+    let former = Self.origin(of: volume)
     do throws(InstanceError) {
       do throws(BackupError) {
         let (history, head) = try await archiver.flush()
@@ -203,7 +229,11 @@ package final class LocalInstanceHost: InstanceHost {
     do throws(EngineError) { try await body(opened) } catch {
       opened.close()
       releaseUnusedResources(of: order.instance)
-      throw .engine(error)
+      // A database server does not say that a page of the backup was the cause.
+      guard case .writer(let volume) = opened, let advice = Self.origin(of: volume)?.undoAdvice,
+        !error.detail.contains(advice)
+      else { throw .engine(error) }
+      throw .engine(EngineError(error.code, error.instance, "\(error.detail); \(advice)"))
     }
   }
   private func open(_ order: InstanceOrder) async throws(InstanceError) -> EngineStorage {

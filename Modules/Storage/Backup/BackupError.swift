@@ -48,11 +48,12 @@ public struct BackupError: Error, Sendable, CustomStringConvertible {
 
 extension VolumeError {
   /// Creates the error for an inherited page that could not be read from its backup.
-  init(_ error: BackupError) {
+  init(_ error: BackupError, advice: String? = nil) {
     self.init(
       error.code == .sink ? .unavailable : .damaged, operation: "read",
       detail: "the volume depends on pages in its source backup, which cannot be read: \(error)",
-      advice: "make the source backup available at its original address; if it has moved, name its new destination "
+      advice: advice
+        ?? "make the source backup available at its original address; if it has moved, name its new destination "
         + "with --backup-source, or in `Backup.sources` in Swift")
   }
 }

@@ -23,14 +23,17 @@ package final class PastVolume: InheritedPages {
   ///
   /// All pages are replaced if the log since the target is incomplete, or if the volume inherited pages at the target.
   package let changed: LoggedPages?
+  /// The remedy for an unreadable page, if it differs from that of a clone.
+  private let advice: String?
 
   /// Opens a position and, recursively, the backups from which the volume inherited pages at that position.
   ///
   /// - Parameter left: The position of the volume before a backtrack to `position`.
   package init(
     _ history: BackupHistory, at position: ArchivePosition, backtrackedFrom left: ArchivePosition? = nil,
-    _ places: KnownPlaces
+    advice: String? = nil, _ places: KnownPlaces
   ) async throws(BackupError) {
+    self.advice = advice
     own = try await PastPages(history, at: position)
     guard let (inheritance, origin) = try await own.origin() else {
       ancestor = nil
@@ -93,7 +96,7 @@ package final class PastVolume: InheritedPages {
   }
 
   package func page(_ page: PageID) throws(VolumeError) -> [UInt8]? {
-    do { return try read(page) } catch { throw VolumeError(error) }
+    do { return try read(page) } catch { throw VolumeError(error, advice: advice) }
   }
   package func isOnNodes(_ page: PageID) -> Bool { changed?.contains(page) == false }
   package func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
@@ -102,7 +105,7 @@ package final class PastVolume: InheritedPages {
       let found = if let changed { changed.span(from: first) } else { try span(from: first) }
       guard let span = found, span.first.object == object, object < Inheritance.firstReserved else { return nil }
       return span.first.index..<span.end.index
-    } catch { throw VolumeError(error) }
+    } catch { throw VolumeError(error, advice: advice) }
   }
 }
 
@@ -130,7 +133,8 @@ extension KnownPlaces {
   fileprivate func open(_ origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> PastVolume {
     do throws(BackupError) {
       return try await PastVolume(
-        history(of: origin, own: own), at: origin.position, backtrackedFrom: origin.left, self)
+        history(of: origin, own: own), at: origin.position, backtrackedFrom: origin.left, advice: origin.undoAdvice,
+        self)
     } catch {
       guard let own, let histories = try? await BackupHistory.all(in: own) else { throw error }
       for (history, _) in histories {
@@ -150,17 +154,21 @@ extension VolumeAccess {
     let last = Guarded<(origin: [UInt8], volume: PastVolume)?>(nil)
     openInherited = { bytes throws(VolumeError) in
       if let known = last.withLock({ $0 }), known.origin == bytes { return known.volume }
+      guard let origin = try? VolumeOrigin(decoding: bytes) else {
+        let problem =
+          "could not decode the address of the source backup; it may have been written by a later version of Borealis"
+        throw VolumeError(BackupError(.damaged, problem))
+      }
       do throws(BackupError) {
-        guard let origin = try? VolumeOrigin(decoding: bytes) else {
-          throw BackupError(
-            .damaged,
-            "could not decode the address of the source backup; it may have been written by a later version of "
-              + "Borealis")
-        }
         let volume = try blocking { () async throws(BackupError) in try await places.open(origin, own: own) }
         last.withLock { $0 = (bytes, volume) }
         return volume
-      } catch { throw VolumeError(error) }
+      } catch {
+        let failure = VolumeError(error, advice: error.code == .damaged ? origin.undoAdvice : nil)
+        let history = own.map { BackupHistory(origin.history, in: $0) }
+        guard blocking(on: { await history?.replacement(of: origin) }) != nil else { throw failure }
+        return UnreadablePages(failure: failure)
+      }
     }
   }
 }

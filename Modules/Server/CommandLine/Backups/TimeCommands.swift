@@ -22,8 +22,14 @@ struct BacktrackCommand: ParsableCommand {
   @Argument(help: "The cluster directory.") var directory: String
   @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when")) var to: String
   @Flag(help: "Do not ask for confirmation.") var yes = false
+  @Option(
+    help: ArgumentHelp(
+      "Replace the unfinished backtrack that an error has named, when the writer next starts. The cluster need not "
+        + "run, and you can give its backup destination as the directory.", valueName: "name"))
+  var replacing: String?
 
   func run() throws {
+    if let replacing { return try replace(replacing) }
     let (moment, client) = (try PointInTime.echoing(to), try ControlClient(directory: directory))
     let (source, last): (BackupSource, RestorePoint)
     do {
@@ -47,16 +53,7 @@ struct BacktrackCommand: ParsableCommand {
     print("This undoes all later commits, currently up to \(last), and closes \(closed).")
     if hasProxy { print("Clients of the proxy stay connected, and are not told that their commits were undone.") }
     print("The undone commits remain in the backup for the retention period; backtrack to their LSN to recover them.")
-    fflush(nil)
-    if !yes {
-      guard isatty(STDIN_FILENO) == 1 else {
-        throw ControlError("backtrack requires confirmation, so nothing was changed; add --yes to proceed")
-      }
-      printToStderr("Continue? [y/N] ", terminator: "")
-      guard ["y", "yes"].contains(readLine()?.lowercased()) else {
-        throw ControlError("backtrack was canceled; nothing was changed")
-      }
-    }
+    try confirm()
     // A snapshot is passed by name, because it can be older than the retention period, and an LSN of that age would be
     // refused.
     let target: PointInTime = if case .snapshot = moment { moment } else { .lsn(point.lsn) }
@@ -66,6 +63,31 @@ struct BacktrackCommand: ParsableCommand {
       guard case .reply(.backtrack(let report)) = reply else { return }
       print(
         "Backtrack complete. To undo it: borealis backtrack \(ShellWord.quoted(directory)) --to lsn:\(report.from.lsn)")
+    }
+  }
+
+  private func replace(_ unfinished: String) throws {
+    let all = try BackupSource.all(directory, named: nil, sources: []) { printToStderr($0) }
+    // A destination can have the backups of several clusters.
+    let owner = all.dropFirst().first { (try? $0.summary())?.holds.contains { $0.name == unfinished } == true }
+    let source = owner ?? all[0]
+    let point = try source.resolve(PointInTime.echoing(to), needsAllParts: false)
+    print("The cluster will be backtracked to \(point.described). This undoes all later commits and password changes.")
+    try confirm()
+    try wait { try await source.history.requestReplacement(of: unfinished, with: point, source.places) }
+    print("Backtrack requested. Start or restart the cluster within an hour, and check its events for the result.")
+    print("The request is ignored if the unfinished backtrack completes first.")
+  }
+  private func confirm() throws {
+    fflush(nil)
+    if !yes {
+      guard isatty(STDIN_FILENO) == 1 else {
+        throw ControlError("backtrack requires confirmation, so nothing was changed; add --yes to proceed")
+      }
+      printToStderr("Continue? [y/N] ", terminator: "")
+      guard ["y", "yes"].contains(readLine()?.lowercased()) else {
+        throw ControlError("backtrack was canceled; nothing was changed")
+      }
     }
   }
 }
