@@ -251,9 +251,7 @@ extension Cluster {
     }
     showProgress("reading the pages of a backtrack from the backup")
     defer { showProgress(nil) }
-    let checked = try await checkBacktrack(to: found, in: history)
-    var origin = try await history.backtrackOrigin(at: found, of: identifier, archiving.places)
-    origin.left = checked
+    let origin = try await prepareBacktrack(to: found, in: history)
     let step = await backtrackPreparation.current?()
     let isApplied = Guarded(false)
     let left: ArchivePosition?
@@ -278,15 +276,43 @@ extension Cluster {
     log.add(.backup(.backtracked(to: report.to, from: report.from)))
     return report
   }
+  /// Checks and holds the target of a backtrack, and writes a base backup from which the backtrack can be undone.
+  ///
+  /// Without that base backup, the current state needs the same objects as the target. The loss of one of them during
+  /// the copy would then prevent both the completion and the undo.
+  private nonisolated func prepareBacktrack(to target: ArchivedPoint, in history: BackupHistory)
+    async throws(BackupError) -> VolumeOrigin
+  {
+    let (first, places) = (try await checkBacktrack(to: target, in: history), archiving.places)
+    // The new base backup could otherwise let the target expire. If this hold cannot be released, it expires.
+    let temporary = try await history.origin(
+      at: target, for: "a backtrack of \(identifier)", isCopied: true,
+      expires: SystemClock.wallClock + Duration.days(1).nanoseconds, places)
+    showProgress("writing a base backup from which the backtrack can be undone")
+    do throws(BackupError) { try await host.writeBaseBackup(isFull: false) } catch {
+      let message = "no base backup precedes the backtrack, so damage to its target could prevent an undo: \(error)"
+      post("backupWarning", message, level: .warning)
+    }
+    do throws(BackupError) {
+      let checked = try await checkBacktrack(to: target, in: history, after: first)
+      var origin = try await history.backtrackOrigin(at: target, of: identifier, places)
+      origin.left = checked
+      _ = await Self.releaseHold(of: temporary, in: history, places)
+      return origin
+    } catch {
+      _ = await Self.releaseHold(of: temporary, in: history, places)
+      throw error
+    }
+  }
   /// Reads the pages that a backtrack needs from the backup, while clients continue to work.
   ///
   /// The pages that change meanwhile are read in a second round, so that few remain for the time in which clients wait.
   ///
   /// - Returns: The position up to which the changed pages have been read.
-  private nonisolated func checkBacktrack(to target: ArchivedPoint, in history: BackupHistory)
-    async throws(BackupError) -> ArchivePosition
-  {
-    var (checked, failures): (ArchivePosition?, Set<String>) = (nil, [])
+  private nonisolated func checkBacktrack(
+    to target: ArchivedPoint, in history: BackupHistory, after earlier: ArchivePosition? = nil
+  ) async throws(BackupError) -> ArchivePosition {
+    var (checked, failures): (ArchivePosition?, Set<String>) = (earlier, [])
     while true {
       let head = try await archive().head
       do throws(BackupError) {

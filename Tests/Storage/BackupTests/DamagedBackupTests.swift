@@ -82,6 +82,16 @@ import Testing
     await cluster.stop()
   }
 
+  @Test func anUndoDoesNotNeedTheBaseBackupOfTheTarget() async throws {
+    let cluster = try await shop()
+    let lists = sink.names("/base/")
+    let report = try await cluster.backtrack(to: .snapshot("before"))
+    for name in lists { sink[name] = nil }
+    try await cluster.backtrack(to: .lsn(report.from.lsn))
+    try await expect(hot: 2, in: cluster)
+    await cluster.stop()
+  }
+
   @Test func damageInAReadOnlyCopyOfAClonesSourceIsReported() async throws {
     var own = DamageableSink()
     let parent = try await shop()
