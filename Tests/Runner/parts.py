@@ -201,6 +201,8 @@ PARTS = [
     Part("damaged-backups", LONG, 180, 1800,
          scripts("Damage", backups="") + "; " + scripts("Damage", backups="stopped_in_service final_snapshot"),
          needs=("aws",)),
+    Part("damaged-backtracks", LONG, 90, 1200, scripts("Damage", backtrack="interrupted unreachable recovered"),
+         needs=("aws",)),
     Part("backup-costs", LONG, 60, 1200, 'Tests/EndToEnd/Damage/costs.py "$BOREALIS"'),
 
     # The real programs, used from outside.
