@@ -42,7 +42,8 @@ public enum PlantedBugCampaign {
     case .coalesceAboveMinReadPoint: [.i9, .i10, .machine]
     // Liveness: a node cannot serve records that its SCL includes but its disk lacks.
     case .tornTailAccepted: [.i3, .i2, .i9, .machine, .liveness]
-    case .trustUnsyncedOnRestart: [.i1, .i2, .liveness]
+    // If the journal already refers to the lost records, the node reports damage on a healthy disk (`.machine`).
+    case .trustUnsyncedOnRestart: [.i1, .i2, .machine, .liveness]
     case .keepNoVersionsAhead: [.i19]
     // The node uses bytes that it read from a disk location before that location was reused. Those bytes fail
     // verification, so instead of serving a wrong page, the node reports damage on a healthy disk.
@@ -119,7 +120,12 @@ public enum PlantedBugCampaign {
       (options.objects, options.pagesPerObject) = (3, 40)
       options.faults = [.nodeCrash, .zoneOutage, .partition]
     case .reportUnacknowledgedTail: options.faults.formUnion([.writerCrash, .twoWriters, .partition, .loss])
-    case .ackBeforeFlush, .forgetEpochOnRestart, .tornTailAccepted, .trustUnsyncedOnRestart:
+    case .trustUnsyncedOnRestart:
+      // A node must be killed during a sync, acknowledge a duplicate of the unsynced records after its restart, and
+      // lose power before its next sync completes.
+      (options.policy, options.faults, options.crashesDuringSyncs) = (AuroraPolicy(), [.duplication], true)
+      options.network.duplicatePerMille = 500
+    case .ackBeforeFlush, .forgetEpochOnRestart, .tornTailAccepted:
       options.faults.formUnion([.nodeCrash, .zoneOutage, .writerCrash])
     case .forgetTruncationOnRestart, .gossipResurrectsVoid, .skipTruncation, .reuseLSNAfterRecovery,
       .sampleBeforeFencing, .skipRepairBeforeOpening, .acceptStaleEpoch:

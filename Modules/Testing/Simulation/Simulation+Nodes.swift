@@ -228,6 +228,9 @@ extension Simulation {
     let node = nodes[i]
     guard node.isUp, node.incarnation == incarnation else { return }
     digest.event(now.nanoseconds, 102, UInt64(i) << 1 | UInt64(lane.rawValue), UInt64(incarnation))
+    if options.crashesDuringSyncs, phase == .safety, lane == .log, i < 2, faultChance.chance(1, in: 2) {
+      return crashNode(i, powerLoss: faultChance.chance(1, in: 2), restartAfter: 1_000)
+    }
     node.lanes[Int(lane.rawValue)].isDue = true
     proceed(i, lane)
   }

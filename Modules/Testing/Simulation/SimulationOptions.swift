@@ -98,6 +98,10 @@ public struct SimulationOptions: Sendable {
     /// Transactions change page 0 and several other pages, and grow or shrink the database. Queries read all of it.
     case sql
   }
+  /// Whether two nodes often crash while they sync their logs.
+  ///
+  /// The seed never enables this option.
+  var crashesDuringSyncs = false
   /// A deliberate bug to enable in a state machine.
   package var plantedBug: PlantedBug?
   /// A deliberate bug to enable in the code that verifies the backup.

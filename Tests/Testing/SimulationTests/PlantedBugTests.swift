@@ -5,9 +5,8 @@ import Testing
 @Suite struct PlantedBugTests {
   /// Bugs that need too many seeds for this test; `make planted-bugs` covers them.
   ///
-  /// They need, respectively, two lagging nodes that answer first, a torn write whose records look complete, and a
-  /// power failure between the restart of a killed node and its next flush.
-  static let rare: [PlantedBug] = [.recoverWithTwoAnswers, .tornTailAccepted, .trustUnsyncedOnRestart]
+  /// They need, respectively, two lagging nodes that answer first, and a torn write whose records look complete.
+  static let rare: [PlantedBug] = [.recoverWithTwoAnswers, .tornTailAccepted]
 
   @Test(
     "each planted bug is found, by a checker that should find it",
@@ -18,5 +17,13 @@ import Testing
     if let report = finding.report {
       #expect(finding.isAsExpected, "\(bug) was found by another checker: \(report.explanation)")
     }
+  }
+
+  @Test("crashes during syncs lose nothing without the planted bug", arguments: UInt64(1)...5)
+  func crashesDuringSyncs(seed: UInt64) {
+    var options = PlantedBugCampaign.options(.trustUnsyncedOnRestart, seed: seed)
+    options.plantedBug = nil
+    let report = Simulation.run(options)
+    #expect(report.passed, "\(report.explanation)")
   }
 }
