@@ -1,5 +1,4 @@
 import BorealisService
-import BorealisSimulation
 import Foundation
 import Synchronization
 
@@ -8,7 +7,7 @@ import Synchronization
 /// On a terminal each progress line overwrites the previous one. Standard output is reserved for results.
 final class CampaignProgress: Sendable {
   private struct State {
-    var reports: [SimulationReport] = []
+    var runs = 0
     var failures = 0
     var reportedAt: ContinuousClock.Instant
     var hasLine = false
@@ -17,25 +16,26 @@ final class CampaignProgress: Sendable {
   private let start = ContinuousClock.now
   private let total: UInt64?
   private let isTerminal = isatty(2) == 1
-  private let onFailure: @Sendable (_ report: SimulationReport, _ number: Int) -> Void
 
-  /// Creates a reporter that calls `onFailure` for one failed run at a time.
+  /// Creates a reporter.
   ///
   /// `total` is the number of seeds, or nil for a campaign that runs for a fixed time.
-  init(total: UInt64?, onFailure: @escaping @Sendable (_ report: SimulationReport, _ number: Int) -> Void) {
+  init(total: UInt64?) {
     self.total = total
-    self.onFailure = onFailure
     state = Mutex(State(reportedAt: start))
   }
 
   /// Records a finished run, and may be called from any thread.
-  func add(_ report: SimulationReport) {
+  ///
+  /// `onFailure` is called for one failed run at a time, with the number of failures so far.
+  func add(passed: Bool, onFailure: (_ number: Int) -> Void) {
     state.withLock { state in
-      state.reports.append(report)
-      if !report.passed {
+      state.runs += 1
+      if !passed {
         state.failures += 1
         wipe(&state)
-        onFailure(report, state.failures)
+        onFailure(state.failures)
+        fflush(nil)
       }
       let now = ContinuousClock.now
       guard now - state.reportedAt >= (isTerminal ? .seconds(1) : .seconds(5)) else { return }
@@ -44,16 +44,11 @@ final class CampaignProgress: Sendable {
     }
   }
 
-  /// Erases the progress line, and returns the reports in the order in which the runs ended.
-  func finish() -> [SimulationReport] {
-    state.withLock { state in
-      wipe(&state)
-      return state.reports
-    }
-  }
+  /// Erases the progress line.
+  func finish() { state.withLock { wipe(&$0) } }
 
   private func show(_ state: inout State, now: ContinuousClock.Instant) {
-    let done = state.reports.count
+    let done = state.runs
     let of = total.map { " of \($0)" } ?? ""
     let rate = String(format: "%.1f", Double(done) / max((now - start).seconds, 0.001))
     let text = "\(done)\(of) seeds done, \(state.failures) failed, \(rate) seeds/s"

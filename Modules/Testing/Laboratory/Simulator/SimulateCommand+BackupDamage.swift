@@ -11,10 +11,14 @@ extension SimulateCommand {
         "--backup-damage can be combined only with --seed, --seeds, --minutes, --threads, --verbose and --planted-bugs."
       )
     }
-    if plantedBugs { return try await huntDamageBugs() }
+    if plantedBugs {
+      guard await huntDamageBugs().found == DamageBug.allCases.count else { throw ExitCode.failure }
+      return
+    }
     let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }
     let (first, count, isVerbose) = (seed, seeds, verbose && seeds == 1 && minutes == nil)
     let totals = Guarded((runs: UInt64(0), failed: 0, sum: DamageReport()))
+    let progress = CampaignProgress(total: minutes == nil ? count : nil)
     @Sendable func nextSeed() -> UInt64? {
       totals.withLock { totals in
         guard deadline.map({ ContinuousClock.now < $0 }) ?? (totals.runs < count) else { return nil }
@@ -28,25 +32,36 @@ extension SimulateCommand {
         totals.withLock { totals in
           totals.sum.addCounts(of: report)
           if isVerbose { print(report.story.joined(separator: "\n")) }
-          guard let violation = report.violation else { return }
-          print("seed \(seed): FAILED \(violation)")
-          totals.failed += 1
+          if report.violation != nil { totals.failed += 1 }
         }
+        progress.add(passed: report.violation == nil) { _ in print("seed \(seed): FAILED \(report.violation ?? "")") }
       }
     }
     let workers = (0..<max(1, threads)).map { _ in Task { await runSeeds() } }
     for worker in workers { await worker.value }
+    progress.finish()
     let (runs, failed, sum) = totals.withLock { $0 }
     print("\(runs) runs, \(failed) failed; \(sum.summary)")
     if failed > 0 { throw ExitCode.failure }
   }
-  private func huntDamageBugs() async throws {
-    var isMissed = false
+
+  /// Searches for the planted bugs of this simulation, and returns their section of `PlantedBugs.md`.
+  func huntDamageBugs() async -> (text: String, found: Int) {
+    var text = """
+
+      The simulation of a damaged backup (`--backup-damage`) has these additional bugs:
+
+      | Bug | Reported violation |
+      | --- | --- |
+
+      """
+    var found = 0
     for bug in DamageBug.allCases {
-      let found = await DamageSimulation.hunt(bug, seedsMax: hunt)
-      print("\(bug): \(found ?? "NOT FOUND")")
-      isMissed = isMissed || found == nil
+      let violation = await DamageSimulation.hunt(bug, seedsMax: hunt)
+      print("\(bug): \(violation ?? "NOT FOUND")")
+      text += "| `\(bug)` | \(violation ?? "not detected in \(hunt)") |\n"
+      if violation != nil { found += 1 }
     }
-    if isMissed { throw ExitCode.failure }
+    return (text, found)
   }
 }

@@ -6,16 +6,18 @@ extension SimulateCommand {
   func simulateFleet(_ simulate: (SimulationOptions) -> SimulationReport) throws {
     let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }
     var (runs, failed, commits, changes) = (UInt64(0), 0, 0, 0)
+    let progress = CampaignProgress(total: minutes == nil ? seeds : nil)
     while deadline.map({ ContinuousClock.now < $0 }) ?? (runs < seeds) {
       let report = simulate(SimulationOptions(seed: seed &+ runs))
-      if let violation = report.violations.first {
-        print("seed \(report.seed): FAILED \(violation)")
-        failed += 1
+      progress.add(passed: report.violations.isEmpty) { number in
+        print("seed \(report.seed): FAILED \(report.violations[0])")
+        failed = number
       }
       commits += report.counts.acknowledged
       changes += report.counts.membershipChanges
       runs += 1
     }
+    progress.finish()
     print("\(runs) runs, \(failed) failed; \(commits) commits, \(changes) membership changes")
     if failed > 0 { throw ExitCode.failure }
   }

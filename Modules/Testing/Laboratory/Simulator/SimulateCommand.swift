@@ -1,5 +1,6 @@
 import ArgumentParser
 import Borealis
+import BorealisArchive
 import BorealisSimulation
 import BorealisSystem
 import Foundation
@@ -64,7 +65,7 @@ struct SimulateCommand: AsyncParsableCommand {
     if largeCommits { return try simulateLargeCommits() }
     if machines { return try simulateMachines() }
     if regions { return try simulateRegions() }
-    if plantedBugs { return try huntBugs() }
+    if plantedBugs { return try await huntBugs() }
     if moves { return try simulateFleet(MoveSimulation.run) }
     if damagedPages { return try simulateFleet(PageDamageSimulation.run) }
     if losses { return try simulateFleet(LossSimulation.run) }
@@ -118,7 +119,9 @@ struct SimulateCommand: AsyncParsableCommand {
     let next = Atomic<UInt64>(0)
     let (count, first, isVerbose) = (seeds, seed, verbose && seeds == 1)
     let width = minutes == nil ? min(threads, Int(clamping: seeds)) : threads
-    let progress = CampaignProgress(total: minutes == nil ? count : nil) { report, number in
+    let progress = CampaignProgress(total: minutes == nil ? count : nil)
+    let reports = Guarded<[SimulationReport]>([])
+    @Sendable func printFailure(_ report: SimulationReport, number: Int) {
       // Failures are printed immediately, in the order in which the runs finish. The summary's digest must not depend
       // on that order, so it is computed at the end from the reports sorted by seed.
       if json {
@@ -128,7 +131,6 @@ struct SimulateCommand: AsyncParsableCommand {
       } else {
         print("seed \(report.seed): \(report.violations.first?.description ?? "failed")")
       }
-      fflush(nil)
     }
     let workers = (0..<max(1, width)).map { _ in
       WorkerThread {
@@ -143,30 +145,33 @@ struct SimulateCommand: AsyncParsableCommand {
           options.isVerbose = isVerbose
           var report = Simulation.run(options)
           if report.passed, count > 1 { report.story = [] }
-          progress.add(report)
+          progress.add(passed: report.passed) { printFailure(report, number: $0) }
+          reports.withLock { [report] in $0.append(report) }
         }
       }
     }
     for worker in workers { worker.join() }
-    let reports = progress.finish()
+    progress.finish()
     var summary = SimulationCampaign.Summary()
-    let all = reports.sorted { $0.seed &- first < $1.seed &- first }
+    let all = reports.withLock { $0 }.sorted { $0.seed &- first < $1.seed &- first }
     for report in all { summary.add(report) }
     return Result(summary: summary, seconds: (ContinuousClock.now - start).seconds, last: all.last)
   }
 
-  private func huntBugs() throws {
-    let (text, found) = PlantedBugCampaign.table(seedsMax: hunt) { line in
+  private func huntBugs() async throws {
+    let storage = PlantedBugCampaign.table(seedsMax: hunt) { line in
       print(line)
       fflush(nil)
     }
+    let damage = await huntDamageBugs()
+    let (text, found) = (storage.text + damage.text, storage.found + damage.found)
     if let output {
       try text.write(toFile: output, atomically: true, encoding: .utf8)
       print("The simulator detected \(found) planted bugs and wrote the table to \(output).")
     } else {
       print(text)
     }
-    if found < PlantedBug.allCases.count { throw ExitCode.failure }
+    if found < PlantedBug.allCases.count + DamageBug.allCases.count { throw ExitCode.failure }
   }
 
   private func line(_ report: SimulationReport) -> String {
