@@ -6,6 +6,8 @@ import os
 import re
 import shutil
 import sys
+import traceback
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -24,8 +26,8 @@ def create(place: Place) -> None:
     sql(place, f"{numbers} REPLACE INTO t SELECT i, randomblob(1000) FROM n")
 
 
-def contents(place: Place) -> object:
-    return sql(place, "SELECT id, hex(substr(b, -8)) FROM t ORDER BY id")
+def contents(place: Place, endpoint: str = "cluster") -> object:
+    return sql(place, "SELECT id, hex(substr(b, -8)) FROM t ORDER BY id", endpoint=endpoint)
 
 
 def rewrite(place: Place, megabytes: int) -> object:
@@ -128,25 +130,58 @@ def hosts(fleet: Fleet, megabytes: int) -> None:
     expect(contents(fleet.writer([b, c])) == wanted, "the replacement has changed the data")
 
 
-SCENARIOS = {one.__name__.replace("_", "-"): one for one in (zone_and_one, spares, two_full_copies, hosts)}
+def regions(fleet: Fleet, megabytes: int) -> None:
+    """The primary Region and then the secondary continue on three copies, and can still exchange their roles."""
+    first, second = (f"{fleet.network.addresses[name]}:7401" for name in "ab")
+    primary = fleet.place("a").up("--backup-to", "none", "--region", "a", "--listen", first)
+    create(primary)
+    secondary = fleet.place("b").up("--backup-to", "none", "--follow", first, "--listen", second)
+
+    def replicate(source: Place, target: Place) -> object:
+        wanted = rewrite(source, megabytes)
+        fleet.until(f"Region {target.name} has every commit", lambda: contents(target, "reader") == wanted)
+        return wanted
+
+    for place in (primary, secondary):
+        wanted = replicate(primary, secondary)
+        place.kill()
+        for node in LOST:
+            shutil.rmtree(folder(place, node))
+        said = place.ask("up", fails=True)
+        expect("`borealis declare-lost DIR n0 n1 n3`" in said, said)
+        place.ask("declare-lost", *LOST, "--yes")
+        expect(contents(place.up(), "reader") == wanted, f"Region {place.name} has lost commits")
+    replicate(primary, secondary)
+    secondary.ask("global switchover")
+    replicate(secondary, primary)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+def run_scenarios(description: str, *functions: Callable[[Fleet, int], None]) -> None:
+    """Runs the scenarios that the command line selects, and fails afterward if any of them has failed."""
+    scenarios = {one.__name__.replace("_", "-"): one for one in functions}
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("binary")
-    parser.add_argument("scenarios", nargs="*", help=f"any of {', '.join(SCENARIOS)}; all by default")
+    parser.add_argument("scenarios", nargs="*", help=f"any of {', '.join(scenarios)}; all by default")
     parser.add_argument("--megabytes", type=int, default=8, help="the log of each step; 1300 exceeds a node's log")
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
+    if unknown := set(options.scenarios) - set(scenarios):
+        parser.error(f"unknown scenarios: {', '.join(sorted(unknown))}")
 
-    def run(name: str) -> None:
-        with Fleet(os.path.realpath(options.binary), "sqlite") as fleet:
-            SCENARIOS[name](fleet, options.megabytes)
+    def passes(name: str) -> bool:
+        try:
+            with Fleet(os.path.realpath(options.binary), "sqlite") as fleet:
+                scenarios[name](fleet, options.megabytes)
+        except Exception:
+            print(f"{name}: FAILED\n{traceback.format_exc()}", flush=True)
+            return False
         print(f"{name}: passed", flush=True)
+        return True
 
     # Small scenarios mostly wait for timeouts, so they run at the same time.
-    with ThreadPoolExecutor(len(SCENARIOS) if options.megabytes <= 100 else 1) as pool:
-        list(pool.map(run, options.scenarios or SCENARIOS))
+    with ThreadPoolExecutor(5 if options.megabytes <= 100 else 1) as pool:
+        results = list(pool.map(passes, options.scenarios or scenarios))
+    sys.exit(0 if all(results) else 1)
 
 
 if __name__ == "__main__":
-    main()
+    run_scenarios(__doc__, zone_and_one, spares, two_full_copies, hosts, regions)
