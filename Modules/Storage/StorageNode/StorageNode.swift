@@ -59,6 +59,8 @@ public struct StorageNode: ~Copyable, Sendable {
   var departures: [GroupConfiguration] = []
   /// The replies that wait until the state that they report is durable in the journal.
   var replies: [Reply] = []
+  /// Whether an acknowledgement or a reply needs a promoted segment's SCL to be queued for the journal.
+  var awaitsJournaledSCL: Bool = false
 
   // MARK: Jobs and ticks
 
@@ -128,7 +130,7 @@ public struct StorageNode: ~Copyable, Sendable {
   /// Whether `nextJob(.background)` is likely to return a job.
   public var hasBackgroundWork: Bool {
     guard backgroundJob == nil else { return false }
-    if store.hasBackgroundWork { return true }
+    if store.hasBackgroundWork || hasSCLsToRecord { return true }
     if store.pack.isCollecting { return !reader.reads.isReading(for: .coalescing) }
     guard store.pack.bytes.isEmpty else { return false }
     // No new work is reported after a write failure until the retry is due. Nor is any reported while the node holds
@@ -157,7 +159,10 @@ public struct StorageNode: ~Copyable, Sendable {
         for i in state.segments.indices { state.recordFacts(i, &store) }
         hasFactsForSealing = true
       }
+      // Facts have priority, so the SCLs take turns with the other jobs. Otherwise commits could starve the page copy.
+      if store.lastKind != .facts { recordPromotedSCLs() }
       stageBackgroundWork(now: now)
+      if !store.hasBackgroundWork { recordPromotedSCLs() }
       operations = store.nextBackgroundJob(withPages: coalescer.factsOfCoalescing(state, store))
     }
     guard let operations else { return nil }

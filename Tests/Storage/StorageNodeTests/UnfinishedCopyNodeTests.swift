@@ -1,0 +1,102 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+import Testing
+
+@testable import BorealisStorageNode
+
+/// Nodes 0 and 1 have full segments, and nodes 2 and 3 have tail segments.
+@Suite final class UnfinishedCopyNodeTests {
+  private let cluster: TestCluster
+  private var log = TestLog()
+  private var generator = DeterministicGenerator(seed: 11)
+
+  init() throws {
+    cluster = try TestCluster(4, kinds: [.full, .full, .tail, .tail]) {
+      $0.chunkSize = 16 << 10
+      $0.baselinePages = 4
+    }
+    cluster.create()
+    log.write(0, at: 0, [7])
+    send(after: .zero)
+    load()
+  }
+
+  private func send(after from: LSN) {
+    let message = Message.append(vdl: from, minReadPoint: from, log.batch(after: from))
+    for node in 0..<4 { cluster.give(message, cluster.header(membership: 2), to: node) }
+  }
+  /// Changes some of the pages 1 to 23, without running any job.
+  private func append(_ count: Int) {
+    let from = log.last
+    for _ in 0..<count {
+      log.write(1 + generator.below(23), at: generator.index(500), [UInt8(1 + generator.index(255))])
+    }
+    send(after: from)
+  }
+  private func load() {
+    for _ in 0..<8 {
+      append(200)
+      cluster.settle()
+      cluster.pass(milliseconds: 50)
+    }
+  }
+  /// Promotes node 2, which requests the first pages at its next tick.
+  private func promote() throws {
+    var group = cluster.group(epoch: 2)
+    group.members[2].kind = .full
+    group.pending = QuorumRule(write: group.rule.write, read: group.rule.write)
+    for node in 0..<4 { cluster.give(.configure(group), cluster.header(), to: node) }
+    cluster.settle()
+    cluster.answers.removeAll()
+    try #require(segment(2).isPromoted)
+  }
+  private func segment(_ node: Int) -> Segment { cluster.nodes[node].machine.state.segments[0] }
+  private func runOneJob(_ lane: StorageLane) {
+    let node = cluster.nodes[2]
+    guard let job = node.nextJob(lane, now: cluster.now) else { return }
+    let error = node.backend.perform(job)
+    node.machine.complete(job, error: error, now: cluster.now, into: &cluster.wire)
+  }
+  /// The SCL with which release 0.4.0 would start node 2 during its page copy.
+  private var journaledSCL: UInt64 { cluster.nodes[2].machine.store.state.segment(pg0)?.scl.value ?? 0 }
+
+  @Test("a promoted segment acknowledges only what an earlier release would find, and finishes its copy under load")
+  func acknowledgementsSurviveADowngrade() throws {
+    try promote()
+    let start = log.last.value
+    var acknowledged = start
+    for _ in 0..<300 {
+      cluster.now = cluster.now.advanced(byMilliseconds: 10)
+      for node in cluster.nodes { node.machine.tick(now: cluster.now, into: &cluster.wire) }
+      // The SCL advances before every background job. One of the two log jobs may write a pack.
+      append(1)
+      for lane in [StorageLane.log, .log, .background] { runOneJob(lane) }
+      for node in [0, 1, 3] { cluster.runJobs(node) }
+      cluster.deliver()
+      guard segment(2).isPromoted else { break }
+      acknowledged = max(acknowledged, cluster.acks(2).max() ?? 0)
+      try #require(acknowledged <= journaledSCL)
+    }
+    #expect(acknowledged > start)
+    #expect(!segment(2).isHydrating)
+  }
+
+  @Test("a promoted segment reports to a recovery only what an earlier release would find")
+  func reportsSurviveADowngrade() throws {
+    try promote()
+    append(1)
+    runOneJob(.log)
+    try cluster.nodes[2].restart(now: cluster.now, using: &generator)
+    try #require(journaledSCL < cluster.scl(2))
+    cluster.give(.prepare, cluster.header(membership: 2), to: 2)
+    func reported() -> [LSN] {
+      cluster.take(2) { if case .prepared(let status, _, _, _, _) = $0 { status.scl } else { nil } }
+    }
+    cluster.deliver()
+    #expect(reported().isEmpty)
+    cluster.settle()
+    #expect(reported() == [log.last])
+    #expect(journaledSCL == log.last.value)
+  }
+}
