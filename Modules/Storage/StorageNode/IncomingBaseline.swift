@@ -31,28 +31,34 @@ struct IncomingBaseline: Sendable {
   /// The reply's range of pages must then be requested again.
   var isOutdated = false
 
+  /// Computes `drops` and `missing`, and returns whether the reply can now be staged.
+  ///
+  /// `listed` is the number of local pages to list at a time.
+  mutating func findDrops(in store: borrowing NodeStore, pins: [LSN], listed: Int) -> Bool {
+    // Pages that coalescing staged before the copy began must be installed first. Otherwise they could reappear after
+    // they have been dropped.
+    guard !store.pages.hasStaged, store.pages.flight == nil else { return false }
+    for entry in unchanged {
+      let local = store.pages.version(group, entry.page)
+      if local ?? .zero < entry.lsn { missing.append(entry) }
+    }
+    guard missing.isEmpty || hasUnreadable && pins.isEmpty else {
+      (isOutdated, isDone) = (true, true)
+      return false
+    }
+    drops = unlistedPages(in: store.pages, listed: listed)
+    hasDrops = true
+    return true
+  }
+
   /// Stages as many pages and removals as fit in the next job.
   ///
   /// - Parameters:
   ///   - store: The node's store.
   ///   - baseline: The LSN up to which the source's pages include all records.
   ///   - pins: The read points whose page versions must be kept.
-  ///   - listed: The number of local pages to list at a time.
   ///   - damages: The list to which the placeholders are added.
-  mutating func stage(into store: inout NodeStore, baseline: LSN, pins: [LSN], listed: Int, _ damages: inout DamageList)
-  {
-    if !hasDrops {
-      // Pages that coalescing staged before the copy began must be installed first. Otherwise they could reappear after
-      // they have been dropped.
-      guard !store.pages.hasStaged, store.pages.flight == nil else { return }
-      missing = unchanged.filter { store.pages.version(group, $0.page) ?? .zero < $0.lsn }
-      guard missing.isEmpty || hasUnreadable && pins.isEmpty else {
-        (isOutdated, isDone) = (true, true)
-        return
-      }
-      drops = unlistedPages(in: store.pages, listed: listed)
-      hasDrops = true
-    }
+  mutating func stage(into store: inout NodeStore, baseline: LSN, pins: [LSN], _ damages: inout DamageList) {
     while position < pages.count {
       let version = pages[position]
       // The local version may already be at least as new as the received one.

@@ -26,7 +26,7 @@ package struct SegmentFacts: Hashable, Sendable {
   package var knownVDL: LSN
   /// The highest PGMRPL known to the segment.
   package var minReadPoint: LSN
-  /// A combination of the bits `SegmentFacts.hydrating` and `SegmentFacts.tail`.
+  /// A combination of bits such as `SegmentFacts.hydrating` and `SegmentFacts.tail`.
   package var flags: UInt32
   /// Two volume epochs that are packed into 64 bits; despite its type, the value is not an LSN.
   ///
@@ -152,6 +152,12 @@ package struct JournalState: Hashable, Sendable {
       segments.removeAll { $0.group == group }
       configurations.removeAll { $0.group == group }
       if let configuration { replace(&departures, configuration, by: \.group) }
+    }
+  }
+  /// Clears `SegmentFacts.abandonable` in all segments.
+  mutating func forgetAbandonableCopies() {
+    for i in segments.indices where segments[i].group != ScrubState.group {
+      segments[i].flags &= ~SegmentFacts.abandonable
     }
   }
   mutating func seal(_ chunk: SealedChunk) {

@@ -89,6 +89,8 @@ extension NodeJournal {
       case .success(let entries): for entry in entries { apply(entry, &table) }
       case .failure(let error): throw Self.damaged(live, "frame \(number): \(error)")
       }
+      // The first frame of a compacted journal does not show whether pages were removed before.
+      if number == 0, generation > 1 { state.forgetAbandonableCopies() }
       at += UInt64(buffer.count)
       number += 1
     }
@@ -129,7 +131,9 @@ extension NodeJournal {
     case .chunkRetired(let sequence): state.retire(sequence)
     case .lastSealed(let sequence): state.lastSealed = max(state.lastSealed, sequence)
     case .pagesInstalled(let pages): for page in pages { table.install(page) }
-    case .slotsFreed(let slots): for slot in slots { table.remove(slot) }
+    case .slotsFreed(let slots):
+      for slot in slots { table.remove(slot) }
+      state.forgetAbandonableCopies()
     }
   }
 }

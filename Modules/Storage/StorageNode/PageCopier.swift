@@ -209,7 +209,9 @@ struct PageCopier: Sendable {
       return nil
     }
     // The copy starts from the first page with the first reply, and whenever the source changes its baseline.
-    if baseline != copy.baseline { (copy.baseline, copy.cursor, copy.coveredBytes) = (baseline, nil, 0) }
+    if baseline != copy.baseline {
+      (copy.baseline, copy.cursor, copy.coveredBytes, copy.deferredDrops) = (baseline, nil, 0, [])
+    }
     (copy.attempts, copy.deadline, copy.alternative, copy.lacksSource) = (0, nil, nil, false)
     copy.lastPageCount = batch.pages.count + batch.unchanged.count
     copy.coveredBytes += UInt64(copy.lastPageCount * store.pages.slotSize)
@@ -218,6 +220,7 @@ struct PageCopier: Sendable {
     (state.segments[i].pull, state.segments[i].pulled) = (nil, nil)
     if !state.segments[i].isHydrating {
       state.segments[i].isHydrating = true
+      state.segments[i].canAbandonCopy = state.segments[i].kind == .full && state.segments[i].mayCatchUpFromTail
       reader.damages.forgetFetches(of: header.group)
       state.segments[i].chain.reset(to: state.segments[i].scl)
       state.segments[i].staged = state.segments[i].chain
@@ -231,12 +234,31 @@ struct PageCopier: Sendable {
   }
 
   /// Stages as many of the received pages as fit in the next job.
-  mutating func stageIncoming(_ state: ProtocolState, _ store: inout NodeStore, _ damages: inout DamageList) {
+  mutating func stageIncoming(_ state: inout ProtocolState, _ store: inout NodeStore, _ damages: inout DamageList) {
     guard incoming.first?.isDone == false, let i = state.index(of: incoming[0].group),
       let baseline = state.segments[i].hydration?.baseline
     else { return }
     let (pins, listed) = (state.retention.pins, state.configuration.pagesPerReply)
-    incoming[0].stage(into: &store, baseline: baseline, pins: pins, listed: listed, &damages)
+    if !incoming[0].hasDrops {
+      guard incoming[0].findDrops(in: store, pins: pins, listed: listed) else { return }
+      scheduleDrops(i, &state, &store)
+    }
+    incoming[0].stage(into: &store, baseline: baseline, pins: pins, &damages)
+  }
+
+  /// Defers the removals of the reply that is being installed, or adds the deferred ones to it.
+  private mutating func scheduleDrops(_ i: Int, _ state: inout ProtocolState, _ store: inout NodeStore) {
+    if state.segments[i].canAbandonCopy, incoming[0].next != nil, !store.pages.isDiskNearlyFull {
+      state.segments[i].hydration?.deferredDrops += incoming[0].drops
+      incoming[0].drops = []
+      return
+    }
+    incoming[0].drops += state.segments[i].hydration?.deferredDrops ?? []
+    state.segments[i].hydration?.deferredDrops = []
+    guard state.segments[i].canAbandonCopy, !incoming[0].drops.isEmpty else { return }
+    // This becomes durable before the first removal does, because journal jobs have priority over page jobs.
+    state.segments[i].canAbandonCopy = false
+    state.journalFacts(i, &store)
   }
 
   mutating func jobEnded(succeeded: Bool) {

@@ -59,6 +59,7 @@ struct ProtocolState: Sendable {
         configuration: c, node: id, base: base, gcPoint: facts.gcPoint, requestTimeout: configuration.requestTimeout)
       segment.isHydrating = facts.flags & SegmentFacts.hydrating != 0
       segment.isPromoted = facts.flags & SegmentFacts.promoted != 0
+      segment.canAbandonCopy = facts.flags & SegmentFacts.abandonable != 0
       if c.index(of: id) == nil, facts.flags & SegmentFacts.tail != 0 { segment.kind = .tail }
       segment.restore(facts)
       segments.append(segment)
@@ -265,8 +266,14 @@ extension SegmentFacts {
   static let tail: UInt32 = 2
   /// The flag for a segment whose SCL advances during its page copy; earlier releases ignore it.
   static let promoted: UInt32 = 4
+  /// The flag for `Segment.canAbandonCopy`.
+  ///
+  /// Earlier releases ignore it, and may remove pages without clearing it. The replay of the journal therefore clears
+  /// it wherever a page may have been removed, and this release repeats it with each page job and after a compaction.
+  static let abandonable: UInt32 = 8
 
   static func flags(of segment: Segment) -> UInt32 {
-    (segment.isHydrating ? hydrating : 0) | (segment.kind == .tail ? tail : 0) | (segment.isPromoted ? promoted : 0)
+    let copy: UInt32 = (segment.isPromoted ? promoted : 0) | (segment.canAbandonCopy ? abandonable : 0)
+    return (segment.isHydrating ? hydrating : 0) | (segment.kind == .tail ? tail : 0) | copy
   }
 }

@@ -51,6 +51,8 @@ struct Segment: Sendable {
     var lastPageCount = 0
     /// The total size of the pages in the replies so far, from which the remaining work is estimated.
     var coveredBytes: UInt64 = 0
+    /// The pages that the source lacks, whose removal waits for the last reply to preserve `canAbandonCopy`.
+    var deferredDrops: [PageID] = []
   }
   /// A lease that keeps the log above `baseline` until the deadline, for a peer that is copying pages.
   struct Hold: Sendable, Equatable {
@@ -99,6 +101,11 @@ struct Segment: Sendable {
   ///
   /// Its log has no gap, and every write quorum may depend on it, so it keeps acknowledging records during the copy.
   var isPromoted = false
+  /// Whether the unfinished page copy can be abandoned in favor of a peer's log.
+  ///
+  /// That requires that the segment had all pages as of its GC point, and that the copy has removed none. The copied
+  /// pages are then merely newer than the others, as if they had been coalesced further.
+  var canAbandonCopy = false
   var hydration: Hydration?
   var pull: Pull?
   var pace: TransferPace
@@ -145,6 +152,8 @@ struct Segment: Sendable {
   var scl: LSN { chain.scl }
   /// Whether new records extend `chain`.
   var extendsChain: Bool { !isHydrating || isPromoted }
+  /// Whether a tail member may still have all records above the SCL.
+  var mayCatchUpFromTail: Bool { zip(peers, configuration.members).contains { $1.kind == .tail && $0.gcPoint <= scl } }
 
   /// Replaces the configuration, and keeps the known status of the members that remain.
   mutating func adopt(_ new: GroupConfiguration, node: NodeID) {

@@ -52,6 +52,7 @@ extension StorageNode {
       if peer.gcPoint > state.segments[i].scl {
         copier.hydrate(i, from: source, now: now, &state, store, into: &out)
       } else if stalled {
+        abandonCopyWithoutSource(i, now: now, into: &out)
         pull(i, from: source, through: peer.scl, now: now, into: &out)
       }
     }
@@ -152,12 +153,28 @@ extension StorageNode {
     if let finished { finishHydration(finished, now: now, into: &out) }
   }
 
+  /// Ends a page copy whose source has failed, if that is safe; the caller has found a peer with the missing records.
+  ///
+  /// The other full segments may be lost. If one responds again, its gossip begins another copy.
+  private mutating func abandonCopyWithoutSource(_ i: Int, now: Instant, into out: inout [Outgoing]) {
+    guard state.segments[i].canAbandonCopy, state.segments[i].hydration?.lacksSource != false,
+      !store.pages.hasStaged, store.pages.flight == nil
+    else { return }
+    copier.endHydration(i, &state)
+    state.segments[i].isHydrating = false
+    state.segments[i].canAbandonCopy = false
+    state.segments[i].needsRebuild = true
+    state.journalFacts(i, &store)
+    resumeRebuild(i, now: now, into: &out)
+  }
+
   /// Returns a segment to service after its page copy, and requests the records above the baseline.
   mutating func finishHydration(_ i: Int, now: Instant, into out: inout [Outgoing]) {
     guard let copy = state.segments[i].hydration else { return }
     state.segments[i].hydration = nil
     state.segments[i].isHydrating = false
     state.segments[i].isPromoted = false
+    state.segments[i].canAbandonCopy = false
     state.segments[i].gcPoint = copy.baseline
     // If a tail segment has become a full one, its log is still valid, so its SCL can already be above the baseline.
     state.segments[i].chain.reset(to: max(copy.baseline, state.segments[i].scl))

@@ -26,6 +26,11 @@ extension StorageNode {
     return (.pages, store.pages.position(slot))
   }
 
+  /// Returns whether the group's segment has an unfinished page copy that no log can replace.
+  package func needsPageSource(_ group: ProtectionGroupID) -> Bool {
+    state.index(of: group).map { state.segments[$0].isHydrating && !state.segments[$0].canAbandonCopy } ?? false
+  }
+
   /// Whether a page copy transfers only the pages that differ, which requires that every peer supports it.
   package var comparesPages: Bool {
     get { copier.comparesPages }

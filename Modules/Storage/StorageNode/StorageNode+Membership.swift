@@ -138,6 +138,7 @@ extension StorageNode {
     copier.endHydration(i, &state)
     state.segments[i].pull = nil
     state.segments[i].isHydrating = true
+    state.segments[i].canAbandonCopy = false
     state.segments[i].isPromoted = state.segments[i].configuration.isPromoting
     if !state.segments[i].isPromoted {
       state.segments[i].chain.reset(to: state.segments[i].scl)

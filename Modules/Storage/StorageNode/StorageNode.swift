@@ -163,7 +163,8 @@ public struct StorageNode: ~Copyable, Sendable {
       if store.lastKind != .facts { recordPromotedSCLs() }
       stageBackgroundWork(now: now)
       if !store.hasBackgroundWork { recordPromotedSCLs() }
-      operations = store.nextBackgroundJob(withPages: coalescer.factsOfCoalescing(state, store))
+      operations = store.nextBackgroundJob(
+        withPages: factsOfAbandonableCopies() + coalescer.factsOfCoalescing(state, store))
     }
     guard let operations else { return nil }
     jobNumber += 1
@@ -193,7 +194,7 @@ public struct StorageNode: ~Copyable, Sendable {
     store.pack.isCollecting = reader.reads.isReading(for: .coalescing)
   }
   private mutating func stageFirstPages(now: Instant) {
-    copier.stageIncoming(state, &store, &reader.damages)
+    copier.stageIncoming(&state, &store, &reader.damages)
     reader.damages.stageFetched(into: &store, pins: state.retention.pins)
     if hasNoJob, !store.pages.hasStaged {
       copier.stageCoalescingForCopy(now: now, &state, &store, &reader, &coalescer.pageCoalescer)
@@ -205,6 +206,14 @@ public struct StorageNode: ~Copyable, Sendable {
     if hasNoJob { reclaimer.stageDropping(state, &store) }
     if !coalescesFirst, hasNoJob { coalescer.step(now: now, &state, &store, &reader) }
     coalescesFirst.toggle()
+  }
+  /// Returns the facts that repeat `SegmentFacts.abandonable`.
+  private func factsOfAbandonableCopies() -> [JournalFact] {
+    var facts: [JournalFact] = []
+    for i in state.segments.indices where state.segments[i].canAbandonCopy {
+      facts.append(.segment(state.facts(of: state.segments[i], store)))
+    }
+    return facts
   }
   private var hasNoJob: Bool { !store.hasBackgroundWork && store.pack.bytes.isEmpty }
 
@@ -243,6 +252,9 @@ public struct StorageNode: ~Copyable, Sendable {
       let outcome = store.endBackgroundJob(succeeded: error == nil)
       reader.reads.forgetFreedRanges(store)
       if outcome.sealed != nil { hasFactsForSealing = false }
+      if outcome.kind == .compaction, outcome.succeeded {
+        for fact in factsOfAbandonableCopies() { _ = store.record(fact) }
+      }
       store.log.truncation = state.truncation  // This list may be newer than the one that has just become durable.
       ended(outcome, now: now, into: &out)
       flushReplies(into: &out)

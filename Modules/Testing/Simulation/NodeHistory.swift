@@ -14,6 +14,8 @@ struct SegmentHistory {
   var highestEver = LSN.zero
   /// The highest GC point that was seen.
   var gcPoint: LSN = .zero
+  /// Whether the segment had an unfinished page copy that no log can replace, at the last check.
+  var needsPageSource = false
   /// The SCL at the last check, which is valid for the truncation list of `truncationEpoch`.
   var scl = LSN.zero
   var truncationEpoch = VolumeEpoch.zero
@@ -59,11 +61,13 @@ final class FleetHistory {
   func promised(_ configuration: GroupConfiguration, _ epoch: VolumeEpoch) -> MemberSet {
     members(configuration) { $0.reportedEpoch >= epoch }
   }
-  /// Whether `left` has only one full segment, which is so far behind that it may be copying the pages of another.
+  /// Whether `left` has only one full segment, which the logs of the other members of `left` cannot complete.
   func dependsOnPageCopy(_ left: MemberSet, in configuration: GroupConfiguration) -> Bool {
     let full = left.filter(configuration.members) { $0.kind == .full }
-    let point = configuration.members.map { self[$0.node][configuration.group].gcPoint }.max() ?? .zero
-    return full.count == 1 && full.intersection(holders(configuration, of: point)).isEmpty
+    let remaining = configuration.members.indices.filter { left.contains(MemberSet(member: $0)) }
+    let point = remaining.map { self[configuration.members[$0].node][configuration.group].gcPoint }.max() ?? .zero
+    let copying = members(configuration) { $0[configuration.group].needsPageSource }
+    return full.count == 1 && full.subtracting(copying).intersection(holders(configuration, of: point)).isEmpty
   }
   /// Members whose disk is not lost.
   func existing(_ configuration: GroupConfiguration) -> MemberSet { members(configuration) { !$0.isLost } }

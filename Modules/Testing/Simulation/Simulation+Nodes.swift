@@ -278,6 +278,8 @@ extension Simulation {
       let wasReleased = { [self] in quorums.hasReleased(node.id, from: id) }
       if let status = process.machine.status(of: id) {
         monotony.segment(node.id, id, status, fleet: fleet, wasReleased: wasReleased, &verdicts)
+        let needsPageSource = process.machine.needsPageSource(id)
+        fleet.update(node.id, id) { $0.needsPageSource = needsPageSource }
       } else {
         monotony.absent(node.id, id, wasReleased: wasReleased, fleet: fleet, &verdicts)
       }

@@ -20,6 +20,12 @@ import Testing
     #expect(Array(payload(.segment(facts)).prefix(8)) == expected)
   }
 
+  @Test func abandonableCopy() {
+    let facts = SegmentFacts(group: ProtectionGroupID(3), flags: SegmentFacts.hydrating | SegmentFacts.abandonable)
+    let expected: [UInt8] = [3, 0, 0, 0, 9, 0, 0, 0]
+    #expect(Array(payload(.segment(facts)).prefix(8)) == expected)
+  }
+
   @Test func scrubFlags() {
     let flags: [(WritableKeyPath<ScrubState, Bool>, UInt8)] = [
       (\.isUnverified, 1), (\.isRequested, 2), (\.hasSkippedPages, 4), (\.hasSkippedRecords, 8),

@@ -234,7 +234,7 @@ final class StoreWorld {
     case 1:
       var facts = SegmentFacts(
         group: Self.groups[generator.index(3)], scl: LSN(nextLSN), logEnd: store.log.end)
-      facts.flags = UInt32(generator.below(100))
+      facts.flags = UInt32(generator.below(100)) & ~8  // A replay can clear `SegmentFacts.abandonable`.
       _ = store.record(.segment(facts))
       queuedFacts.append(.segment(facts))
     case 2:

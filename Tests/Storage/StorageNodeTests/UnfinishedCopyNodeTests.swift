@@ -99,4 +99,61 @@ import Testing
     #expect(reported() == [log.last])
     #expect(journaledSCL == log.last.value)
   }
+
+  /// Lets node 1 miss the discard of page 0 and many changes, and then receive only the first pages of node 0.
+  private func beginCopy() throws {
+    cluster.nodes[1].isDown = true
+    let from = log.last
+    log.append(0, .discard, [])
+    send(after: from)
+    load()
+    cluster.nodes[1].isDown = false
+    cluster.pass(milliseconds: 200) { outgoing in
+      switch try? Message.decodeWithList(outgoing.bytes).message {
+      case .baseline(_, let after, _, _)?: after != nil
+      case .records?: true
+      default: false
+      }
+    }
+    try #require(segment(1).isHydrating && segment(1).hydration?.cursor != nil)
+  }
+
+  @Test("a copy ends with every page, from the log if its source is lost", arguments: [false, true], [false, true])
+  func interruptedCopy(losesSource: Bool, restarts: Bool) throws {
+    try beginCopy()
+    cluster.nodes[0].isDown = losesSource
+    if restarts { try cluster.nodes[1].restart(now: cluster.now, using: &generator) }
+    for _ in 0..<300 where cluster.scl(1) < log.last.value { cluster.pass(milliseconds: 100) }
+    cluster.pass(milliseconds: 500)
+    try cluster.checkChains()
+    for page in 0..<UInt64(24) {
+      let (lsn, image) = try log.page(page, at: log.last)
+      #expect(cluster.read(1, testPage(page), at: log.last, requiredSCL: log.last) == .page(lsn, image), "page \(page)")
+    }
+  }
+
+  @Test("a promoted segment never abandons its copy, because it has no pages of its own")
+  func promotionWithoutSource() throws {
+    try promote()
+    for node in 0..<3 { cluster.nodes[node].isDown = true }
+    append(10)
+    try cluster.nodes[2].restart(now: cluster.now, using: &generator)
+    cluster.pass(milliseconds: 3000)
+    #expect(cluster.read(2, testPage(0), at: log.last, requiredSCL: log.last, membership: 2) == .refused(.notComplete))
+  }
+
+  @Test("a copy cannot be abandoned after an earlier release has removed a page")
+  func removalByAnEarlierRelease() throws {
+    try beginCopy()
+    let node = cluster.nodes[1]
+    try node.restart(now: cluster.now, using: &generator)
+    #expect(segment(1).canAbandonCopy)
+    _ = node.machine.store.stageDrop(pg0, testPage(0))
+    while let operations = node.machine.store.nextBackgroundJob() {
+      for operation in operations { try node.backend.perform(operation) }
+      _ = node.machine.store.endBackgroundJob(succeeded: true)
+    }
+    try node.restart(now: cluster.now, using: &generator)
+    #expect(segment(1).isHydrating && !segment(1).canAbandonCopy)
+  }
 }
