@@ -114,11 +114,11 @@ extension Cluster {
     let requiredFull = configuration.storage.replication.kinds.count { $0 == .full }
     var wholeFull = requiredFull
     for group in volume.groups {
-      let promoted = Self.unfinishedPromotions(in: group, requiredFull: requiredFull, reports)
-      let full = group.rule.members.subtracting(promoted).filter(group.members) { $0.kind == .full }
+      let unfinished = Self.unfinishedCopies(in: group, requiredFull: requiredFull, reports)
+      let full = group.rule.members.subtracting(unfinished).filter(group.members) { $0.kind == .full }
       wholeFull = min(wholeFull, Self.wholeCopies(among: full, of: group, reports))
-      // An earlier release cannot continue a promotion safely, so the health check must not pass during one.
-      if !promoted.isEmpty { result.availableCopies = min(result.availableCopies, required - 1) }
+      // The health check must not pass while a member lacks pages.
+      if !unfinished.isEmpty { result.availableCopies = min(result.availableCopies, required - 1) }
       var (available, verified) = (MemberSet(rawValue: 0), MemberSet(rawValue: 0))
       for report in writable where report.segments[group.group] != nil {
         guard let index = group.index(of: report.place.node) else { continue }
@@ -139,16 +139,18 @@ extension Cluster {
     return result
   }
 
-  /// Returns the members that are listed as full copies, but may still be copying the pages after their promotion.
-  private static func unfinishedPromotions(
-    in group: GroupConfiguration, requiredFull: Int, _ reports: [NodeReport]
-  ) -> MemberSet {
+  /// Returns the members that serve no pages, however high their SCLs are, because they are still copying them.
+  private static func unfinishedCopies(in group: GroupConfiguration, requiredFull: Int, _ reports: [NodeReport])
+    -> MemberSet
+  {
     let full = group.rule.members.filter(group.members) { $0.kind == .full }
-    guard !group.isPromoting, full.count > requiredFull else { return group.promotedMembers }
-    // If the absent full copies return, the transition can end before the copying does.
+    // If the absent full copies return, a promotion can end before the copying does. A node of an earlier release does
+    // not report which groups it copies.
+    let wasPromoted = !group.isPromoting && full.count > requiredFull
     return full.filter(group.members) { member in
-      reports.contains { $0.place.node == member.node && $0.statistics?.copy != nil }
-    }
+      guard let copy = reports.first(where: { $0.place.node == member.node })?.statistics?.copy else { return false }
+      return copy.incompleteGroups?.contains(group.group.value) ?? wasPromoted
+    }.union(group.promotedMembers)
   }
 
   /// Counts the copies of a group that can serve every page, as far as their nodes know.

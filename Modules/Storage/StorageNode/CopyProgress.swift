@@ -11,6 +11,8 @@ package struct CopyProgress: Sendable, Hashable, Codable {
   package var bytesPerSecond: UInt64
   /// An estimate of the remaining time; nil while the copy advances by less than 1 KiB per second.
   package var secondsLeft: UInt64?
+  /// The groups whose segments serve no pages until their page copies end; nil if none, or from an earlier release.
+  package var incompleteGroups: [UInt32]?
 }
 
 /// Measures how fast a node's segments catch up with their peers, and starts over when all have caught up.

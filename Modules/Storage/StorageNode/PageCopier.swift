@@ -362,7 +362,14 @@ struct PageCopier: Sendable {
 
   // MARK: Progress
 
-  var progress: CopyProgress? { copyMeter.progress }
+  /// Returns the last measurement, together with the groups whose page copies are unfinished now.
+  func progress(_ state: ProtocolState) -> CopyProgress? {
+    let groups = state.segments.filter(\.isHydrating).map(\.group.value)
+    guard !groups.isEmpty else { return copyMeter.progress }
+    var progress = copyMeter.progress ?? CopyProgress(copiedBytes: 0, remainingBytes: 1, bytesPerSecond: 0)
+    progress.incompleteGroups = groups
+    return progress
+  }
 
   /// Counts log records from a peer, which the progress report includes.
   mutating func notePulled(bytes: Int, now: Instant) { copyMeter.add(received: bytes, covered: bytes, now: now) }

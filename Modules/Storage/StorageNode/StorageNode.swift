@@ -347,7 +347,7 @@ public struct StorageNode: ~Copyable, Sendable {
     (s.damageFound, s.damageRepaired) = reader.damages.counts
     s.isFull = store.health.logFailure?.isFull == true || store.health.backgroundFailure?.isFull == true
     s.isFailed = store.health.hasFailedDisk
-    s.copy = copier.progress
+    s.copy = copier.progress(state)
     (s.logBytes, s.uncoalescedBytes) = (store.log.usedBytes, store.log.uncoalescedBytes)
     s.indexBytes = UInt64(store.pages.table.memoryBytes)
     s.indexesRead = store.log.indexesRead

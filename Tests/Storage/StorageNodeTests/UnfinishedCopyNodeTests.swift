@@ -156,4 +156,12 @@ import Testing
     try node.restart(now: cluster.now, using: &generator)
     #expect(segment(1).isHydrating && !segment(1).canAbandonCopy)
   }
+
+  @Test("a node reports an unfinished page copy at once, also after a restart")
+  func unfinishedCopyIsReported() throws {
+    try beginCopy()
+    try cluster.nodes[1].restart(now: cluster.now, using: &generator)
+    let copy = cluster.nodes[1].machine.statistics.copy
+    #expect(copy?.incompleteGroups == [0])
+  }
 }
