@@ -7,6 +7,12 @@ extension ClusterStatus {
   package var writeQuorumProblem: String? {
     guard let redundancy, !redundancy.hasWriteQuorum || redundancy.commitWaitSeconds != nil else { return nil }
     let wait = redundancy.commitWaitSeconds.map { "commits have waited for \($0) s" } ?? "commits wait"
+    let copying = nodes.filter { $0.isRunning && $0.copy != nil }.map(\.identifier)
+    if redundancy.hasWriteQuorum, redundancy.availableFullCopies == 1, !copying.isEmpty {
+      return "\(wait) while a second full copy is built; the logs cannot be freed before it is complete, and full logs "
+        + "stop commits until then; keep all storage nodes running, and watch the progress of "
+        + "\(copying.joined(separator: ", ")) in `borealis status`"
+    }
     return "too few complete, current copies are available for a write quorum, so \(wait); "
       + advice(on: nodes.filter { $0.segments > 0 })
   }

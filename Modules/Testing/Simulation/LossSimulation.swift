@@ -29,7 +29,7 @@ package final class LossSimulation {
     var simulation: LossSimulation?
     do {
       simulation = try LossSimulation(seed: options.seed)
-      try simulation?.play(scenario: options.seed % 4)
+      try simulation?.play(scenario: options.seed % 5)
     } catch {
       let failure = error as? Failure ?? Failure(invariant: .machine, text: "\(error)")
       report.violations = [
@@ -58,7 +58,8 @@ package final class LossSimulation {
     case 0: try loseFullCopies([first, second])
     case 1: try loseZoneAndOne([first, first + 3, second + 3 * chance.index(2)])
     case 2: try leaveStaleCopy(3 - first - second, losing: [first, second])
-    default: try replaceLaggingCopy(first + 3, whileDown: second)
+    case 3: try replaceLaggingCopy(first + 3, whileDown: second)
+    default: try fillLogsDuringPromotion(losing: [first, second])
     }
     try verify()
     counts.membershipChanges = world.events.count { if case .repair = $0 { true } else { false } }
@@ -90,6 +91,26 @@ package final class LossSimulation {
     try verify()
     try world.startNode(last)
     try addSpares(replacing: lost)
+  }
+
+  /// Commits wait when the logs fill during a promotion, and continue after the copy without any intervention.
+  private func fillLogsDuringPromotion(losing lost: [Int]) throws {
+    for node in lost { world.stopNode(node) }
+    world.slowNodes = lost.map { world.topology[$0 + 3].node }
+    world.slowBytesPerSecond = 16 << 10
+    try commit(until: "the first pages have been copied") {
+      lost.contains { (world.nodes[$0 + 3]?.machine.statistics.baselinePagesInstalled ?? 0) > 0 }
+    }
+    var hasWaited = false
+    for number in 0..<2 * Self.overflow {
+      let (start, wasPromoting) = (world.now, configurations[0].isPromoting)
+      try commit(number % pages.count, bytes: FleetWorld.pageSize, withinSeconds: wasPromoting ? 240 : 20)
+      if wasPromoting, world.now > start.advanced(byMilliseconds: 250) { hasWaited = true }
+      if !configurations[0].isPromoting { world.slowNodes = [] }
+    }
+    guard hasWaited else { throw Failure(invariant: .machine, text: "no commit has waited during the promotion") }
+    // Only the promoted segment can now serve the pages of group 0.
+    world.stopNode(3 - lost[0] - lost[1])
   }
 
   /// The volume opens only after the declaration that recovery advises, and then works without spares.
@@ -200,7 +221,7 @@ package final class LossSimulation {
     throw Failure(invariant: .liveness, text: "after 4,000 commits, it is still not true that \(goal)")
   }
   /// Overwrites the start of a page, and waits for the acknowledgement.
-  private func commit(_ page: Int, bytes: Int) throws {
+  private func commit(_ page: Int, bytes: Int, withinSeconds seconds: Int = 5) throws {
     let data = (0..<bytes / 8).flatMap { _ in withUnsafeBytes(of: chance.next()) { Array($0) } }
     var (transaction, lsn) = (MiniTransaction(pageSize: FleetWorld.pageSize), LSN.max)
     transaction.write(id(of: page), at: 0, data)
@@ -208,19 +229,19 @@ package final class LossSimulation {
       _ = try writer.commit(transaction, timestamp: 1, now: world.now, into: &effects)
       lsn = LSN(writer.nextLSN.value - 1)
     }
-    try wait(until: "a commit is acknowledged") { world.writer?.machine.vdl ?? .zero >= lsn }
+    try wait(until: "a commit is acknowledged", seconds: seconds) { world.writer?.machine.vdl ?? .zero >= lsn }
     pages[page] = data + pages[page].dropFirst(bytes)
     counts.acknowledged += 1
   }
 
   private func waitForWriter() throws { try wait(until: "the volume is open") { world.writer?.machine.isOpen == true } }
-  private func wait(until goal: String, _ isReached: () -> Bool) throws {
-    for _ in 0..<5000 {
+  private func wait(until goal: String, seconds: Int = 5, _ isReached: () -> Bool) throws {
+    for _ in 0..<seconds * 1000 {
       if let text = world.replacements.violation { throw Failure(invariant: .i18, text: text) }
       if isReached() { return }
       world.run(milliseconds: 1)
     }
-    throw Failure(invariant: .liveness, text: "after 5 s, it is still not true that \(goal)")
+    throw Failure(invariant: .liveness, text: "after \(seconds) s, it is still not true that \(goal)")
   }
 
   private func verify() throws {

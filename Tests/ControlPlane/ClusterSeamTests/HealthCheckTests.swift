@@ -104,6 +104,17 @@ import Testing
     }
     #expect(found == (isCritical ? "too-few-full-copies" : ""))
   }
+  @Test(arguments: [false, true]) func aWaitForTheSecondFullCopyIsExplained(hasWriteQuorum: Bool) throws {
+    var status = try healthy().status
+    let copy = #"{"copiedBytes": 1, "remainingBytes": 1, "bytesPerSecond": 1}"#
+    status.nodes[0].copy = try JSONDecoder().decode(ClusterStatus.Copy.self, from: Data(copy.utf8))
+    status.redundancy?.availableFullCopies = 1
+    status.redundancy?.commitWaitSeconds = 7
+    status.redundancy?.hasWriteQuorum = hasWriteQuorum
+    let problem = try #require(status.writeQuorumProblem)
+    #expect(problem.contains("7 s while a second full copy is built") == hasWriteQuorum)
+    #expect(problem.contains("n0"))
+  }
   @Test func damageInTheBackupIsNamed() throws {
     var seen = try healthy()
     seen.status.backup?.damage = BackupDamage(

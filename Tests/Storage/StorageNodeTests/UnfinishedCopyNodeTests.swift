@@ -164,4 +164,30 @@ import Testing
     let copy = cluster.nodes[1].machine.statistics.copy
     #expect(copy?.incompleteGroups == [0])
   }
+
+  @Test("a promotion finishes although the log is full, and all nodes then accept records again")
+  func fullLog() throws {
+    try promote()
+    for number in 0..<UInt64(3000) { log.write(number % 24, at: 0, [UInt8](repeating: 9, count: 500)) }
+    var durable: UInt64 { (0..<4).map { cluster.scl($0) }.min() ?? 0 }
+    // The writer needs all four nodes, as after the loss of two of six copies.
+    func write() {
+      let vdl = LSN(durable)
+      let message = Message.append(vdl: vdl, minReadPoint: vdl, log.batch(after: vdl, through: vdl.advanced(by: 20)))
+      for node in 0..<4 { cluster.give(message, cluster.header(membership: 2), to: node) }
+    }
+    for _ in 0..<200 where durable < log.last.value {
+      write()
+      cluster.pass(milliseconds: 10) { outgoing in
+        if case .baseline? = try? Message.decodeWithList(outgoing.bytes).message { true } else { false }
+      }
+    }
+    try #require(segment(2).isPromoted && durable < log.last.value)
+    #expect(cluster.rejects(2).contains(.busy))
+    for _ in 0..<600 where durable < log.last.value {
+      write()
+      cluster.pass(milliseconds: 100)
+    }
+    #expect(!segment(2).isHydrating && durable == log.last.value)
+  }
 }

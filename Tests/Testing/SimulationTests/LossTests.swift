@@ -7,7 +7,7 @@ import Testing
 @testable import BorealisSimulation
 
 @Suite struct LossTests {
-  @Test("repair and recovery keep every commit after the loss of several copies", arguments: UInt64(0)..<8)
+  @Test("repair and recovery keep every commit after the loss of several copies", arguments: UInt64(0)..<10)
   func losses(seed: UInt64) {
     let report = LossSimulation.run(SimulationOptions(seed: seed))
     #expect(report.violations.isEmpty, "\(report.violations)")
