@@ -186,7 +186,7 @@ PARTS = [
     *campaign("backup", "--backup", 1000, 200),
     *campaign("backup-damage", "--backup-damage", 20000, 800, quick=300),
     *campaign("scrubs", "--scrubs", 300, 150, quick=4),
-    *campaign("losses", "--losses", 200, 150, quick=4),
+    *campaign("losses", "--losses", 200, 150, quick=5),
     *campaign("damaged-pages", "--damaged-pages", 300, 150, quick=4),
 
     # Damage that is followed by a second fault.
