@@ -13,6 +13,12 @@ import Synchronization
 /// the feature that enables tentative transactions. `SQLError.isRetryable` reports whether the caller can safely repeat
 /// a statement.
 ///
+/// Calls share no session. Settings, temporary tables and session locks end with the call or the `transaction` that
+/// made them, and a call that leaves a transaction open fails with `.invalidArgument`. Use `with(setup:)` for settings
+/// that every call needs, and `connect()` for a session of your own. Only the built-in engines' own connections can be
+/// reset. Those of a custom or wrapping engine, or to a host of an earlier release, keep their settings between calls
+/// unless the endpoint has a setup.
+///
 /// By default, a read sees every commit that was made earlier through the endpoints of the same `Cluster` value (see
 /// `Consistency.session`).
 public final class ClusterEndpoint: Sendable {
@@ -47,7 +53,8 @@ public final class ClusterEndpoint: Sendable {
   private let consistency: Consistency
   /// The writer endpoint that is asked for its current LSN before each statement; set only for global consistency.
   private let latest: ClusterEndpoint?
-  private let statementTimeout: Duration?
+  let statementTimeout: Duration?
+  private let setup: [String]
   /// A connection of the pool.
   ///
   /// It is reused only for the same `engine` object, because a restarted instance keeps its name but has a new engine.
@@ -56,6 +63,16 @@ public final class ClusterEndpoint: Sendable {
     let engine: any EngineInstance
     /// The engine's count of idle pooled connections, which do not prevent a pause.
     let kept: IdleConnectionCount
+    var isReusable = true
+
+    /// Throws if a call has left a transaction open, which `release` then rolls back.
+    func checkTransactionEnded(after sql: String) throws(SQLError) {
+      guard connection.isInTransaction else { return }
+      throw SQLError(
+        .invalidArgument,
+        "the call left a transaction open, which was rolled back because calls on an endpoint share no connection; "
+          + "use `transaction { }`, or a connection from `connect()`", sql: sql, instance: connection.instance.name)
+    }
   }
   private let idle = Mutex<[PooledConnection]>([])
   /// Runs the write transactions if the cluster has `MultipleWriters`.
@@ -65,16 +82,17 @@ public final class ClusterEndpoint: Sendable {
   init(
     _ endpoint: Endpoint, _ directory: EndpointDirectory, from zone: ZoneID? = nil, timeout: UInt64 = 10_000,
     _ consistency: Consistency = .session, latest: ClusterEndpoint? = nil, statementTimeout: Duration? = nil,
-    isPlain: Bool = false
+    setup: [String] = [], isPlain: Bool = false
   ) {
     func plain(_ endpoint: Endpoint) -> ClusterEndpoint {
-      ClusterEndpoint(endpoint, directory, from: zone, timeout: timeout, isPlain: true)
+      ClusterEndpoint(endpoint, directory, from: zone, timeout: timeout, setup: setup, isPlain: true)
     }
     let takesWrites = if case .instance = endpoint { true } else { endpoint == .cluster }
     optimistic = (isPlain || !takesWrites ? nil : directory.multipleWriters).map {
       OptimisticWriter(writer: plain(.cluster), local: plain(endpoint), $0)
     }
     self.latest = latest
+    self.setup = setup
     self.statementTimeout = statementTimeout
     self.endpoint = endpoint
     self.consistency = consistency
@@ -98,7 +116,7 @@ public final class ClusterEndpoint: Sendable {
     let timeout = connectTimeoutMilliseconds ?? self.connectTimeoutMilliseconds
     return ClusterEndpoint(
       endpoint, directory, from: zone ?? self.zone, timeout: timeout, consistency ?? self.consistency,
-      latest: consistency == nil ? latest(within: timeout) : nil, statementTimeout: statementTimeout)
+      latest: consistency == nil ? latest(within: timeout) : nil, statementTimeout: statementTimeout, setup: setup)
   }
   /// Returns this endpoint with reads that see the commits of all processes and Regions.
   @_disfavoredOverload
@@ -106,12 +124,25 @@ public final class ClusterEndpoint: Sendable {
     ClusterEndpoint(
       endpoint, directory, from: zone, timeout: connectTimeoutMilliseconds, .session,
       latest: ClusterEndpoint(.cluster, directory, timeout: connectTimeoutMilliseconds),
-      statementTimeout: statementTimeout)
+      statementTimeout: statementTimeout, setup: setup)
+  }
+  /// Returns this endpoint with statements that prepare every connection, and its own connection pool.
+  ///
+  ///     let writer = cluster.writer.with(setup: ["PRAGMA foreign_keys = ON"])
+  ///
+  /// The statements replace any earlier setup. They also apply after a failover, and to connections from `connect()`.
+  /// They run again whenever a session is reset, which PostgreSQL and MySQL do after each call, so they should change
+  /// only the session. If one fails, the call that needed the connection throws its error. A connection that cannot be
+  /// reset is used for only one call.
+  public func with(setup: [String]) -> ClusterEndpoint {
+    ClusterEndpoint(
+      endpoint, directory, from: zone, timeout: connectTimeoutMilliseconds, consistency, latest: latest,
+      statementTimeout: statementTimeout, setup: setup)
   }
   func with(timeout: UInt64, statementTimeout: Duration) -> ClusterEndpoint {
     ClusterEndpoint(
       endpoint, directory, from: zone, timeout: timeout, consistency, latest: latest(within: timeout),
-      statementTimeout: statementTimeout)
+      statementTimeout: statementTimeout, setup: setup)
   }
   /// Returns `latest` with `timeout` as its connect timeout, and reuses its connection pool if the timeout is
   /// unchanged.
@@ -157,6 +188,7 @@ public final class ClusterEndpoint: Sendable {
       try await pooled.connection.execute(sql, parameters: values)
     }
     noteAcknowledged(by: pooled.engine)
+    try pooled.checkTransactionEnded(after: sql)
     return changed
   }
   /// Runs one statement and returns all its rows, which are held in memory.
@@ -179,6 +211,7 @@ public final class ClusterEndpoint: Sendable {
     }
     // A query can also commit changes, through `INSERT … RETURNING` or a function that writes.
     noteAcknowledged(by: pooled.engine)
+    try pooled.checkTransactionEnded(after: sql)
     return rows
   }
   /// Returns the rows of a statement as a stream; the statement runs, and can fail, when the iteration starts.
@@ -189,10 +222,8 @@ public final class ClusterEndpoint: Sendable {
     SQLRows { () async throws(SQLError) in
       let pooled = try await self.acquire(reuse: true)
       do throws(SQLError) {
-        return PooledRowSource(try await pooled.connection.source(of: sql, parameters: values), self.statementTimeout) {
-          self.noteAcknowledged(by: pooled.engine)
-          self.release(pooled)
-        }
+        let source = try await pooled.connection.source(of: sql, parameters: values)
+        return PooledRowSource(source, of: sql, on: pooled, from: self)
       } catch {
         self.release(pooled)
         throw error
@@ -243,7 +274,7 @@ public final class ClusterEndpoint: Sendable {
     return try result.get()
   }
   /// Records the writer's current LSN, which covers all commits so far, so that later reads can wait for it.
-  private func noteAcknowledged(by engine: any EngineInstance) {
+  func noteAcknowledged(by engine: any EngineInstance) {
     guard engine.role == .writer, let position = engine.position else { return }
     directory.noteAcknowledged(position)
   }
@@ -265,8 +296,7 @@ public final class ClusterEndpoint: Sendable {
         if await isFresh(entry, reuse) {
           if reuse, let pooled = takeIdle(to: entry.engine) { return pooled }
           do throws(SQLError) {
-            return PooledConnection(
-              connection: try await entry.engine.connect(), engine: entry.engine, kept: entry.kept)
+            return try await prepare(entry.engine.connect(), to: entry, isPooled: reuse)
           } catch {
             // Retry if the instance has failed, because the cluster will soon notice that and replace the instance. A
             // pooled call also retries at the connection limit, because concurrent statements will return their
@@ -304,9 +334,25 @@ public final class ClusterEndpoint: Sendable {
       await isFresh(entry, true)
     else { return nil }
     if let pooled = takeIdle(to: engine) { return pooled }
-    return (try? await engine.connectTentatively()).map {
-      PooledConnection(connection: $0, engine: engine, kept: entry.kept)
+    return try? await prepare(engine.connectTentatively(), to: entry, isPooled: true)
+  }
+  /// Applies the endpoint's setup to a new connection, and closes the connection if that fails.
+  private func prepare(_ connection: any SQLConnection, to entry: EndpointDirectory.Entry, isPooled: Bool)
+    async throws(SQLError) -> PooledConnection
+  {
+    var pooled = PooledConnection(connection: connection, engine: entry.engine, kept: entry.kept)
+    guard isPooled || !setup.isEmpty else { return pooled }
+    do throws(SQLError) {
+      let preparable = connection as? any PreparableConnection
+      if try await preparable?.adopt(SessionSetup(setup, isPooled: isPooled)) == true { return pooled }
+      for sql in setup { try await connection.execute(sql) }
+      if connection.isInTransaction { throw SessionSetup.openTransaction }
+    } catch {
+      connection.close()
+      throw error
     }
+    pooled.isReusable = setup.isEmpty
+    return pooled
   }
   /// Returns whether an instance has the commits that the consistency level requires, after waiting briefly for them.
   ///
@@ -340,7 +386,9 @@ public final class ClusterEndpoint: Sendable {
     return found
   }
   func release(_ pooled: PooledConnection) {
-    guard pooled.connection.isUsable, !pooled.connection.isInTransaction else { return pooled.connection.close() }
+    guard pooled.isReusable, pooled.connection.isUsable, !pooled.connection.isInTransaction else {
+      return pooled.connection.close()
+    }
     let isKept = idle.withLock { idle in
       guard idle.count(where: { $0.engine === pooled.engine }) < ClusterEndpoint.idleMax else { return false }
       idle.append(pooled)
@@ -348,32 +396,5 @@ public final class ClusterEndpoint: Sendable {
       return true
     }
     if !isKept { pooled.connection.close() }
-  }
-}
-
-/// A row source that returns its connection to the pool when the rows end, an error occurs, or the source is released.
-private final class PooledRowSource: SQLRowSource {
-  private let source: any SQLRowSource
-  private let done: Callback<@Sendable () -> Void>
-  private let timeout: Duration?
-  init(_ source: any SQLRowSource, _ timeout: Duration?, _ done: @escaping @Sendable () -> Void) {
-    self.source = source
-    self.timeout = timeout
-    self.done = Callback(done)
-  }
-  deinit { finish() }
-  private func finish() {
-    done.take()?()
-  }
-  func next() async throws(SQLError) -> [SQLRow] {
-    do throws(SQLError) {
-      let source = source
-      let rows = try await withStatementTimeout(timeout) { () async throws(SQLError) in try await source.next() }
-      if rows.isEmpty { finish() }
-      return rows
-    } catch {
-      finish()
-      throw error
-    }
   }
 }

@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// An engine calls `InstanceState.admitConnection`, creates the connection, and then calls `open`. It calls `close` in
 /// the connection's `deinit`.
-package protocol InstanceConnection: SQLConnection {
+package protocol InstanceConnection: PreparableConnection {
   associatedtype Attachment: EngineAttachment
   associatedtype Own: Sendable
   /// The engine's own connection, with the thread on which it runs.
@@ -29,6 +29,8 @@ package protocol InstanceConnection: SQLConnection {
   func settledAttachment() async -> Attachment?
   /// Creates a thread that is connected to `attachment`.
   func makeThread(on attachment: Attachment) async throws(SQLError) -> Thread
+  /// Applies a setup to the unused session of `thread`.
+  func apply(_ setup: SessionSetup, to thread: Thread) async throws(SQLError)
   /// Interrupts the running statement, for engines in which `end` does not do so.
   func interrupt(_ thread: Thread)
   /// Ends a thread and its connection.
@@ -47,11 +49,19 @@ package final class ConnectionState<Thread: Sendable>: Sendable {
     var generation: AttachmentGeneration?
     var isInTransaction = false
     var isLost = false
+    var setup: SessionSetup?
+    var hasRunStatements = false
+    var isSessionExpired = false
   }
   fileprivate let values = Mutex(Values())
 
   /// Creates the state of a connection that is not open yet.
   package init() {}
+
+  /// The setup that the connection has adopted.
+  package var setup: SessionSetup? { values.withLock { $0.setup } }
+  /// Makes the next call outside a transaction open a new session.
+  package func expireSession() { values.withLock { $0.isSessionExpired = true } }
 }
 
 extension InstanceConnection {
@@ -72,6 +82,13 @@ extension InstanceConnection {
       close()
       throw error
     }
+  }
+  package func adopt(_ setup: SessionSetup) async throws(SQLError) -> Bool {
+    // A wrapping engine may have prepared the connection with its own statements, which a reset would undo.
+    guard !state.values.withLock({ $0.hasRunStatements }) else { return false }
+    try await apply(setup, to: current())
+    state.values.withLock { $0.setup = setup }
+    return true
   }
   /// Closes the connection, so that it no longer counts toward the instance's connection limit.
   package func close() {
@@ -100,6 +117,7 @@ extension InstanceConnection {
     let generation = attachment.generation
     let (known, isLost) = state.values.withLock { state -> (Thread?, Bool) in
       if let old = state.generation, old.roleChanges != generation.roleChanges { return (nil, true) }
+      if state.isSessionExpired, !state.isInTransaction { return (nil, state.isLost) }
       if state.generation == generation || state.isInTransaction && attachment.keepsTransactions {
         return (state.thread, state.isLost)
       }
@@ -113,10 +131,14 @@ extension InstanceConnection {
     }
     if let known { return known }
     let new = try await makeThread(on: attachment)
+    do throws(SQLError) { if let setup = state.setup { try await apply(setup, to: new) } } catch {
+      end(new)
+      throw error
+    }
     let keepsThread = Self.keepsClosedThread
     let (unwanted, isClosed) = state.values.withLock { state -> (Thread?, Bool) in
       guard !state.isLost || keepsThread else { return (new, true) }
-      defer { (state.thread, state.generation) = (new, generation) }
+      defer { (state.thread, state.generation, state.isSessionExpired) = (new, generation, false) }
       return (state.thread, false)
     }
     if let unwanted { end(unwanted) }
@@ -148,7 +170,7 @@ extension InstanceConnection {
   package func settle(wasIn: Bool, isIn: Bool, isQuery: Bool, failed: Bool, commitNanoseconds: UInt64? = nil) {
     let isOpen = state.values.withLock { state in
       guard !state.isLost else { return false }
-      state.isInTransaction = isIn
+      (state.isInTransaction, state.hasRunStatements) = (isIn, true)
       return true
     }
     // `InstanceState.end` decrements the instance's count of busy connections unless `isInTransaction` is true. If the

@@ -28,6 +28,7 @@ public final class SQLiteSession {
   let scope: ConnectionScope?
   /// The functions that call models, if the cluster has any.
   var models: ModelFunctions?
+  let authorizer = SessionAuthorizer()
   private var statements: [String: SQLiteStatement] = [:]
   private var order: [String] = []
   /// Whether `transaction` began the current transaction as read-only.
@@ -298,7 +299,10 @@ public final class SQLiteSession {
   private func boundNewJournals() {
     guard let scope, scope.handles.contains(where: \.needsBoundedJournal), isAutocommit else { return }
     scope.intent = .read
+    // These pragmas are not changes that the caller has made.
+    let observer = exchange(&authorizer.onSessionChange, with: nil)
     ConnectionSetup.boundJournals(handle)
+    authorizer.onSessionChange = observer
   }
   /// Sets a callback that receives a long statement's progress once per second.
   ///

@@ -63,6 +63,17 @@ package final class ServerConnection<
       throw error
     }
   }
+  package func apply(_ setup: SessionSetup, to thread: Thread) async throws(SQLError) {
+    do { try await thread.perform { try $0.prepare(setup) } } catch {
+      throw callerError(error as? SQLError ?? lost("\(error)"), instanceState.isTerminated)
+    }
+  }
+  /// Removes what a call has left in a pooled session, or has the session replaced if that fails.
+  private func cleanUp(_ session: Session) {
+    guard let setup = state.setup, setup.isPooled, !session.isInTransaction, !session.restore(setup) else { return }
+    session.close()
+    state.expireSession()
+  }
   /// Does nothing, because `end` closes the socket, which ends the statement.
   package func interrupt(_ thread: Thread) {}
   package func end(_ thread: Thread) { thread.close() }
@@ -73,15 +84,16 @@ package final class ServerConnection<
     let wasIn = isInTransaction
     try begin(sql, wasIn: wasIn)
     let began = SystemClock.now.nanoseconds
-    let (result, isIn, isGone): (Result<T, any Error>, Bool, Bool)
+    let (result, isIn, isGone, ended): (Result<T, any Error>, Bool, Bool, UInt64)
     do {
       let thread = try await current()
-      (result, isIn, isGone) = try await thread.perform { session in
-        (Result { try body(session) }, session.isInTransaction, session.isLost)
+      (result, isIn, isGone, ended) = try await thread.perform { [self] session in
+        defer { cleanUp(session) }
+        return (Result { try body(session) }, session.isInTransaction, session.isLost, SystemClock.now.nanoseconds)
       }
-    } catch { (result, isIn, isGone) = (.failure(error), false, false) }
+    } catch { (result, isIn, isGone, ended) = (.failure(error), false, false, began) }
     let failed = if case .failure = result { true } else { false }
-    let took = isQuery || failed || isIn ? nil : SystemClock.now.nanoseconds - began
+    let took = isQuery || failed || isIn ? nil : ended - began
     settle(wasIn: wasIn, isIn: isIn, isQuery: isQuery, failed: failed, commitNanoseconds: took)
     let isEnded = instanceState.isTerminated
     if isGone || isEnded { close() }
@@ -110,7 +122,8 @@ package final class ServerConnection<
   package func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
     let wasIn = isInTransaction
     try begin(sql, wasIn: wasIn)
-    let feed = try await currentForQuery(wasIn: wasIn).feed(sql, parameters: parameters) { [self] isIn, error in
+    let thread = try await currentForQuery(wasIn: wasIn)
+    let feed = thread.feed(sql, cleanUp: cleanUp, parameters: parameters) { [self] isIn, error in
       settle(wasIn: wasIn, isIn: isIn, isQuery: true, failed: error != nil)
       let isEnded = instanceState.isTerminated
       if isEnded { close() }

@@ -14,11 +14,28 @@ package protocol ServerSession: SQLSession, AnyObject {
   func begin(_ kind: TransactionKind) throws(SQLError)
   /// Runs one statement and passes its rows to `body` as they arrive, until that returns false.
   func forEachRow(_ sql: String, parameters: [SQLValue], _ body: ([SQLRow]) -> Bool) throws(SQLError)
+  /// Runs the statements of a setup.
+  func execute(setup: SessionSetup) throws(SQLError)
+  /// Returns the session to the state in which it was opened, or returns false if that is impossible.
+  func reset() throws(SQLError) -> Bool
   /// Ends the connection, after which the server rolls back its open transaction.
   func close()
 }
 
 extension ServerSession {
+  /// Applies a setup, whose statements do not count as commits of the caller.
+  func prepare(_ setup: SessionSetup) throws(SQLError) {
+    let wasReadOnly = exchange(&isReadOnly, with: true)
+    defer { isReadOnly = wasReadOnly }
+    try execute(setup: setup)
+    if isInTransaction { throw SessionSetup.openTransaction }
+  }
+  /// Resets and prepares the session, and returns whether both have succeeded.
+  func restore(_ setup: SessionSetup) -> Bool {
+    let wasReadOnly = exchange(&isReadOnly, with: true)
+    defer { isReadOnly = wasReadOnly }
+    return (try? reset()) == true && (try? prepare(setup)) != nil
+  }
   /// Runs `body` in a transaction, which is rolled back if `body` throws and committed otherwise.
   package func transaction<T>(_ kind: TransactionKind, _ body: (any SQLSession) throws -> T) throws -> T {
     guard !isInTransaction else {

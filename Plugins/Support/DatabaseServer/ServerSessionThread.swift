@@ -47,9 +47,9 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
   }
   /// Runs a statement whose rows are fetched on demand.
   ///
-  /// - Parameter finished: Called when the statement ends; it returns the error to report to the caller, if any.
+  /// When the statement ends, `cleanUp` is called, and then `finished`, which returns the error to report, if any.
   package func feed(
-    _ sql: String, parameters: [SQLValue],
+    _ sql: String, cleanUp: (@Sendable (Session) -> Void)? = nil, parameters: [SQLValue],
     finished: @escaping @Sendable (_ isInTransaction: Bool, _ error: SQLError?) -> SQLError?
   ) -> RowFeed<SQLRow, SQLError> {
     let closed = SQLError(.connectionLost, "the connection is closed", sql: sql)
@@ -60,8 +60,9 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
         return sink.handOverBatch()
       }
     } finished: { [self] session, error in
+      if let session { cleanUp?(session) }
       // Capturing `self` keeps `deinit` from closing the connection while rows are still being read.
-      withExtendedLifetime(self) { finished(session?.isInTransaction ?? false, error) }
+      return withExtendedLifetime(self) { finished(session?.isInTransaction ?? false, error) }
     }
   }
 }

@@ -176,7 +176,7 @@ struct ClusterTests {
   func noLeakedTransaction() async throws {
     let cluster = try await Cluster.inMemory("orders")
     try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
-    try await cluster.writer.execute("BEGIN IMMEDIATE")
+    await #expect(throws: SQLError.self) { try await cluster.writer.execute("BEGIN IMMEDIATE") }
     try await cluster.writer.execute("INSERT INTO t VALUES (1)")
     #expect(try await cluster.writer.rows("SELECT count(*) FROM t")[0][0] == 1)
     await cluster.stop()

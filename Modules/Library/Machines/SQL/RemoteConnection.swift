@@ -5,7 +5,7 @@ import BorealisSystem
 ///
 /// Each *step*, such as a statement, a fetch of more rows or a commit, is one call to that host's `SQLService`. If a
 /// reply does not arrive, the connection is closed, and the error says whether a commit may have happened.
-final class RemoteConnection: SQLBatchConnection {
+final class RemoteConnection: SQLBatchConnection, PreparableConnection {
   private struct State: Sendable {
     var isClosed = false
     var isInTransaction = false
@@ -48,6 +48,14 @@ final class RemoteConnection: SQLBatchConnection {
       close()
       throw error
     }
+  }
+  func adopt(_ setup: SessionSetup) async throws(SQLError) -> Bool {
+    let call = SQLCall(step: .setUp, session: session, number: setup.isPooled ? 1 : 0, texts: setup.statements)
+    let reply = try await reply(to: call, mayCommit: false)
+    // A host of an earlier release rejects the step as an invalid argument. If the setup itself is invalid, the caller
+    // gets an error when it runs the statements instead.
+    if let failure = reply.failure, failure.code != .invalidArgument { throw failure }
+    return reply.count == 1
   }
   func close() {
     let wasClosed = state.withLock { state in
@@ -156,7 +164,7 @@ final class RemoteConnection: SQLBatchConnection {
     return reply
   }
   private func reply(to call: SQLCall, mayCommit known: Bool? = nil) async throws(SQLError) -> SQLReply {
-    let (statements, bytes) = (call.step == .open ? [] : call.texts, call.encoded)
+    let (statements, bytes) = (call.step == .open || call.step == .setUp ? [] : call.texts, call.encoded)
     func lost(_ text: String, isUnknown: Bool) -> SQLError {
       close()
       return SQLError(

@@ -32,6 +32,10 @@ struct SQLCall: Hashable, Sendable {
     ///
     /// If the engine has a new progress message, the reply has one row with that message.
     case progress
+    /// Makes the connection adopt the setup `texts`, as a pooled connection if `number` is 1.
+    ///
+    /// The reply's count is 1 if it has done so. A host whose release lacks this step answers `.invalidArgument`.
+    case setUp
   }
   var step: Step
   /// The caller's number for the connection.

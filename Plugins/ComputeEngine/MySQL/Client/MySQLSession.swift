@@ -34,6 +34,12 @@
     var onSessionChange: ((_ modeStatement: String?) -> Void)?
     /// Asks the server to end the running statement.
     var cancel: (() -> Void)?
+    /// The statements that have set the session's variables after it connected, which `reset` repeats.
+    var initialization = "DO 0"
+    /// The result of `stateQuery` before a pooled session was first used.
+    private var initialState: SQLRow?
+    /// Selects what the server's reset does not return to the state of a new connection.
+    private static let stateQuery = "SELECT @@collation_connection, DATABASE(), @@init_connect, CURRENT_ROLE() LIMIT 1"
     private(set) var isLost = false
     private let cutter: SocketCutter
     let connection: UnsafeMutablePointer<MYSQL>
@@ -103,6 +109,22 @@
       !isClosed && borealis_mariadb_status(connection) & UInt32(flag) != 0
     }
 
+    func execute(setup: SessionSetup) throws(SQLError) {
+      // A new session gets the setup too, and a pooled session has no other state that could be lost.
+      let observer = exchange(&onSessionChange, with: nil)
+      defer { if !setup.isPooled { onSessionChange = observer } }
+      if setup.isPooled, initialState == nil { initialState = try query(Self.stateQuery).first }
+      for sql in setup.statements { try execute(sql) }
+    }
+    func reset() throws(SQLError) -> Bool {
+      // The server runs `init_connect` only for a new connection.
+      guard !isLost, let initialState, [.null, .text("")].contains(initialState[2]),
+        mysql_reset_connection(connection) == 0
+      else { return false }
+      var statements = ["SET NAMES utf8mb4 COLLATE \(initialState[0])", initialization]
+      if case .text(let name) = initialState[1] { statements.append("USE `\(name.escaping("`", with: "`"))`") }
+      return try query((statements + [Self.stateQuery]).joined(separator: "; ")) == [initialState]
+    }
     func begin(_ kind: TransactionKind) throws(SQLError) {
       if kind == .read {
         // This setting lasts for only one transaction, so it is not reported as a change of the session.

@@ -108,7 +108,8 @@
           cutter throws(SQLError) in
           let session = try MySQLSession(server.target(asMaster: true), cutter: cutter)
           identifier.withLock { $0 = session.identifier }
-          try session.execute("SET autocommit = 1; " + mode)
+          session.initialization = "SET autocommit = 1; " + mode
+          try session.execute(session.initialization)
           do throws(SQLError) { try session.execute("USE `\(name)`") } catch {
             guard error.has(ServerFailure.unknownDatabase) else { throw error }
           }

@@ -226,6 +226,11 @@ final class PQSession: ServerSession {
         values: columns.indices.map { PQValues.value(result, row, Int32($0), columns[$0].type) })
     }
   }
+  func execute(setup: SessionSetup) throws(SQLError) { for sql in setup.statements { try execute(sql) } }
+  func reset() throws(SQLError) -> Bool {
+    try execute("DISCARD ALL")
+    return true
+  }
   func begin(_ kind: TransactionKind) throws(SQLError) {
     _ = try execute(kind == .read ? "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY" : "BEGIN", parameters: [])
   }

@@ -17,19 +17,8 @@ extension SQLiteSession {
     let removals = [Int32(1), 2].map {
       sqlite3_create_function_v2(handle, "fts3_tokenizer", $0, SQLITE_UTF8, nil, nil, nil, nil, nil)
     }
-    let installation = sqlite3_set_authorizer(
-      handle,
-      { _, action, first, _, _, _ in
-        guard action == SQLITE_ATTACH || action == SQLITE_PRAGMA else { return SQLITE_OK }
-        // SQLite passes no file name for an ATTACH that computes the name, so that statement cannot be checked.
-        guard let first else { return SQLITE_DENY }
-        // A plain name is a file on the volume, but a URI can select another VFS. This check also covers VACUUM INTO,
-        // which attaches its target file.
-        if action == SQLITE_ATTACH { return sqlite3_strnicmp(first, "file:", 5) == 0 ? SQLITE_DENY : SQLITE_OK }
-        let isGlobal = ["temp_store_directory", "data_store_directory", "hard_heap_limit", "soft_heap_limit"]
-          .contains(String(cString: first).lowercased())
-        return isGlobal ? SQLITE_DENY : SQLITE_OK
-      }, nil)
+    authorizer.isConfined = true
+    let installation = authorizer.install(on: handle)
     if let code = (removals + [installation]).first(where: { $0 != SQLITE_OK }) {
       throw SQLiteError(code: code, message: "the connection could not be restricted to the volume")
     }

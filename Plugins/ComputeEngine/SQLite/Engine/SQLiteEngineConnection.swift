@@ -41,6 +41,21 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     if isConfined.load(ordering: .acquiring) { try await confine(thread) }
     return thread
   }
+  /// Prepares a session; SQLite cannot reset one, so a pooled session is replaced after a caller has changed it.
+  func apply(_ setup: SessionSetup, to thread: SQLiteConnection) async throws(SQLError) {
+    let expire: @Sendable () -> Void = { [weak state] in state?.expireSession() }
+    do {
+      try await thread.perform { session in
+        for sql in setup.statements { try session.executeOnce(sql) }
+        guard session.isAutocommit else { throw SessionSetup.openTransaction }
+        guard setup.isPooled else { return }
+        session.authorizer.onSessionChange = expire
+        _ = session.authorizer.install(on: session.handle)
+      }
+    } catch let error as SQLiteError { throw SQLError(error, instance, isEnded: owner.isTerminated) } catch {
+      throw error as? SQLError ?? lost("\(error)")
+    }
+  }
   /// Permanently denies this connection access to the machine's files, native code and process-wide settings.
   func confine() async throws(SQLError) {
     isConfined.store(true, ordering: .releasing)
