@@ -314,16 +314,18 @@ public final class ClusterEndpoint: Sendable {
       if isWaking { deadline = SystemClock.now.advanced(byMilliseconds: max(100, connectTimeoutMilliseconds)) }
       let isFull = last?.code == .tooManyConnections
       if SystemClock.now >= deadline {
-        if isFull, let last { throw last }
+        if isFull, let last { throw last.stopped(by: .timeout) }
         throw SQLError(
           .unavailable,
           "no instance of endpoint '\(endpoint)' accepted a connection within \(connectTimeoutMilliseconds) ms"
             + (last.map { "; the last attempt failed: \($0.message)" } ?? "")
-            + (directory.isCutOff.load(ordering: .acquiring) ? "; this host is cut off from the writer" : ""))
+            + (directory.isCutOff.load(ordering: .acquiring) ? "; this host is cut off from the writer" : "")
+        ).stopped(by: .timeout)
       }
       do { try await Task.sleep(for: .milliseconds(isFull ? 10 : 2)) } catch {
         throw SQLError(
-          .unavailable, "the task was cancelled while it waited for endpoint '\(endpoint)'", isFinal: true)
+          .unavailable, "the task was cancelled while it waited for endpoint '\(endpoint)'", isFinal: true
+        ).stopped(by: .cancellation)
       }
     }
   }
@@ -349,7 +351,7 @@ public final class ClusterEndpoint: Sendable {
       if connection.isInTransaction { throw SessionSetup.openTransaction }
     } catch {
       connection.close()
-      throw error
+      throw error.notingCancellation
     }
     pooled.isReusable = setup.isEmpty
     return pooled

@@ -117,7 +117,7 @@ public struct SQLRows: AsyncSequence, Sendable {
       let source: any SQLRowSource
       if let running = self.source { source = running } else { source = try await start() }
       self.source = source
-      rows = try await source.next()[...]
+      do { rows = try await source.next()[...] } catch { throw error.notingCancellation }
       return rows.popFirst()
     }
     /// The next row; nil after the last one.

@@ -24,7 +24,7 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
     case mismatch
     /// An argument is outside its range.
     case invalidArgument
-    /// Any other error of the engine (see `engineCode`), or a statement timeout.
+    /// Any other error of the engine (see `engineCode`), a cancellation or a statement timeout.
     case engine
   }
   /// The kind of failure.
@@ -44,6 +44,25 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
   public let isOutcomeUnknown: Bool
   /// Whether a retry cannot succeed, because the cluster was stopped or the calling task was cancelled.
   public let isFinal: Bool
+  /// Whether the call ended because its task was cancelled.
+  public var isCancelled: Bool { stop == .cancellation }
+  /// Whether the call exceeded the statement timeout or the connect timeout of its endpoint.
+  ///
+  /// A timeout that is set in the database server is reported only by `engineCode`.
+  public var isTimeout: Bool { stop == .timeout }
+
+  /// Why a call was ended early.
+  package enum Stop: Sendable { case cancellation, timeout }
+  private var stop: Stop?
+  package func stopped(by stop: Stop) -> SQLError {
+    var error = self
+    error.stop = stop
+    return error
+  }
+  /// The error, marked as a cancellation if the current task is cancelled and the code is that of an interruption.
+  package var notingCancellation: SQLError {
+    code == .engine && stop == nil && Task.isCancelled ? stopped(by: .cancellation) : self
+  }
 
   /// Creates an error.
   public init(

@@ -103,7 +103,7 @@ package final class ServerConnection<
       // answered.
       guard isEnded, owner.role == .writer else { return value }
       throw lost("the instance has stopped", sql, isOutcomeUnknown: true)
-    } catch let error as SQLError { throw callerError(error, isEnded) }
+    } catch let error as SQLError { throw callerError(error, isEnded).notingCancellation }
   }
   /// Returns the error for the caller; if the instance has ended, every error becomes `.connectionLost`.
   private func callerError(_ error: SQLError, _ isEnded: Bool) -> SQLError {

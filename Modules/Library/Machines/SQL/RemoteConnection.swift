@@ -129,7 +129,7 @@ final class RemoteConnection: SQLBatchConnection, PreparableConnection {
         post(.interrupt, number: number)
       }.get()
     }
-    return try outcome.get()
+    do { return try outcome.get() } catch let error as SQLError { throw error.notingCancellation }
   }
   private func run<T: Sendable>(
     _ kind: TransactionKind, _ number: UInt64, _ body: @escaping @Sendable (any SQLSession) throws -> T
@@ -160,7 +160,7 @@ final class RemoteConnection: SQLBatchConnection, PreparableConnection {
   ) async throws(SQLError) -> SQLReply {
     let call = SQLCall(step: step, session: session, number: number, texts: texts, values: values)
     let reply = try await reply(to: call, mayCommit: mayCommit)
-    if let failure = reply.failure { throw failure }
+    if let failure = reply.failure { throw failure.notingCancellation }
     return reply
   }
   private func reply(to call: SQLCall, mayCommit known: Bool? = nil) async throws(SQLError) -> SQLReply {

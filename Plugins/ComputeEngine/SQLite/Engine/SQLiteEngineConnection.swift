@@ -95,8 +95,8 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
       // Fencing closes the connection only on the writer. On a reader it stays open, because the reader will be
       // attached to the new writer's stream.
       if isEnded || error.isFenced && owner.role == .writer { close() }
-      throw SQLError(error, instance, isEnded: isEnded)
-    }
+      throw SQLError(error, instance, isEnded: isEnded).notingCancellation
+    } catch let error as SQLError { throw error.notingCancellation }
   }
 
   func execute(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> Int {
