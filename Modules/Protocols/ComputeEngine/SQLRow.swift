@@ -13,7 +13,9 @@ public struct SQLRow: Sendable, Hashable, CustomStringConvertible {
   /// The value at a zero-based column index; an index out of range traps.
   public subscript(index: Int) -> SQLValue { values[index] }
   /// The value of the first column of that name, or nil if there is none.
-  public subscript(name: String) -> SQLValue? { columns.firstIndex(of: name).map { values[$0] } }
+  ///
+  /// Unless a name matches exactly, case is ignored, because PostgreSQL converts unquoted names to lowercase.
+  public subscript(name: String) -> SQLValue? { index(of: name).map { values[$0] } }
   /// Returns the value at a zero-based column index as a Swift type; use an optional type to allow NULL.
   ///
   /// - Throws: `.mismatch` if the value cannot be converted, and `.invalidArgument` if there is no such column.
@@ -30,10 +32,13 @@ public struct SQLRow: Sendable, Hashable, CustomStringConvertible {
   ///
   /// - Throws: `.mismatch` if the value cannot be converted, and `.invalidArgument` if there is no such column.
   public func get<T: SQLConvertible>(_ name: String, as type: T.Type = T.self) throws(SQLError) -> T {
-    guard let index = columns.firstIndex(of: name) else {
+    guard let index = index(of: name) else {
       throw SQLError(.invalidArgument, "there is no column \(name)")
     }
     return try get(index, as: type)
+  }
+  private func index(of name: String) -> Int? {
+    columns.firstIndex(of: name) ?? columns.firstIndex { $0.lowercased() == name.lowercased() }
   }
   /// `name: value, …`.
   public var description: String {

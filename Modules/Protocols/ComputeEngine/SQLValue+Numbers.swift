@@ -1,27 +1,39 @@
 // Conversions for Swift types that have no direct equivalent in the engines.
 
+extension SQLValue {
+  /// The parts before and after the point, if this is TEXT in the form in which servers return `numeric` values.
+  package var decimalParts: (whole: Substring, fraction: Substring)? {
+    guard case .text(let text) = self else { return nil }
+    let parts = text.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
+    let (digits, fraction) = (parts[0].dropFirst(text.hasPrefix("-") ? 1 : 0), parts.count == 2 ? parts[1] : "0")
+    func isNumber(_ part: Substring) -> Bool { !part.isEmpty && part.utf8.allSatisfy { (48...57).contains($0) } }
+    guard isNumber(digits), isNumber(fraction), digits == "0" || digits.first != "0" else { return nil }
+    return (parts[0], fraction)
+  }
+}
+
 extension Int32: SQLConvertible {
   /// Represents the value as INTEGER.
   public var sqlValue: SQLValue { .integer(Int64(self)) }
-  /// Converts from INTEGER, or returns nil if the number does not fit.
+  /// Converts as `Int64` does, or returns nil if the number does not fit.
   public init?(sqlValue: SQLValue) {
-    guard case .integer(let value) = sqlValue, let number = Int32(exactly: value) else { return nil }
+    guard let value = Int64(sqlValue: sqlValue), let number = Int32(exactly: value) else { return nil }
     self = number
   }
 }
 extension UInt32: SQLConvertible {
   /// Represents the value as INTEGER.
   public var sqlValue: SQLValue { .integer(Int64(self)) }
-  /// Converts from INTEGER, or returns nil if the number does not fit.
+  /// Converts as `Int64` does, or returns nil if the number does not fit.
   public init?(sqlValue: SQLValue) {
-    guard case .integer(let value) = sqlValue, let number = UInt32(exactly: value) else { return nil }
+    guard let value = Int64(sqlValue: sqlValue), let number = UInt32(exactly: value) else { return nil }
     self = number
   }
 }
 extension Float: SQLConvertible {
   /// Represents the value as REAL.
   public var sqlValue: SQLValue { .real(Double(self)) }
-  /// Converts from REAL or INTEGER.
+  /// Converts as `Double` does.
   public init?(sqlValue: SQLValue) {
     guard let value = Double(sqlValue: sqlValue) else { return nil }
     self = Float(value)

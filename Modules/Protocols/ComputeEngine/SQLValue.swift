@@ -55,18 +55,23 @@ extension SQLValue: SQLConvertible {
 extension Int64: SQLConvertible {
   /// Represents the value as INTEGER.
   public var sqlValue: SQLValue { .integer(self) }
-  /// Converts from INTEGER.
+  /// Converts from INTEGER, or from the TEXT of a whole `numeric` that fits.
   public init?(sqlValue: SQLValue) {
-    guard case .integer(let value) = sqlValue else { return nil }
-    self = value
+    if case .integer(let value) = sqlValue {
+      self = value
+    } else {
+      guard let (whole, fraction) = sqlValue.decimalParts, fraction.allSatisfy({ $0 == "0" }), let value = Int64(whole)
+      else { return nil }
+      self = value
+    }
   }
 }
 extension Int: SQLConvertible {
   /// Represents the value as INTEGER.
   public var sqlValue: SQLValue { .integer(Int64(self)) }
-  /// Converts from INTEGER.
+  /// Converts from INTEGER, or from the TEXT of a whole `numeric` that fits.
   public init?(sqlValue: SQLValue) {
-    guard case .integer(let value) = sqlValue else { return nil }
+    guard let value = Int64(sqlValue: sqlValue) else { return nil }
     self = Int(value)
   }
 }
@@ -82,12 +87,15 @@ extension Bool: SQLConvertible {
 extension Double: SQLConvertible {
   /// Represents the value as REAL.
   public var sqlValue: SQLValue { .real(self) }
-  /// Converts from REAL or INTEGER.
+  /// Converts from REAL, INTEGER or the TEXT of a `numeric`.
   public init?(sqlValue: SQLValue) {
     switch sqlValue {
     case .real(let value): self = value
     case .integer(let value): self = Double(value)
-    case .null, .text, .blob: return nil
+    case .text(let text):
+      guard sqlValue.decimalParts != nil, let value = Double(text), value.isFinite else { return nil }
+      self = value
+    case .null, .blob: return nil
     }
   }
 }

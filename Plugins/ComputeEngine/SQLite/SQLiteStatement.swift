@@ -25,7 +25,7 @@ final class SQLiteStatement {
     var used = 0
     let text = String(sql)
     // The size includes the null terminator, so that SQLite need not copy the text to append one.
-    let size = Int32(text.utf8.count + 1)
+    let size = Int32(clamping: text.utf8.count + 1)
     let code = text.withCString { start -> Int32 in
       var tail: UnsafePointer<CChar>?
       let code = sqlite3_prepare_v3(connection, start, size, 0, &handle, &tail)
@@ -71,6 +71,7 @@ final class SQLiteStatement {
     return number - 1
   }
   var parameterCount: Int { (places.max() ?? -1) + 1 }
+  /// Binds the values; a length that is clamped exceeds SQLite's limit, and so fails with `SQLITE_TOOBIG`.
   func bind(_ values: [SQLiteValue]) -> Int32 {
     for (i, place) in places.enumerated() {
       let (n, value) = (Int32(i + 1), values[place])
@@ -79,8 +80,8 @@ final class SQLiteStatement {
         case .null: sqlite3_bind_null(handle, n)
         case .integer(let value): sqlite3_bind_int64(handle, n, value)
         case .real(let value): sqlite3_bind_double(handle, n, value)
-        case .text(let value): borealis_sqlite_bind_text(handle, n, value, Int32(value.utf8.count))
-        case .blob(let value): borealis_sqlite_bind_blob(handle, n, value, Int32(value.count))
+        case .text(let value): borealis_sqlite_bind_text(handle, n, value, Int32(clamping: value.utf8.count))
+        case .blob(let value): borealis_sqlite_bind_blob(handle, n, value, Int32(clamping: value.count))
         }
       guard code == SQLITE_OK else { return code }
     }

@@ -16,8 +16,8 @@ extension Date: SQLConvertible {
     let (year, month, day) = CivilDate.of(days: days)
     func two(_ n: Int64) -> String { n < 10 ? "0\(n)" : "\(n)" }
     func padded(_ n: Int64, _ digits: Int) -> String {
-      let text = "\(n)"
-      return String(repeating: "0", count: max(0, digits - text.count)) + text
+      let text = "\(n.magnitude)"
+      return (n < 0 ? "-" : "") + String(repeating: "0", count: max(0, digits - text.count)) + text
     }
     return .text(
       "\(padded(year, 4))-\(two(month))-\(two(day)) \(two(time / 3600)):\(two(time / 60 % 60)):\(two(time % 60))"
@@ -60,7 +60,8 @@ enum CivilDate {
 
   /// Parses a PostgreSQL, SQLite or ISO 8601 timestamp into seconds since 1970, or returns nil if it is invalid.
   static func seconds(in text: String) -> Double? {
-    var rest = Substring(text)
+    let isBC = text.hasSuffix(" BC")
+    var rest = text.dropLast(isBC ? 3 : 0)
     func number(_ digits: Int) -> Int64? {
       let part = rest.prefix(digits)
       guard part.count == digits, part.allSatisfy({ $0.isASCII && $0.isNumber }) else { return nil }
@@ -72,7 +73,11 @@ enum CivilDate {
       rest.removeFirst()
       return true
     }
-    guard let year = number(4), take("-"), let month = number(2), (1...12).contains(month), take("-"),
+    let isNegative = !isBC && take("-")
+    guard let digits = number(6) ?? number(5) ?? number(4) else { return nil }
+    // The year 0 is 1 BC.
+    let year = isBC ? 1 - digits : isNegative ? -digits : digits
+    guard take("-"), let month = number(2), (1...12).contains(month), take("-"),
       let day = number(2),
       day > 0, of(days: days(year: year, month: month, day: day)) == (year, month, day)
     else { return nil }
@@ -96,11 +101,13 @@ enum CivilDate {
     let isWest = rest.first == "-"
     guard take("+-"), let hours = number(2) else { return nil }
     var offset = hours * 3600
-    if !rest.isEmpty {
+    // PostgreSQL's offsets have seconds for dates before the introduction of time zones.
+    for unit: Int64 in [60, 1] where !rest.isEmpty {
       _ = take(":")
-      guard let minutes = number(2), rest.isEmpty else { return nil }
-      offset += minutes * 60
+      guard let count = number(2) else { return nil }
+      offset += count * unit
     }
+    guard rest.isEmpty else { return nil }
     return seconds - Double(isWest ? -offset : offset)
   }
 }

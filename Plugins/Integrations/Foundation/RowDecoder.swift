@@ -1,13 +1,22 @@
 public import BorealisCluster
 public import BorealisComputeEngine
+import Foundation
 
 extension SQLRow {
   /// Decodes the row into a type whose properties are named after the columns.
   ///
-  /// An optional property is nil if its column is NULL or missing.
+  /// An optional property is nil if its column is NULL or missing. Unless a name matches exactly, case is ignored. A
+  /// property that is an array, a dictionary or a structure is decoded from JSON. A row with one column can also be
+  /// decoded as a single value.
   ///
   /// - Throws: `SQLError` with `.mismatch` if a column has the wrong type, or `.invalidArgument` if it is missing.
-  public func decode<T: Decodable>(_ type: T.Type = T.self) throws -> T { try T(from: RowDecoder(row: self)) }
+  public func decode<T: Decodable>(_ type: T.Type = T.self) throws -> T {
+    do { return try T(from: RowDecoder(row: self)) } catch {
+      // Types such as `Decimal` and `URL` are one SQL value, but have another form in `Codable`.
+      guard values.count == 1, type is any SQLConvertible.Type else { throw error }
+      return try Column(value: values[0], name: columns[0], codingPath: []).decode(type)
+    }
+  }
 }
 extension ClusterEndpoint {
   /// Runs a statement, and decodes each row into a type whose properties are named after the columns.
@@ -65,7 +74,7 @@ private struct Columns<Key: CodingKey>: KeyedDecodingContainerProtocol {
   }
 }
 
-/// Decodes one column into a type that consists of a single value, such as an enumeration with raw values.
+/// Decodes one column as a single value, such as an enumeration with raw values, or else as JSON.
 private struct Column: SingleValueDecodingContainer, Decoder {
   let value: SQLValue
   let name: String
@@ -78,7 +87,15 @@ private struct Column: SingleValueDecodingContainer, Decoder {
       guard let found = convertible.init(sqlValue: value) as? T else { throw mismatch(type) }
       return found
     }
-    return try T(from: self)
+    do { return try T(from: self) } catch is Nested { return try decodeJSON(type) }
+  }
+  private func decodeJSON<T: Decodable>(_ type: T.Type) throws -> T {
+    guard let data = Data(sqlValue: value) ?? String(sqlValue: value).map({ Data($0.utf8) }) else {
+      throw mismatch(type)
+    }
+    do { return try JSONDecoder().decode(type, from: data) } catch {
+      throw SQLError(.mismatch, "column \(name) does not hold the JSON of \(type): \(error)")
+    }
   }
   // These integer types are converted from a 64-bit integer, with a range check.
   func decode(_ type: Int8.Type) throws -> Int8 { try exactly() }
@@ -88,17 +105,16 @@ private struct Column: SingleValueDecodingContainer, Decoder {
   func decode(_ type: UInt16.Type) throws -> UInt16 { try exactly() }
   func decode(_ type: UInt64.Type) throws -> UInt64 { try exactly() }
   private func exactly<T: BinaryInteger>() throws -> T {
-    guard case .integer(let number) = value, let found = T(exactly: number) else { throw mismatch(T.self) }
+    guard let number = Int64(sqlValue: value), let found = T(exactly: number) else { throw mismatch(T.self) }
     return found
   }
   private func mismatch(_ type: any Any.Type) -> SQLError {
     SQLError(.mismatch, "column \(name) holds \(value), which cannot be read as \(type)")
   }
 
-  func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> { throw nestingError }
-  func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw nestingError }
+  func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> { throw Nested() }
+  func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw Nested() }
   func singleValueContainer() throws -> any SingleValueDecodingContainer { self }
-  private var nestingError: SQLError {
-    SQLError(.mismatch, "column \(name) holds a single value, which cannot be decoded as a nested type")
-  }
+  /// Reports to `decode` that the type consists of several values.
+  private struct Nested: Error {}
 }

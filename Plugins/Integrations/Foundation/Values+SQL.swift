@@ -23,3 +23,26 @@ extension Data: SQLConvertible {
     self.init(bytes)
   }
 }
+extension Decimal: SQLConvertible {
+  /// The number as TEXT, which a server's `numeric` column stores exactly; with SQLite, only a TEXT column does.
+  public var sqlValue: SQLValue { .text(description) }
+  /// Creates a number of up to 38 significant digits from INTEGER, REAL or the TEXT of a `numeric`.
+  public init?(sqlValue: SQLValue) {
+    switch sqlValue {
+    case .integer(let number): self.init(string: "\(number)")
+    case .real(let number) where number.isFinite: self.init(string: "\(number)")
+    case .text("NaN"): self = .nan
+    case .text(let text) where sqlValue.decimalParts != nil: self.init(string: text)
+    case .null, .real, .text, .blob: return nil
+    }
+  }
+}
+extension URL: SQLConvertible {
+  /// The absolute URL as TEXT.
+  public var sqlValue: SQLValue { .text(absoluteString) }
+  /// Creates a URL from TEXT.
+  public init?(sqlValue: SQLValue) {
+    guard case .text(let text) = sqlValue else { return nil }
+    self.init(string: text)
+  }
+}

@@ -110,6 +110,7 @@ final class PQSession: ServerSession {
       throw SQLError(
         .invalidArgument, "a text value cannot contain a zero byte; use a blob", sql: sql, instance: instance)
     }
+    let parameters = try convertingEarlyDates(parameters, of: sql)
     let isWithinTransaction = isInTransaction
     let mayCommit = !isReadOnly && StatementKind(sql).mayCommit(isInTransaction: isWithinTransaction)
     let isSent =
@@ -187,7 +188,7 @@ final class PQSession: ServerSession {
         instance: instance)
     }
   }
-  private func lost(_ sql: String?, isOutcomeUnknown: Bool) -> SQLError {
+  func lost(_ sql: String?, isOutcomeUnknown: Bool) -> SQLError {
     let words = PQSession.trimmed(PQerrorMessage(connection)).split(separator: "\n").first.map(String.init)
     return SQLError(
       .connectionLost, words ?? "the connection was lost", sql: sql, instance: instance,

@@ -17,6 +17,8 @@ enum PQValues {
     static let oid: Oid = 26
     static let float4: Oid = 700
     static let float8: Oid = 701
+    /// The types date, timestamp and timestamptz.
+    static let dates: [Oid] = [1082, 1114, 1184]
   }
 
   static func value(_ result: OpaquePointer, _ row: Int32, _ column: Int32, _ type: Oid) -> SQLValue {
@@ -37,7 +39,7 @@ enum PQValues {
   /// Decodes the format of `bytea_output=hex`, which is `\x` followed by two digits for each byte.
   private static func blob(_ bytes: UnsafeRawBufferPointer) -> [UInt8] {
     guard bytes.count >= 2, bytes[0] == UInt8(ascii: "\\"), bytes[1] == UInt8(ascii: "x") else { return Array(bytes) }
-    func digit(_ byte: UInt8) -> UInt8 { byte >= 97 ? byte - 87 : byte - 48 }
+    func digit(_ byte: UInt8) -> UInt8 { byte >= 97 ? byte - 87 : byte &- 48 }
     return stride(from: 2, to: bytes.count - 1, by: 2).map { digit(bytes[$0]) << 4 | digit(bytes[$0 + 1]) }
   }
 
