@@ -31,6 +31,14 @@ extension SQLSession {
   public func query(_ sql: String, _ parameters: any SQLConvertible...) throws(SQLError) -> [SQLRow] {
     try query(sql, parameters: parameters.map(\.sqlValue))
   }
+  /// Runs one statement and returns all its rows, like `rows` of an endpoint or a connection.
+  public func rows(_ sql: String, _ parameters: any SQLConvertible...) throws(SQLError) -> [SQLRow] {
+    try rows(sql, parameters: parameters)
+  }
+  /// Runs one statement with the values of `$1`, `$2`, … and returns all its rows.
+  public func rows(_ sql: String, parameters: [any SQLConvertible]) throws(SQLError) -> [SQLRow] {
+    try query(sql, parameters: parameters.map(\.sqlValue))
+  }
 }
 
 /// A connection to one instance.

@@ -41,3 +41,31 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
     }
   }
 }
+
+extension SQLSession {
+  /// Runs a statement whose interpolations are parameters, and returns the number of rows that it changed.
+  @discardableResult
+  public func execute(literal text: SQLText) throws(SQLError) -> Int {
+    try execute(text.sql, parameters: text.parameters)
+  }
+  /// Runs a statement whose interpolations are parameters, and returns all its rows.
+  public func rows(literal text: SQLText) throws(SQLError) -> [SQLRow] {
+    try rows(text.sql, parameters: text.parameters)
+  }
+}
+
+extension SQLConnection {
+  /// Runs a statement whose interpolations are parameters, and returns the number of rows that it changed.
+  @discardableResult
+  public func execute(literal text: SQLText) async throws(SQLError) -> Int {
+    try await execute(text.sql, parameters: text.parameters)
+  }
+  /// Runs a statement whose interpolations are parameters, and returns all its rows.
+  public func rows(literal text: SQLText) async throws(SQLError) -> [SQLRow] {
+    try await rows(text.sql, parameters: text.parameters)
+  }
+  /// Returns the rows of a statement whose interpolations are parameters as a stream.
+  public func query(literal text: SQLText) -> SQLRows {
+    SQLRows { () async throws(SQLError) in try await self.source(of: text.sql, parameters: text.parameters) }
+  }
+}

@@ -1,4 +1,3 @@
-public import BorealisCluster
 public import BorealisComputeEngine
 import Foundation
 
@@ -16,14 +15,6 @@ extension SQLRow {
       guard values.count == 1, type is any SQLConvertible.Type else { throw error }
       return try Column(value: values[0], name: columns[0], codingPath: []).decode(type)
     }
-  }
-}
-extension ClusterEndpoint {
-  /// Runs a statement, and decodes each row into a type whose properties are named after the columns.
-  public func rows<T: Decodable>(
-    as type: T.Type, _ sql: String, _ parameters: any SQLConvertible...
-  ) async throws -> [T] {
-    try await rows(sql, parameters: parameters).map { try $0.decode(type) }
   }
 }
 
