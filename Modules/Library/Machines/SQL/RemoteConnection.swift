@@ -50,11 +50,8 @@ final class RemoteConnection: SQLBatchConnection, PreparableConnection {
     }
   }
   func adopt(_ setup: SessionSetup) async throws(SQLError) -> Bool {
-    let call = SQLCall(step: .setUp, session: session, number: setup.isPooled ? 1 : 0, texts: setup.statements)
-    let reply = try await reply(to: call, mayCommit: false)
-    // A host of an earlier release rejects the step as an invalid argument. If the setup itself is invalid, the caller
-    // gets an error when it runs the statements instead.
-    if let failure = reply.failure, failure.code != .invalidArgument { throw failure }
+    let reply = try await reply(to: SQLCall(setup, session: session), mayCommit: false)
+    if let failure = reply.failure { throw failure }
     return reply.count == 1
   }
   func close() {
@@ -164,7 +161,7 @@ final class RemoteConnection: SQLBatchConnection, PreparableConnection {
     return reply
   }
   private func reply(to call: SQLCall, mayCommit known: Bool? = nil) async throws(SQLError) -> SQLReply {
-    let (statements, bytes) = (call.step == .open || call.step == .setUp ? [] : call.texts, call.encoded)
+    let (statements, bytes) = (call.step == .open ? [] : call.texts, call.encoded)
     func lost(_ text: String, isUnknown: Bool) -> SQLError {
       close()
       return SQLError(

@@ -18,6 +18,8 @@ struct SQLCall: Hashable, Sendable {
     /// These steps fetch more rows of the result set `number`, or discard it.
     case more, drop
     /// Runs the statements in `texts` in order.
+    ///
+    /// An empty batch whose `number` is not zero carries a `setup` instead.
     case batch
     /// These steps begin and end the transaction `number`, which includes all `execute` and `rows` steps in between.
     case beginReading, beginWriting, commit, rollback
@@ -32,10 +34,6 @@ struct SQLCall: Hashable, Sendable {
     ///
     /// If the engine has a new progress message, the reply has one row with that message.
     case progress
-    /// Makes the connection adopt the setup `texts`, as a pooled connection if `number` is 1.
-    ///
-    /// The reply's count is 1 if it has done so. A host whose release lacks this step answers `.invalidArgument`.
-    case setUp
   }
   var step: Step
   /// The caller's number for the connection.
@@ -81,6 +79,17 @@ struct SQLReply: Hashable, Sendable {
 }
 
 extension SQLCall {
+  /// Creates a call that asks a connection to adopt a setup; the reply's count is 1 if it has done so.
+  ///
+  /// Earlier releases see an empty batch and answer with a count of 0, so the call is allowed at every format level.
+  init(_ setup: SessionSetup, session: UInt64) {
+    self.init(
+      step: .batch, session: session, number: setup.isPooled ? 2 : 1, values: setup.statements.map { .text($0) })
+  }
+  var setup: SessionSetup? {
+    guard step == .batch, texts.isEmpty, number == 1 || number == 2 else { return nil }
+    return SessionSetup(values.map(\.description), isPooled: number == 2)
+  }
   /// Decodes a call, or returns nil if it is malformed.
   init?(_ bytes: [UInt8]) {
     let call = bytes.decoded { reader throws(DecodeError) -> SQLCall? in

@@ -185,11 +185,10 @@ private final class ServedSession: Sendable {
     }
     switch call.step {
     case .execute: return SQLReply(count: try await connection.execute(sql, parameters: call.values))
-    case .setUp:
-      let setup = SessionSetup(call.texts, isPooled: call.number == 1)
+    case .batch:
+      guard let setup = call.setup else { return await run(batch: call.texts) }
       let isAdopted = try await (connection as? any PreparableConnection)?.adopt(setup)
       return SQLReply(count: isAdopted == true ? 1 : 0)
-    case .batch: return await run(batch: call.texts)
     case .rows: return try await more(of: (connection.rows(sql, parameters: call.values)[...], nil), call.number)
     case .source:
       // This step does not wait for the first row, because the caller applies its statement timeout only to the `more`
