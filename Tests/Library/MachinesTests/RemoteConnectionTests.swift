@@ -37,6 +37,20 @@ import Testing
     try await connection.rows("SELECT id FROM t ORDER BY id").map { try $0.get(0) }
   }
 
+  @Test func pooledSessionsKeepOnlyTheirSetup() async throws {
+    // The form in which a setup is sent never changes, and has no statements that an earlier release would run.
+    let call = SQLCall(SessionSetup(["a"], isPooled: true), session: 1)
+    #expect(call == SQLCall(step: .batch, session: 1, number: 2, values: ["a"]))
+    try await onBoth { _, endpoint in
+      await #expect(throws: SQLError.self) { try await endpoint.execute("BEGIN") }
+      try await endpoint.execute("PRAGMA foreign_keys = ON")
+      #expect(try await endpoint.rows("PRAGMA foreign_keys")[0][0] == 0)
+      let prepared = endpoint.with(setup: ["PRAGMA foreign_keys = ON"])
+      try await prepared.execute("PRAGMA foreign_keys = OFF")
+      #expect(try await prepared.rows("PRAGMA foreign_keys")[0][0] == 1)
+    }
+  }
+
   @Test func transactionsErrorsAndClosing() async throws {
     try await onBoth { connection, endpoint in
       let seen = try await connection.transaction { session in

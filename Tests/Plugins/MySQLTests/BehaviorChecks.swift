@@ -18,6 +18,7 @@
         let checks = BehaviorChecks(cluster: cluster, writer: writer, reader: try await cluster.startReader(of: writer))
         await check("values") { try await checks.valuesSurviveARoundTrip() }
         await check("identifiers") { try await checks.identifiersAreQuoted() }
+        await check("pooled sessions") { try await checks.aPooledSessionIsReset() }
         await check("error codes") { try await checks.errorsHaveCodes() }
         await check("deadlock") { try await checks.aSwallowedDeadlockCommitsNothing() }
         await check("privileges") { try await checks.theMasterUserCannotDisableFlushes() }
@@ -68,6 +69,19 @@
         defer { connection.close() }
         let rows = try await connection.rows(select.sql, parameters: select.parameters)
         #expect(rows == [SQLRow(columns: [column], values: [.integer(7)])])
+      }
+    }
+
+    private func aPooledSessionIsReset() async throws {
+      for instance in [writer, reader] {
+        let connection = try #require(try await instance.connect() as? any PreparableConnection)
+        defer { connection.close() }
+        #expect(try await connection.adopt(SessionSetup(["SET @a = 1"], isPooled: true)))
+        let state = "SELECT @a, @b, @@sql_mode, @@collation_connection, DATABASE(), CONNECTION_ID()"
+        let before = try await connection.rows(state)
+        #expect(before[0][0] == 1)
+        try await connection.execute("SET @a = 2, @b = 2, sql_mode = ''; SET NAMES latin1; USE information_schema")
+        #expect(try await connection.rows(state) == before)
       }
     }
 

@@ -48,6 +48,7 @@ extension PostgreSQLTests {
         #expect(!said.contains { $0.contains("was not properly shut down") || $0.contains("redo starts") }, "\(said)")
         #expect(try await cluster.writer.rows("SELECT sum(n - id)::bigint FROM t")[0].get(0, as: Int.self) == 100_000)
         await #expect(throws: SQLError.self) { try await cluster.writer.execute("SELECT * FROM missing") }
+        try await Self.checkPooledCalls(on: cluster.writer)
         // The cluster's log has the servers' lines, from the first one on, and ends with it.
         let log = cluster.serverLog
         await cluster.stop()
@@ -58,6 +59,25 @@ extension PostgreSQLTests {
         #expect(failed.level == .warning && failed.instance.name == report.newWriter)
         #expect(told.filter { $0.line.contains("ready to accept connections") }.allSatisfy { $0.level == .info })
       }
+    }
+
+    /// Checks sessions and values on the cluster of another test, because a start takes seconds.
+    private static func checkPooledCalls(on endpoint: ClusterEndpoint) async throws {
+      let writer = endpoint.with(setup: ["SET TimeZone = 'UTC'", "SET search_path = a"])
+      await #expect(throws: SQLError.self) { try await writer.execute("BEGIN") }
+      let state = "SELECT current_setting('search_path'), current_setting('work_mem'), pg_backend_pid()"
+      let before = try await writer.rows(state)
+      #expect(before[0][0] == "a")
+      try await writer.execute("SET search_path = b; SET work_mem = 77")
+      #expect(try await writer.rows(state) == before)
+      for try await _ in writer.query("SELECT set_config('work_mem', '77', false)") {}
+      #expect(try await writer.rows(state) == before)
+
+      let past = "0000-12-30 00:00:00.000000Z"
+      let row = try await writer.rows("SELECT $1::timestamptz, $2::text, sum(1::bigint) AS itemCount", past, past)[0]
+      #expect(row[0] == .text("0001-12-30 00:00:00+00 BC"))
+      #expect(row[1] == .text(past))
+      #expect(try row.get("itemCount", as: Int.self) == 1)
     }
 
     /// What psql connects to.
