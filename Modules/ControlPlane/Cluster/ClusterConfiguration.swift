@@ -79,6 +79,8 @@ public struct ClusterConfiguration: Sendable {
   package var multipleWriters: MultipleWriters?
   /// The parts of the configuration that only `Deployment.start` can apply, such as the options of a host or a Region.
   package var deploymentParts: [any ClusterPart] = []
+  /// The warnings that cannot be derived from the other properties, such as those about replaced parts.
+  package var recordedWarnings: [String] = []
   /// The prefix of generated instance names.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
 
