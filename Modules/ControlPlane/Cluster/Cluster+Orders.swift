@@ -30,6 +30,7 @@ extension Cluster {
     if let reason = await hosts?.objection(false) { throw .refused(reason) }
     do throws(InstanceError) {
       let taken = try await host.openVolume(for: capacity, mode)
+      if lastEpoch == 0 { reportChangedPolicy() }
       (hasVolume, lastEpoch) = (true, UInt64(taken.epoch.value))
       return taken
     } catch { throw ClusterError(error) }

@@ -244,6 +244,14 @@ struct VolumeOpener: Sendable {
       recovery.voidsUnknownWriters = count == nil
       return recovery
     }
+    if let group = opened.groups.map(\.configuration).first(where: options.policy.requiresMoreCopies) {
+      throw VolumeError(
+        .invalidArgument, operation: "open",
+        detail:
+          "the policy '\(metadata.policy)' now has the quorums \(options.policy.rule(members: group.members)), but "
+          + "the volume keeps \(group.rule), so a commit could be on fewer copies than the policy requires",
+        advice: "use the policy with which the volume was created, or restore a backup into a new volume")
+    }
     metadata.epoch = opened.epoch
     return (metadata, opened)
   }
