@@ -50,7 +50,13 @@ public struct Backup: ClusterPart {
     (self.place, self.window) = (place, window)
   }
   /// Sets the backup of `configuration`, replacing an earlier one.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.backup = self }
+  public func add(to configuration: inout ClusterConfiguration) {
+    let result = configuration.backup.place.flatMap { former in
+      former.address == place?.address ? nil : "nothing is backed up to \(former.address)"
+    }
+    configuration.noteListed(self, result: result)
+    configuration.backup = self
+  }
 }
 
 extension Duration {

@@ -62,11 +62,7 @@ extension Cluster {
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
     var configuration = configuration
-    // `resolvedInstances` would add an extra instance if none were listed as the writer. The first instance is
-    // therefore listed as the writer, although it starts as a reader.
-    if !configuration.instances.isEmpty, !configuration.instances.contains(where: { $0.role == .writer }) {
-      configuration.instances[0].role = .writer
-    }
+    configuration.listFirstInstanceAsWriter()
     return try await self.start(configuration, defaultEngine: engine, observedBy: start, nil)
   }
   func enterAsReaders() {

@@ -6,7 +6,7 @@ public import BorealisEndpointResolver
 /// A part of a cluster that can be listed in the builder of `ClusterConfiguration`.
 ///
 /// Parts are applied in order. Instances, endpoints and Regions accumulate; any other part replaces an earlier one of
-/// its kind.
+/// its kind, which `ClusterConfiguration.warnings` reports.
 public protocol ClusterPart: Sendable {
   /// Applies the part to a configuration.
   func add(to configuration: inout ClusterConfiguration)
@@ -31,7 +31,12 @@ public enum ClusterBuilder {
 
 extension Storage: ClusterPart {
   /// Sets the cluster volume.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.storage = self }
+  public func add(to configuration: inout ClusterConfiguration) {
+    let former = configuration.storage.place.name
+    configuration.noteListed(
+      self, result: former == place.name ? nil : "the volume is in \(place.name) and not in \(former)")
+    configuration.storage = self
+  }
 }
 extension CustomEndpoint: ClusterPart {
   /// Adds the endpoint to the cluster.
@@ -39,11 +44,13 @@ extension CustomEndpoint: ClusterPart {
 }
 extension LoadHistory: ClusterPart {
   /// Sets the previously recorded load from which predictive scalers forecast.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.loadHistory = self }
+  public func add(to configuration: inout ClusterConfiguration) { configuration.set(\.loadHistory, to: self, by: self) }
 }
 extension HealthChecks: ClusterPart {
   /// Sets the health checks of the instances.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.healthChecks = self }
+  public func add(to configuration: inout ClusterConfiguration) {
+    configuration.set(\.healthChecks, to: self, by: self)
+  }
 }
 
 /// The names of the Availability Zones; the default is `a`, `b` and `c`.
@@ -52,7 +59,7 @@ public struct Zones: ClusterPart {
   /// Lists at least as many zones as the replication policy needs, and at most 26.
   public init(_ names: String...) { self.names = names }
   /// Sets the zones of the cluster.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.zones = names }
+  public func add(to configuration: inout ClusterConfiguration) { configuration.set(\.zones, to: names, by: self) }
 }
 
 /// The SQL engine of all instances; the default is SQLite.
@@ -61,7 +68,7 @@ public struct Engine: ClusterPart {
   /// Chooses the engine.
   public init(_ engine: any ComputeEngine) { self.engine = engine }
   /// Sets the engine of the cluster.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.engine = engine }
+  public func add(to configuration: inout ClusterConfiguration) { configuration.set(\.engine, to: engine, by: self) }
 }
 
 /// The `EndpointResolver` that distributes connections over instances; the default is round robin.
@@ -70,7 +77,9 @@ public struct Balancing: ClusterPart {
   /// Chooses the resolver.
   public init(_ resolver: any EndpointResolver) { self.resolver = resolver }
   /// Sets the resolver of all endpoints.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.balancing = resolver }
+  public func add(to configuration: inout ClusterConfiguration) {
+    configuration.set(\.balancing, to: resolver, by: self)
+  }
 }
 
 /// The replica lag above which the reader endpoint avoids a reader if another reader is within this limit.
@@ -81,7 +90,7 @@ public struct MaxReaderLag: ClusterPart {
   /// Chooses the limit, which must be above zero.
   public init(_ lag: Duration) { self.lag = lag }
   /// Sets the limit for all readers.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.maxReaderLag = lag }
+  public func add(to configuration: inout ClusterConfiguration) { configuration.set(\.maxReaderLag, to: lag, by: self) }
 }
 
 /// The instance that is the writer when the cluster starts.
@@ -160,6 +169,7 @@ public struct Readers: ClusterPart {
   }
   /// Adds the readers to the cluster.
   public func add(to configuration: inout ClusterConfiguration) {
+    if count < 0 { configuration.recordedWarnings.append("`Readers(\(count))` adds no reader; specify 0 to 15") }
     scaling?.add(to: &configuration)
     for _ in 0..<max(0, count) { reader.add(to: &configuration) }
   }

@@ -29,15 +29,52 @@ public struct ClusterConfigurationError: Error, Hashable, Sendable, CustomString
   }
 }
 
+/// A part from another module whose rules `validate()` needs, such as one of `deploymentParts`.
+package protocol DeploymentPart: ClusterPart {
+  /// Changes a configuration as the start would, for validation, and removes the deployment parts that it applies.
+  ///
+  /// The method changes nothing else, and throws if the start would refuse the configuration.
+  func resolve(_ configuration: inout ClusterConfiguration) throws
+}
+
 extension ClusterConfiguration {
-  /// Checks the configuration without starting anything.
+  /// Checks the configuration as `Deployment.start` does, including each Region, without starting anything.
+  ///
+  /// A start can still fail because of what it finds, such as a volume with another policy or a port that is in use.
+  /// The parts that are valid but have no effect are in `warnings`.
   ///
   /// - Throws: An error that lists every problem, each with its setting, reason and remedy.
   public func validate() throws(ClusterConfigurationError) {
-    var problems: [ClusterConfigurationError.Problem] = []
-    func note(_ setting: String, _ reason: String, _ remedy: String) {
-      problems.append(ClusterConfigurationError.Problem(setting: setting, reason: reason, remedy: remedy))
+    try collectProblems { note in
+      guard regions.isEmpty else { return checkRegions(note) }
+      var resolved = self
+      for case let part as any DeploymentPart in deploymentParts.reversed() where !resolved.deploymentParts.isEmpty {
+        do { try part.resolve(&resolved) } catch {
+          return note("\(type(of: part))", "cannot run this configuration", "\(error)")
+        }
+      }
+      resolved.checkCluster(note)
+      // A directory supplies the engine, and checks the proxy itself.
+      if deploymentParts.isEmpty, let part = proxy?.part as? any DeploymentPart {
+        do { try part.resolve(&resolved) } catch { note("proxy", "cannot start", "\(error)") }
+      }
     }
+  }
+  /// Checks the configuration for `Cluster.start`, which cannot apply `deploymentParts`.
+  func validateAsCluster() throws(ClusterConfigurationError) { try collectProblems(checkCluster) }
+
+  private func collectProblems(_ check: (Note) -> Void) throws(ClusterConfigurationError) {
+    var problems: [ClusterConfigurationError.Problem] = []
+    check { problems.append(ClusterConfigurationError.Problem(setting: $0, reason: $1, remedy: $2)) }
+    if !problems.isEmpty { throw ClusterConfigurationError(cluster: identifier, problems: problems) }
+  }
+
+  /// Lists the first instance as the writer if none is, so that `resolvedInstances` adds none to a host or a Region.
+  package mutating func listFirstInstanceAsWriter() {
+    if !instances.isEmpty, !instances.contains(where: { $0.role == .writer }) { instances[0].role = .writer }
+  }
+
+  func checkCluster(_ note: Note) {
     if let problem = IdentifierRules.problem(of: identifier) {
       note("identifier", "'\(identifier)' is not a valid identifier", "it \(problem)")
     }
@@ -59,10 +96,9 @@ extension ClusterConfiguration {
         "specify 10 ms or more")
     }
     if checks.failuresMax < 1 { note("healthChecks.failuresMax", "is \(checks.failuresMax)", "specify 1 or more") }
-    if !problems.isEmpty { throw ClusterConfigurationError(cluster: identifier, problems: problems) }
   }
 
-  private typealias Note = (_ setting: String, _ reason: String, _ remedy: String) -> Void
+  typealias Note = (_ setting: String, _ reason: String, _ remedy: String) -> Void
 
   private func checkZones(_ note: Note) {
     let needed = storage.replication.zones

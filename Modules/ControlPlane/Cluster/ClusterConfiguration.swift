@@ -39,7 +39,7 @@ public struct ClusterConfiguration: Sendable {
   /// The names of the Availability Zones; a replication policy that needs n zones uses the first n.
   public var zones: [String] = ["a", "b", "c"]
   /// The cluster volume.
-  public var storage = Storage(.inMemory, replication: .aurora)
+  public var storage = Storage(.unspecified, replication: .aurora)
   /// The SQL engine, or nil for the default, which is SQLite in programs that import `Borealis`.
   public var engine: (any ComputeEngine)?
   /// The writer and the readers with which the cluster starts.
@@ -81,6 +81,12 @@ public struct ClusterConfiguration: Sendable {
   package var deploymentParts: [any ClusterPart] = []
   /// The warnings that cannot be derived from the other properties, such as those about replaced parts.
   package var recordedWarnings: [String] = []
+  /// The type names of the listed parts that a later part of the same type would replace.
+  ///
+  /// In the configuration of a Region's cluster, these are only the parts inside that Region.
+  package var listedParts: [String] = []
+  /// Whether this is the configuration of a Region's cluster, as `regionalClusters` returns it.
+  var isRegional = false
   /// The prefix of generated instance names.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
 
@@ -217,6 +223,8 @@ public struct StorageLocation: Sendable {
   package var backupBeside: (@Sendable () -> BackupDestination)?
   /// Whether the volume is discarded when its cluster stops.
   package private(set) var isEphemeral = false
+  /// Whether the volume is in memory only because the program has named no location for it.
+  package private(set) var isUnspecified = false
   /// Whether the storage nodes are subdirectories of `name`.
   package var isInFiles = false
   /// Creates a location that builds its own `StorageFleet`, with any topology and `MetadataStore`.
@@ -232,6 +240,12 @@ public struct StorageLocation: Sendable {
       try StorageFleet.inMemory(policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
     }
     place.isEphemeral = true
+    return place
+  }
+  /// The default location, which is in memory.
+  static var unspecified: StorageLocation {
+    var place = inMemory
+    place.isUnspecified = true
     return place
   }
 }

@@ -23,5 +23,7 @@ public struct ReaderScaling: ClusterPart {
     (self.scaler, self.capacity) = (scaler, capacity)
   }
   /// Sets the reader scaling of the cluster.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.readerScaling = self }
+  public func add(to configuration: inout ClusterConfiguration) {
+    configuration.set(\.readerScaling, to: self, by: self)
+  }
 }

@@ -1,5 +1,3 @@
-import BorealisCapacityScaler
-
 /// One Region of a global database, with its own volume and its own instances.
 ///
 ///     let orders = ClusterConfiguration("orders") {
@@ -12,12 +10,19 @@ import BorealisCapacityScaler
 ///
 /// A global database has at most 11 Regions, and the first is its initial primary. Configuration parts that are listed
 /// outside the `Region` blocks apply to every Region, except that the storage location, instances, reader scaling, load
-/// history and custom endpoints apply only to the first. If instances are listed outside the Regions, or only one
-/// Region is listed, the outer parts form an additional first Region named `primary`.
+/// history and custom endpoints apply only to the first. A part inside a Region takes precedence there.
+///
+/// If instances are listed outside the Regions, or only one Region is listed, the outer parts form an additional first
+/// Region named `primary`. However, a single Region with durable storage is itself the primary if neither instances nor
+/// `Storage` are listed outside it.
+///
+/// A Region without a storage location keeps its volume in memory. If another Region is durable, such a Region can be
+/// neither the initial primary nor promoted, and the database cannot have a `RecoveryPoint`. To allow these in a test,
+/// list `Storage(.inMemory)` in the Region.
 public struct Region: ClusterPart {
   /// The name of the Region, which consists of lowercase letters, digits and hyphens.
   public let name: String
-  private let parts: [any ClusterPart]
+  let parts: [any ClusterPart]
 
   /// Describes a Region, which gets one small instance if it lists none.
   public init(_ name: String, @ClusterBuilder _ parts: () -> [any ClusterPart] = { [] }) {
@@ -25,18 +30,6 @@ public struct Region: ClusterPart {
   }
   /// Adds the Region to the global database.
   public func add(to configuration: inout ClusterConfiguration) { configuration.regions.append(self) }
-
-  /// Returns the configuration of the Region's cluster.
-  fileprivate func cluster(within outside: ClusterConfiguration, isFirst: Bool) -> ClusterConfiguration {
-    var own = outside
-    (own.regions, own.hostName) = ([], name)
-    if !isFirst {
-      (own.storage.place, own.instances, own.readerScaling, own.customEndpoints) = (.inMemory, [], nil, [])
-      own.loadHistory = LoadHistory()
-    }
-    for part in parts { part.add(to: &own) }
-    return own
-  }
 }
 
 /// The simulated network between Regions that run in one process.
@@ -51,7 +44,7 @@ public struct Link: ClusterPart, Hashable {
   /// Describes the network.
   public init(delay: Duration = .zero, loss: Double = 0) { (self.delay, self.loss) = (delay, loss) }
   /// Sets the network between all pairs of Regions.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.link = self }
+  public func add(to configuration: inout ClusterConfiguration) { configuration.set(\.link, to: self, by: self) }
 }
 
 /// The recovery point objective (RPO), which limits the commits that are lost if the primary Region fails.
@@ -59,20 +52,16 @@ public struct Link: ClusterPart, Hashable {
 /// The primary delays new commits while an acknowledged commit that is older than `bound` has reached none of the
 /// secondaries. This rule takes effect once a secondary has copied all pages. With a bound of zero, every commit waits
 /// for a secondary.
+///
+/// The objective belongs to the whole database. If it is also listed inside Regions, the smallest bound applies.
 public struct RecoveryPoint: ClusterPart, Hashable {
   /// The maximum replication lag, which is zero or more.
   public var bound: Duration
 
   /// Describes the bound.
   public init(_ bound: Duration) { self.bound = bound }
-  /// Sets the recovery point objective, which is applied at every start.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.recoveryPoint = self }
-}
-
-extension ClusterConfiguration {
-  /// The name and the configuration of each Region, starting with the initial primary.
-  package var regionalClusters: [(name: String, cluster: ClusterConfiguration)] {
-    let all = (regions.count < 2 || !instances.isEmpty ? [Region("primary")] : []) + regions
-    return all.indices.map { (all[$0].name, all[$0].cluster(within: self, isFirst: $0 == 0)) }
+  /// Sets the recovery point objective, which `GlobalDatabase` applies at every start.
+  public func add(to configuration: inout ClusterConfiguration) {
+    configuration.set(\.recoveryPoint, to: self, by: self)
   }
 }

@@ -23,7 +23,9 @@ public struct Encryption: ClusterPart {
     keyring = Keyring(key: key, otherKeys: otherKeys)
   }
   /// Enables encryption in a configuration.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.encryption = keyring }
+  public func add(to configuration: inout ClusterConfiguration) {
+    configuration.set(\.encryption, to: keyring, by: self)
+  }
 }
 
 extension BackupDestination {

@@ -43,19 +43,23 @@ public final class GlobalDatabase: Sendable {
   /// The volumes record which Region is the primary; in a new database it is the first Region.
   ///
   /// The call returns when all instances accept connections. A new secondary Region first has to copy all pages of the
-  /// primary.
+  /// primary. If the recorded primary is not in the configuration, the call warns and returns without a writer, so that
+  /// you can call `failover(to:allowingLoss:)`.
   ///
   /// - Throws: `.refused` if there are more than 11 Regions, if two Regions share a name or a storage location, if the
   ///   link's delay is outside 0 to 1 s or its loss rate outside 0 to 0.5, or if the recovery point objective is
   ///   negative; and the errors of `Cluster.start`.
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> GlobalDatabase {
-    try check(configuration)
+    if let problem = configuration.layoutProblems.first { throw .refused("\(problem)") }
+    do throws(ClusterConfigurationError) { try configuration.validate() } catch { throw .configuration(error) }
     let database = GlobalDatabase(configuration)
     do throws(ClusterError) {
       for name in database.regions { try await database.begin(name, mayFound: name == database.regions.first) }
       for host in database.hosts { try await host.awaitRole(ClusterStart()) }
-      try await database.awaitInstances()
-      try await database.apply(configuration.recoveryPoint)
+      if !database.reportMissingPrimary() {
+        try await database.awaitInstances()
+        try await database.apply(database.clusters[0].recoveryPoint)
+      }
     } catch {
       await database.stop()
       throw error
@@ -63,27 +67,21 @@ public final class GlobalDatabase: Sendable {
     Task { [database] in while database.route(), (try? await Task.sleep(for: .milliseconds(5))) != nil {} }
     return database
   }
-  private static func check(_ configuration: ClusterConfiguration) throws(ClusterError) {
-    let (all, link) = (configuration.regionalClusters, configuration.link)
-    guard all.count <= GlobalRecord.membersMax else {
-      throw .refused(
-        "a global database can have at most \(GlobalRecord.membersMax) Regions, but \(all.count) are configured")
-    }
-    let places = all.map(\.cluster.storage.place.name).filter { $0 != StorageLocation.inMemory.name }
-    guard Set(all.map(\.name)).count == all.count, Set(places).count == places.count else {
-      throw .refused("each Region needs a unique name and its own storage location")
-    }
-    guard (0...0.5).contains(link.loss), (.zero ... .seconds(1)).contains(link.delay) else {
-      throw .refused("a link's delay must be 0 to 1 s, and its loss 0 to 0.5")
-    }
-    guard configuration.recoveryPoint?.bound ?? .zero >= .zero else {
-      throw .refused("the recovery point must not be negative")
-    }
+  /// Warns and returns true if the volumes name a primary that the configuration does not list.
+  private func reportMissingPrimary() -> Bool {
+    guard let primary, !regions.contains(primary) else { return false }
+    leading?.cluster.warn(
+      "the database has no writer, because its primary Region '\(primary)' is not in the configuration; list that "
+        + "Region, or call `GlobalDatabase.failover(allowingLoss: true)` if its volume is lost")
+    return true
   }
   /// Starts one Region, which may create the global database only if `mayFound` is true.
   private func begin(_ name: String, mayFound: Bool) async throws(ClusterError) {
     var options = RegionHost.Options(name, listening: name)
     (options.following, options.mayFound) = (regions.filter { $0 != name }, mayFound)
+    if clusters.contains(where: { !$0.storage.place.isEphemeral }) {
+      options.regionsWithoutStorage = zip(regions, clusters).filter(\.1.storage.place.isUnspecified).map(\.0)
+    }
     let cluster = clusters[try index(of: name)]
     let host = try await RegionHost.begin(
       cluster, options, on: RPCEndpoint(network.end(of: name)), observedBy: ClusterStart())

@@ -79,9 +79,11 @@ extension RegionHost {
     switch request {
     case .switchover(let wanted):
       let target = try successor(wanted ?? (record.primary == name ? nil : name), record)
+      try checkHasStorage(target)
       return try await ask(record.primary, .switchover(to: target), record)
     case .failover(let wanted, let allowsLoss):
       let target = try successor(wanted, record)
+      try checkHasStorage(target)
       return try await ask(target, .failover(to: target, allowsLoss: allowsLoss), record)
     case .detach(let wanted):
       let target = wanted ?? name
@@ -89,6 +91,13 @@ extension RegionHost {
       return try await ask(isThere ? target : record.primary, .detach(target), record)
     case .status, .recoveryPoint: return try await ask(record.primary, request, record)
     }
+  }
+  private func checkHasStorage(_ region: String) throws(ManagementError) {
+    guard options.regionsWithoutStorage.contains(region) else { return }
+    throw ManagementError(
+      .refused,
+      "Region '\(region)' cannot become the primary of a durable database, because its volume is in memory; "
+        + "name another Region, or list a `Storage` inside this one")
   }
   private func joined() throws(ManagementError) -> RegionState {
     guard let state = replicator.view.state else {

@@ -46,6 +46,8 @@ public final class RegionHost: Sendable {
     ///
     /// If the value is nil, the Region may do so only if `following` is empty.
     var mayFound: Bool?
+    /// The Regions of a durable database that are in memory by default, and therefore must not become the primary.
+    var regionsWithoutStorage: [String] = []
 
     /// Creates the options of a Region that follows no other.
     public init(_ name: String, listening: String, security: TCPOptions.Security = .loopback) {
@@ -133,6 +135,13 @@ public final class RegionHost: Sendable {
     let rpc = try await listen(options, cluster: configuration.identifier)
     let host = try await begin(configuration, options, on: rpc, observedBy: start)
     try await host.awaitRole(start)
+    if let bound = configuration.recoveryPoint?.bound, let record = host.record,
+      record.recoveryPoint.map({ $0 / 1_000_000 }) != bound.wholeMilliseconds
+    {
+      host.cluster.warn(
+        "`RecoveryPoint` has no effect, because the global database already exists with another objective; "
+          + "call `RegionHost.setRecoveryPoint`")
+    }
     return host
   }
   /// Checks the options, and opens the endpoint for other Regions.

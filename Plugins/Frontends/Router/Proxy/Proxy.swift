@@ -40,11 +40,19 @@
 
     /// Sets the proxy of the cluster.
     public func add(to configuration: inout ClusterConfiguration) {
+      configuration.noteListed(self)
       configuration.proxy = ProxyStarter(self) { cluster, hasWriter async throws(ClusterError) in
         do throws(ProxyError) {
           try await ProxySupervisor(cluster, using: pooler).apply(settings, isRequired: hasWriter)
         } catch { throw .refused("the proxy cannot start: \(error)") }
       }
+    }
+  }
+
+  extension Proxy: DeploymentPart {
+    package func resolve(_ configuration: inout ClusterConfiguration) throws {
+      try settings.validate()
+      if pooler == nil { _ = try ProxySupervisor.pooler(of: configuration.engine) }
     }
   }
 #else

@@ -54,13 +54,18 @@
     package init(_ cluster: Cluster, using proxy: (any ConnectionProxy)? = nil, peers: Peers = Peers())
       throws(ProxyError)
     {
-      guard let proxy = proxy ?? (cluster.computeEngine as? any PoolingEngine)?.connectionProxy else {
-        do { try Feature.proxy.check(engine: cluster.computeEngine.name) } catch {
+      self.proxy = if let proxy { proxy } else { try Self.pooler(of: cluster.computeEngine) }
+      (self.cluster, self.peers) = (cluster, peers)
+    }
+    /// Returns the pooler of an engine, which is SQLite if `engine` is nil.
+    static func pooler(of engine: (any ComputeEngine)?) throws(ProxyError) -> any ConnectionProxy {
+      guard let proxy = (engine as? any PoolingEngine)?.connectionProxy else {
+        do { try Feature.proxy.check(engine: engine?.name ?? "sqlite") } catch {
           throw ProxyError(.notInstalled, "\(error)")
         }
         throw ProxyError(.notInstalled, "the engine has no pooler of its own; pass one to `Proxy`")
       }
-      (self.cluster, self.proxy, self.peers) = (cluster, proxy, peers)
+      return proxy
     }
 
     /// Starts, changes or removes the proxy.
