@@ -586,7 +586,7 @@ let package = Package(
       name: "ControlTests",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisEncryption", "BorealisMachines",
-        "BorealisService", "BorealisSystem", "BorealisTestSupport",
+        "BorealisRouter", "BorealisService", "BorealisSystem", "BorealisTestSupport",
       ],
       path: "Tests/Library/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/Base/CoreTests"),
