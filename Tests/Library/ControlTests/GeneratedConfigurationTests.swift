@@ -22,6 +22,8 @@ import Testing
     try await Deployment.with(configuration) { deployment in
       try await deployment.writer.execute("CREATE TABLE t (n)")
       try await plan.check(deployment.primary, of: deployment, after: "the start", rows: 1)
+      let prepared: ClusterEndpoint = deployment.writer.with(setup: ["PRAGMA foreign_keys = ON"])
+      _ = try await prepared.rows("SELECT 1")
       try await deployment.primary.failover()
       if let database = deployment.globalDatabase, plan.clusters.count > 1 {
         // A switchover is refused until the secondary follows the new writer.
@@ -31,6 +33,7 @@ import Testing
         }
       }
       try await plan.check(deployment.primary, of: deployment, after: "a failover", rows: 2)
+      #expect(try await prepared.rows("PRAGMA foreign_keys")[0].get(0) as Int == 1)
     }
     try await Deployment.with(configuration) { deployment in
       let source = try deployment.primary
@@ -44,6 +47,12 @@ import Testing
         do { try await other.check(copy, of: nil, after: "a \(step)", rows: 4) } catch { Issue.record(error) }
         await copy.stop()
       }
+      guard plan.layout == .directory else { return }
+      let other = try Plan(seed: ~seed, copying: plan, as: .directory, under: folder.make("directory"))
+      let place = try #require(source.backupDestination)
+      let copy: Deployment = try await Deployment.restore(other.configuration("copy"), from: place).deployment
+      do { try await other.check(copy.primary, of: copy, after: "a restore", rows: 4) } catch { Issue.record(error) }
+      await copy.stop()
     }
   }
 
@@ -96,11 +105,13 @@ private struct Plan: CustomStringConvertible {
   enum Layout: CaseIterable { case cluster, directory, twoRegions, implicitPrimary, oneRegion, regionHost }
   let layout: Layout
   let folder: String
+  private let firstNumber: Int
   private(set) var parts: [GeneratedPart] = []
 
-  /// Generates the parts; `source` is given for a clone or a restore, which is a single cluster.
-  init(seed: UInt64, copying source: Plan? = nil, under folder: String) throws {
-    layout = source == nil ? Layout.allCases[Int(seed % UInt64(Layout.allCases.count))] : .cluster
+  /// Generates the parts; `source` is given for a clone or a restore, which has the layout `copy`.
+  init(seed: UInt64, copying source: Plan? = nil, as copy: Layout = .cluster, under folder: String) throws {
+    layout = source == nil ? Layout.allCases[Int(seed % UInt64(Layout.allCases.count))] : copy
+    firstNumber = 1 + (source?.parts.count ?? 0)
     self.folder = folder
     var random = DeterministicGenerator(seed: seed)
     let scopes: [String?] = regions.isEmpty ? [nil] : [nil] + regions
@@ -126,9 +137,11 @@ private struct Plan: CustomStringConvertible {
       }
     }
     parts.shuffle(using: &random)
+    // A restore into a directory reads the backup with the key of its own configuration.
+    if layout == .directory, let key = source?.parts.last(where: { $0.kind == .encryption }) { parts.append(key) }
   }
   mutating func add(_ kind: PartKind, in region: String?) throws {
-    parts.append(try GeneratedPart(kind, in: region, number: parts.count + 1, under: folder))
+    parts.append(try GeneratedPart(kind, in: region, number: firstNumber + parts.count, under: folder))
   }
 
   var description: String { "\(layout): " + parts.map { "\($0.region ?? "").\($0.kind)" }.joined(separator: " ") }
