@@ -39,7 +39,7 @@ public struct ClusterConfiguration: Sendable {
   /// The names of the Availability Zones; a replication policy that needs n zones uses the first n.
   public var zones: [String] = ["a", "b", "c"]
   /// The cluster volume.
-  public var storage = Storage(.unspecified, replication: .aurora)
+  public var storage = Storage.implicit
   /// The SQL engine, or nil for the default, which is SQLite in programs that import `Borealis`.
   public var engine: (any ComputeEngine)?
   /// The writer and the readers with which the cluster starts.
@@ -162,7 +162,14 @@ public struct Storage: Sendable {
   /// Where the storage nodes keep their data.
   public var place: StorageLocation
   /// The copies, zones and quorums, which are fixed when the volume is created.
-  public var replication: any ReplicationPolicy
+  public var replication: any ReplicationPolicy { didSet { hasDefaultPolicy = false } }
+  /// Whether the configuration has no `Storage` part, and the program has not assigned a policy either.
+  package private(set) var hasDefaultPolicy = false
+  fileprivate static var implicit: Storage {
+    var storage = Storage(.unspecified, replication: .aurora)
+    storage.hasDefaultPolicy = true
+    return storage
+  }
   /// The number of empty storage nodes that replace lost ones, from 0 to 100.
   public var spares: Int
   /// The pricing model for cost estimates.
