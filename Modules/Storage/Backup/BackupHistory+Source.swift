@@ -132,7 +132,12 @@ extension KnownPlaces {
   func history(of origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> BackupHistory {
     let recorded = Result { () throws(BackupError) in try place(at: origin.address, own: own) }
     let first = try? recorded.get()
-    for place in [first].compactMap(\.self) + places.filter({ $0.location != first?.location }) {
+    // A program may give the same name to the sinks of a clone and of its source.
+    let others = places.filter { place in
+      first.map { place.location != $0.location || place.storedSink as AnyObject !== $0.storedSink as AnyObject }
+        ?? true
+    }
+    for place in [first].compactMap(\.self) + others {
       let history = BackupHistory(origin.history, in: place)
       if (try? await history.manifest()) != nil { return history }
     }
