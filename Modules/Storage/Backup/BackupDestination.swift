@@ -48,8 +48,8 @@ public struct BackupDestination: Sendable {
 extension BackupDestination {
   var spool: SpoolingBackupSink? { storedSink as? SpoolingBackupSink }
   /// The destination without its local spool, as other processes see it.
-  var unspooled: BackupDestination { spool.map { replacingSink(with: $0.far) } ?? self }
-  private func replacingSink(with sink: any BackupSink) -> BackupDestination {
+  package var unspooled: BackupDestination { spool.map { replacingSink(with: $0.far) } ?? self }
+  package func replacingSink(with sink: any BackupSink) -> BackupDestination {
     var destination = self
     destination.storedSink = sink
     return destination

@@ -53,6 +53,11 @@ public final class DirectoryBackupSink: BackupSink {
     (self.tree, self.capacity, self.keepingFree) = (tree, capacity, keepingFree)
     mount = MountGuard(tree.root, record: mountRecord)
   }
+  package var path: String { tree.root }
+  /// Returns a sink with the same directory and limits, which records its mount point in a cluster directory.
+  package func recordingMount(in cluster: String) -> DirectoryBackupSink {
+    DirectoryBackupSink(at: path, capacity: capacity, keepingFree: keepingFree, mountRecord: cluster + "/backup.mount")
+  }
 
   /// Returns the size in bytes of the file system that holds `path` or its nearest existing parent, or nil if unknown.
   public static func bytesOfDisk(at path: String) -> UInt64? { ObjectTree(root: path).disk()?.total }
