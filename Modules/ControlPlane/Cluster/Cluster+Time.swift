@@ -191,13 +191,15 @@ extension Cluster {
       at: point, for: "\(configuration.identifier) in \(configuration.storage.place.name)", isCopied: isCopied,
       expires: isEphemeral ? SystemClock.wallClock + temporaryHold.nanoseconds : .max, places)
     let release: @Sendable () async -> String? = {
-      let problem = await releaseHold(of: origin, in: history, places)
+      // A new task releases the hold even if the caller's task is cancelled.
+      let problem = await Task { await releaseHold(of: origin, in: history, places) }.value
       // If the destination refused to store the hold, no hold exists, so a failure to release it is not reported.
       return rejection == nil ? problem : nil
     }
+    let beginning = ClusterStart()
     do throws(ClusterError) {
       let cluster = try await start(
-        configuration, defaultEngine: engine, observedBy: ClusterStart(), .create(from: origin))
+        configuration, defaultEngine: engine, observedBy: beginning, .create(from: origin))
       if isEphemeral {
         await cluster.setAtEnd { [log = cluster.log] in
           guard let problem = await release() else { return }
@@ -212,9 +214,10 @@ extension Cluster {
       }
       return cluster
     } catch {
-      // An engine error occurs after the new volume was created. A persistent volume outlives this call and reads its
-      // inherited pages at the next start, so the hold is kept.
-      if case .engine = error, !isEphemeral { throw BackupError(.cluster, "\(error)") }
+      // A persistent volume outlives this call and reads its inherited pages at the next start, so the hold is kept.
+      if beginning.hasOpenedVolume, !isEphemeral {
+        throw BackupError(.cluster, "\(error); the new volume was created, and `Cluster.start` opens it")
+      }
       if let problem = await release() { throw BackupError(.cluster, "\(error); \(problem)") }
       throw BackupError(.cluster, "\(error)")
     }

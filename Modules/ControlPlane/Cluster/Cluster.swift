@@ -109,13 +109,32 @@ public actor Cluster {
     var options = configuration.storage.volume
     options.policy = configuration.storage.replication
     archiving = configuration.archiving(engine: engine.name)
+    var access = fleet.access
+    access.isOpeningCancelled = { beginning.isOpeningCancelled }
     host = LocalInstanceHost(
-      cluster: configuration.identifier, engine: engine, access: fleet.access, options: options, archiving: archiving,
+      cluster: configuration.identifier, engine: engine, access: access, options: options, archiving: archiving,
       features: configuration.features, onNotice: Cluster.listener(beginning, servers, activities))
     directory = EndpointDirectory(configuration)
     writer = ClusterEndpoint(.cluster, directory)
     reader = ClusterEndpoint(.reader, directory)
     fleet.onEvent { [log] event in log.add(.storage(event)) }
+  }
+  // The instances keep running, because the program may still be using their endpoints.
+  deinit {
+    guard !isStopped else { return }
+    let message =
+      "the cluster was released without `stop()`, so it no longer fails over, and its threads and files stay open; "
+      + "keep the `Cluster` until you call `stop()`, or use `Cluster.with`"
+    Self.warn("clusterNotStopped", message, of: identifier, in: log)
+  }
+  /// Reports a mistake of the program as an event, and on standard error in case the program reads no events.
+  static func warn(_ name: ClusterEvent.Name, _ message: String, of cluster: String, in log: History<ClusterEvent>) {
+    log.add(ClusterEvent(name, message, level: .warning, fields: [:]))
+    // The line is written at once, because the process may be about to exit, but not if the write would block.
+    var output = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)
+    guard poll(&output, 1, 0) == 1, output.revents == Int16(POLLOUT) else { return }
+    let line = "warning: cluster '\(cluster)': \(message)\n"
+    _ = write(STDERR_FILENO, line, line.utf8.count)
   }
 
   // MARK: Starting and stopping
@@ -129,7 +148,8 @@ public actor Cluster {
   ///   - configuration: The cluster to start.
   ///   - engine: The engine to use if the configuration names none.
   /// - Throws: `.configuration` if the configuration is invalid, `.storage` or `.volume` if the storage cannot be
-  ///   opened, and `.engine` if the writer cannot start. Nothing keeps running after an error.
+  ///   opened, `.engine` if the writer cannot start, and `.stopped` if the task is cancelled. Nothing keeps running
+  ///   after an error.
   public static func start(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine
   ) async throws(ClusterError) -> Cluster {
@@ -148,10 +168,23 @@ public actor Cluster {
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart,
     _ mode: VolumeOpenMode?
   ) async throws(ClusterError) -> Cluster {
-    do throws(ClusterConfigurationError) { try configuration.validate() } catch { throw .configuration(error) }
+    let result: Result<Cluster, ClusterError> = await withTaskCancellationHandler {
+      do throws(ClusterError) { return .success(try await launch(configuration, engine, start, mode)) } catch {
+        return .failure(error)
+      }
+    } onCancel: {
+      if let cluster = start.markGivenUp() { Task { await cluster.stop() } }
+    }
+    return try result.get()
+  }
+  private static func launch(
+    _ configuration: ClusterConfiguration, _ engine: any ComputeEngine, _ start: ClusterStart, _ mode: VolumeOpenMode?
+  ) async throws(ClusterError) -> Cluster {
+    do throws(ClusterConfigurationError) { try configuration.validateAsCluster() } catch { throw .configuration(error) }
     guard configuration.regions.isEmpty else {
       throw .refused("the configuration has Regions: start it with `Deployment.start` from BorealisMachines")
     }
+    if start.isGivenUp { throw .stopped }
     start.enter("opening the storage nodes")
     var storage = configuration.storage
     storage.owner = (configuration.identifier, (configuration.engine ?? engine).name, configuration.zones)
@@ -163,19 +196,28 @@ public actor Cluster {
       }
     }
     let fleet = try opened.get()
+    for text in configuration.warnings {
+      warn("configurationWarning", text, of: configuration.identifier, in: start.log)
+    }
     var configuration = configuration
     configuration.storage.replication = await onThread { [policy = storage.replication] in
       // If the read fails, opening the volume reads the metadata again, and refuses a policy that does not match.
       policy.resolved { (try? fleet.metadataStore.load())?.policy }
     }
     let cluster = Cluster(configuration, engine: configuration.engine ?? engine, fleet: fleet, start)
-    defer { start.end() }
     do throws(ClusterError) {
       guard start.take(cluster) else { throw ClusterError.stopped }
       try await cluster.begin(mode)
       try await configuration.proxy?.start(cluster, mode != nil)
+      // After `end`, a cancellation no longer stops the cluster, so the caller never receives one that is stopping.
+      start.end()
+      if start.isGivenUp { throw ClusterError.stopped }
     } catch {
       await cluster.stop()
+      // A cancellation may have stopped the cluster before its proxy was listening.
+      await cluster.proxy.withLock { $0.take() }?.stop()
+      start.hasOpenedVolume = await cluster.lastEpoch != 0
+      start.end()
       throw start.isGivenUp ? .stopped : error
     }
     return cluster
@@ -190,6 +232,7 @@ public actor Cluster {
       reportUnopenedNodes()
       beginning.enter("opening the volume")
       if let mode { try await startInstances(mode) } else { enterAsReaders() }
+      if isStopped { throw .stopped }
       await beginWatching()
     }
   }
@@ -263,6 +306,8 @@ public actor Cluster {
   }
   private func end() async {
     isStopped = true
+    // The recovery of a failover is allowed to finish, so that the commits of the former writer reach the backup.
+    beginning.isOpeningCancelled = lastEpoch == 0
     await proxy.withLock { $0.take() }?.stop()
     monitor?.cancel()
     measuring?.cancel()
@@ -319,6 +364,10 @@ public actor Cluster {
       throw .notFound("custom endpoint '\(name)'; there are: \(names.isEmpty ? "none" : names)")
     }
     return ClusterEndpoint(.custom(found), directory)
+  }
+  /// The instances whose scalers cannot be stored as text.
+  package var instancesWithCustomScalers: [String] {
+    members.filter { BuiltInScalers.storedText(of: $0.scaler) == nil }.map(\.identifier.name)
   }
   /// The current custom endpoints.
   public nonisolated var customEndpoints: [CustomEndpoint] { directory.customEndpoints }

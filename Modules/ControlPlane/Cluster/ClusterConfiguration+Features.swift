@@ -20,7 +20,9 @@ extension ClusterConfiguration {
     }
     // Only `Deployment.start` can apply these parts of a configuration, such as the options of a host or a Region.
     for part in deploymentParts {
-      note("\(type(of: part))", "has no effect here", "use `Deployment.start`, and give each `Setting` a `Directory`")
+      note(
+        "\(type(of: part))", "has no effect here",
+        "use `Deployment.start` or `Deployment.restore`, and give each `Setting` a `Directory`")
     }
     var names: Set<String> = []
     for model in features.models {

@@ -18,6 +18,8 @@ public final class ClusterStart: Sendable {
     var hasInstances = false
     var isGivenUp = false
     var cluster: Cluster?
+    var isOpeningCancelled = false
+    var hasOpenedVolume = false
   }
   let log = History<ClusterEvent>()
   private let state = Mutex(State())
@@ -44,14 +46,25 @@ public final class ClusterStart: Sendable {
   /// Cancels the start, so that `Cluster.start` throws `.stopped`.
   ///
   /// While the start is still opening the storage nodes, this call returns at once, and `Cluster.start` stops the nodes
-  /// after it has opened them. Later in the start, this call returns when the cluster has stopped, which takes up to 30
-  /// seconds if the volume is waiting for storage nodes. It does not stop a cluster whose start has finished.
-  public func giveUp() async {
-    let cluster = state.withLock { state in
+  /// after it has opened them. Later in the start, this call returns when the cluster has stopped. It does not stop a
+  /// cluster whose start has finished. Cancelling the task that runs the start has the same effect.
+  public func giveUp() async { await markGivenUp()?.stop() }
+  /// Records the cancellation, and returns the cluster that has to be stopped.
+  func markGivenUp() -> Cluster? {
+    state.withLock { state in
       state.isGivenUp = true
       return state.cluster
     }
-    await cluster?.stop()
+  }
+  /// Whether the cluster was stopped before it had ever opened the volume.
+  var isOpeningCancelled: Bool {
+    get { state.withLock { $0.isOpeningCancelled } }
+    set { state.withLock { $0.isOpeningCancelled = newValue } }
+  }
+  /// Whether a start that has failed had already created or opened the volume.
+  var hasOpenedVolume: Bool {
+    get { state.withLock { $0.hasOpenedVolume } }
+    set { state.withLock { $0.hasOpenedVolume = newValue } }
   }
 
   /// Finishes `events`, for use when the start has failed or the cluster has stopped.
@@ -71,6 +84,7 @@ public final class ClusterStart: Sendable {
   func take(_ cluster: Cluster) -> Bool {
     state.withLock { state in
       state.cluster = cluster
+      state.isOpeningCancelled = false
       return !state.isGivenUp
     }
   }

@@ -36,11 +36,17 @@ public struct Deployment: Sendable {
   /// The call creates the volumes or opens the existing ones, and returns when the instances accept connections.
   ///
   /// - Throws: What `Cluster.start` throws, or what `GlobalDatabase.start` throws if the configuration lists Regions.
-  ///   Nothing is left running after an error.
+  ///   The error is `.stopped` if the task is cancelled. Nothing is left running after an error.
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> Deployment {
     let starters = configuration.deploymentParts.compactMap { $0 as? any DeploymentStarter }
-    if let starter = starters.last { return try await starter.start(configuration) }
-    return try await start(configuration, observedBy: ClusterStart())
+    if Task.isCancelled { throw .stopped }
+    let deployment =
+      if let starter = starters.last { try await starter.start(configuration) } else {
+        try await start(configuration, observedBy: ClusterStart())
+      }
+    guard Task.isCancelled else { return deployment }
+    await Task { await deployment.stop() }.value
+    throw .stopped
   }
   package static func start(_ configuration: ClusterConfiguration, observedBy start: ClusterStart)
     async throws(ClusterError) -> Deployment
@@ -132,9 +138,15 @@ package protocol DeploymentStarter: ClusterPart {
 
 extension ClusterHost.Options: ClusterPart {
   /// Makes `Deployment.start` run one host of a multi-host cluster.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.deploymentParts.append(self) }
+  public func add(to configuration: inout ClusterConfiguration) {
+    configuration.noteListed(self, named: "ClusterHost.Options")
+    configuration.deploymentParts.append(self)
+  }
 }
 extension RegionHost.Options: ClusterPart {
   /// Makes `Deployment.start` run one Region of a global database.
-  public func add(to configuration: inout ClusterConfiguration) { configuration.deploymentParts.append(self) }
+  public func add(to configuration: inout ClusterConfiguration) {
+    configuration.noteListed(self, named: "RegionHost.Options")
+    configuration.deploymentParts.append(self)
+  }
 }

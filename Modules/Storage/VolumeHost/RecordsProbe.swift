@@ -45,7 +45,7 @@ final class RecordsProbe: MessageReceiver {
       if let holder = nodes.first(where: { answers[$0] == true }) { return holder }
       let silent = nodes.filter { answers[$0] == nil }
       if silent.isEmpty || now >= majorityDeadline && 2 * silent.count < nodes.count { return nil }
-      guard now < deadline else {
+      guard now < deadline, !access.isOpeningCancelled() else {
         let names = silent.map(\.description).joined(separator: ", ")
         throw MetadataStoreError(
           .unavailable, "timed out asking \(names) for existing records of the volume",

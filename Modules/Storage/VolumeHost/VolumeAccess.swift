@@ -60,6 +60,8 @@ public struct VolumeAccess: Sendable {
   package var openInherited: (@Sendable ([UInt8]) throws(VolumeError) -> any InheritedPages)?
   /// Sends the storage nodes a damaged page from the backup while no archiver runs, and returns whether it did; blocks.
   package var restorePage: (@Sendable (PageID, Volume) -> Bool)?
+  /// Returns whether a creation or recovery should stop waiting for the nodes, which is as safe as a timeout.
+  package var isOpeningCancelled: @Sendable () -> Bool = { false }
   let peers = PeerNumbers()
   /// The nodes for which a recovery in this process was last seen waiting.
   let recoveryWait = Guarded((nodes: [NodeID](), at: Instant.zero))

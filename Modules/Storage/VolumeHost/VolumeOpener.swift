@@ -102,7 +102,7 @@ struct VolumeOpener: Sendable {
     while true {
       access.peers.used(epoch)
       let opening = OpeningID(UInt32.random(in: 1...UInt32.max))
-      let driver = VolumeOpeningHost(machine(epoch, opening), transport: access.transport)
+      let driver = VolumeOpeningHost(machine(epoch, opening), on: access)
       let left = deadline.nanoseconds(since: SystemClock.now) / 1_000_000
       do throws(VolumeError) {
         let opened = try driver.run(as: .instance(epoch.value), timeoutMilliseconds: left) { nodes in

@@ -13,11 +13,13 @@ import Synchronization
 final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageReceiver {
   private let machine: Mutex<Machine>
   private let transport: any Transport
+  private let isCancelled: @Sendable () -> Bool
   private let signal = ThreadSignal()
 
-  init(_ machine: consuming sending Machine, transport: any Transport) {
+  init(_ machine: consuming sending Machine, on access: VolumeAccess) {
     self.machine = Mutex(machine)
-    self.transport = transport
+    transport = access.transport
+    isCancelled = access.isOpeningCancelled
   }
 
   func receive(_ bytes: [UInt8]) {
@@ -51,6 +53,7 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
       }
       if let outcome { return outcome }
       if let failure { throw failure }
+      if isCancelled() { throw VolumeError(.unavailable, operation: "open", detail: "the start was cancelled") }
       if SystemClock.now >= nextReport {
         nextReport = SystemClock.now.advanced(byMilliseconds: 500)
         onWait(machine.withLock { $0.awaitedNodes })
