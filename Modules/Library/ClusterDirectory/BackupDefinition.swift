@@ -45,7 +45,7 @@ package struct BackupDefinition: Sendable {
     self.original.localParameters = nil
     if !original.engineParameters.isEmpty { self.original.parameters = original.engineParameters }
     // This registers the keys that decrypt the secrets. If it fails, so does `readAll`, which sets `secretsProblem`.
-    _ = try? original.keyring()
+    _ = try? original.keyring(in: directory)
     let secrets = ServerSecrets(in: original.secretFolder(in: directory).path)
     do { secretFiles = try secrets.readAll() } catch {
       secretFiles = secrets.read()
@@ -164,7 +164,7 @@ package struct BackupDefinition: Sendable {
     let folder = file.secretFolder(in: directory)
     defer { folder.release() }
     do {
-      if file.key != nil { try file.keyring()?.protect(folder) }
+      if file.key != nil { try file.keyring(in: directory)?.protect(folder) }
       try ServerSecrets(in: folder.path).write(files)
     } catch {
       throw ControlError("cannot store the cluster's secrets: \(error)")

@@ -10,20 +10,25 @@ extension ClusterFile {
   /// Returns the backup configuration of the cluster in `directory`.
   public func backup(in directory: String) throws(ControlError) -> Backup {
     var backup = backupTo == Self.noBackup ? Backup.off : Backup(window: .days(backupDays ?? 1))
-    if let backupTo, backup.isOn {
-      // A relative path in the file starts at the cluster's directory.
-      let path = backupTo.hasPrefix("/") ? backupTo : "\(directory)/\(backupTo)"
-      let isSupplied = program?.contains("backupTo") == true
-      if isSupplied, try PluginRegistry.destination(backupTo) == nil {
-        throw ControlError("only the Swift program that runs the cluster in \(directory) can open its backup")
-      }
-      backup.place =
-        isSupplied || backupTo.contains("://")
-        ? try BackupDestination(saved: backupTo) : .directory(path, capacity: nil, ofClusterIn: directory)
-    }
-    backup.sources = sourceDestinations(in: directory) + [.ofAnyKind]
+    if let backupTo, backup.isOn { backup.place = try destination(backupTo, in: directory) }
+    backup.sources = (ProgramObjects.of(directory)?.sources ?? []) + sourceDestinations(in: directory) + [.ofAnyKind]
     backup.onPosition = { BackupState.record(history: $0, end: $1, in: directory) }
     return backup
+  }
+  private func destination(_ location: String, in directory: String) throws(ControlError) -> BackupDestination {
+    if let given = ProgramObjects.of(directory)?.backup, given.location == location {
+      guard let files = given.storedSink as? DirectoryBackupSink else { return given }
+      return given.replacingSink(with: files.recordingMount(in: directory))
+    }
+    guard program?.contains("backupTo") != true else {
+      throw ControlError(
+        "only the Swift program that runs the cluster in \(directory) can open its backup; to restore it, pass its "
+          + "`BackupDestination` to `Deployment.restore`")
+    }
+    if location.contains("://") { return try BackupDestination(saved: location) }
+    // A relative path in the file starts at the cluster's directory.
+    return .directory(
+      location.hasPrefix("/") ? location : "\(directory)/\(location)", capacity: nil, ofClusterIn: directory)
   }
 
   /// Returns the value of `backupTo` for a destination that a user has specified; blocks.

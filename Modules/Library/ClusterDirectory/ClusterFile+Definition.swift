@@ -74,7 +74,9 @@ extension ClusterFile {
     var plain = self
     plain.engine = EngineKind.standard.name
     plain.backupTo = Self.noBackup
-    try plain.configuration(in: directory, engine: nil, over: ClusterConfiguration(identifier)).validate()
+    // A policy that fits any number of zones stands in for that of a Swift program.
+    let base = ClusterConfiguration(identifier) { Storage(.inMemory, replication: .single) }
+    try plain.configuration(in: directory, engine: nil, over: base).validate()
   }
 
   /// Gives a new directory the settings that the definition already has under the name of its host or Region.

@@ -25,6 +25,14 @@ extension ClusterFile {
       }
       sentences.append("The parameter \(name) has \(shown(new[name])); the original had \(shown(old[name])).")
     }
+    // The sentences above already cover the storage, the policy and the backup destination of a program.
+    let parts: KeyValuePairs = [
+      "balancing": "endpoint resolver", "instances": "capacity scaler", "readerScaling": "reader scaler",
+      "readerClass": "capacity scaler for added readers", "models": "models",
+    ]
+    for (key, part) in parts where original.program?.contains(key) == true && program?.contains(key) != true {
+      sentences.append("The cluster lacks the \(part) that a Swift program gave to the original.")
+    }
     if let host = original.host, self.host == nil {
       sentences.append(
         "One process runs the cluster; the original had several hosts, of which \(host.name) wrote last.")

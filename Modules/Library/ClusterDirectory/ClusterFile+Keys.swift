@@ -11,8 +11,10 @@ package enum KeyName {
   private static let keyrings = Guarded<[[String?]: Keyring]>([:])
 
   /// Returns the provider of a key; nothing is read or contacted yet.
-  package static func provider(_ name: String) throws(ControlError) -> any KeyProvider {
-    if let registered = PluginRegistry.state.withLock({ $0.keys[name] }) { return registered }
+  ///
+  /// A key that a Swift program has given to the cluster in `directory` takes precedence.
+  package static func provider(_ name: String, in directory: String? = nil) throws(ControlError) -> any KeyProvider {
+    if let given = ProgramObjects.of(directory)?.keys[name] { return given }
     let (kind, rest) = (name.prefix { $0 != ":" }, String(name.drop { $0 != ":" }.dropFirst()))
     guard !rest.isEmpty, name.utf8.count <= 1024, ["file", "credential", "kms", "vault"].contains(kind),
       name.unicodeScalars.allSatisfy({ $0.value >= 32 }), kind != "file" || rest.hasPrefix("/")
@@ -35,9 +37,12 @@ package enum KeyName {
     return try provider(name).name
   }
   /// Returns the keyring that writes with `key`, and also reads with `others`.
-  package static func keyring(_ key: String?, others: [String]) throws(ControlError) -> Keyring {
-    let (provider, providers) = (try key.map(provider), try others.map(provider))
-    return keyrings.withLock { known in
+  package static func keyring(_ key: String?, others: [String], in directory: String? = nil) throws(ControlError)
+    -> Keyring
+  {
+    func find(_ name: String) throws(ControlError) -> any KeyProvider { try Self.provider(name, in: directory) }
+    let (provider, providers) = (try key.map(find), try others.map(find))
+    return (ProgramObjects.of(directory)?.keyrings ?? keyrings).withLock { known in
       // A key rotation changes the key of an existing keyring, so the keyring cached for `key` may now use another.
       if let found = known[[key] + others], found.keyName == key { return found }
       let keyring = Keyring(key: provider, otherKeys: providers)
@@ -61,8 +66,8 @@ extension ClusterFile {
   package var keyNames: [String] { (otherKeys ?? []) + [key].compactMap(\.self) }
   /// Returns the keyring with which this process can read the cluster's secrets and logs, or nil if there are no keys.
   @discardableResult
-  package func keyring() throws(ControlError) -> Keyring? {
-    keyNames.isEmpty ? nil : try KeyName.keyring(key, others: otherKeys ?? [])
+  package func keyring(in directory: String? = nil) throws(ControlError) -> Keyring? {
+    keyNames.isEmpty ? nil : try KeyName.keyring(key, others: otherKeys ?? [], in: directory)
   }
   /// The folder whose data key encrypts the cluster's secrets and logs.
   package func secretFolder(in directory: String) -> SecretFolder {
@@ -80,7 +85,7 @@ extension ClusterFile {
   }
   /// Checks that the cluster's keys can decrypt its secrets, and throws if not; changes nothing, and blocks.
   package func checkKey(in directory: String) throws(ControlError) {
-    let (folder, keyring) = (secretFolder(in: directory), try keyring())
+    let (folder, keyring) = (secretFolder(in: directory), try keyring(in: directory))
     guard key != nil || !folder.isEncrypted else {
       throw ControlError(
         "the cluster in \(directory) is encrypted, but cluster.json has no \"key\"; specify the key with --key")

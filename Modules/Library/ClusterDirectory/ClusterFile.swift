@@ -336,12 +336,11 @@ public struct ClusterFile: Sendable, Hashable {
     configuration.backup = try backup(in: directory)
     configuration.backup.sources += base?.backup.sources ?? []
     try apply(ClusterSetting.all, to: &configuration)
-    let unnamed = (base?.resolvedInstances ?? []).filter { BuiltInScalers.name(of: $0.capacity) == nil }
     configuration.instances = try instances.map { instance throws(ControlError) in
-      var size = unnamed.first { $0.identifier?.name == instance.identifier }?.capacity
-      do { size = try size ?? BuiltInScalers.capacity(named: instance.size) } catch { throw ControlError("\(error)") }
+      let size: any CapacityScaler
+      do { size = try BuiltInScalers.capacity(named: instance.size) } catch { throw ControlError("\(error)") }
       return InstanceConfiguration(
-        instance.role, size ?? .provisioned(.localSmall), tier: PromotionTier(instance.tier),
+        instance.role, size, tier: PromotionTier(instance.tier),
         identifier: InstanceIdentifier(instance.identifier), zone: instance.zone)
     }
     configuration.customEndpoints = endpoints.map { endpoint in
@@ -368,7 +367,7 @@ public struct ClusterFile: Sendable, Hashable {
     volume.spares = spares
     volume.nodes.pageSize = pageSize ?? Storage.defaultNodes.pageSize
     volume.owner = (identifier, engine, zones)
-    volume.encryption = try keyring()
+    volume.encryption = try keyring(in: directory)
     return volume
   }
 }

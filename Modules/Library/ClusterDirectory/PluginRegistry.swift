@@ -5,6 +5,9 @@ import Synchronization
 /// Gives your plugins the names by which command-line options and `cluster.json` select them.
 ///
 /// Register them before `BorealisCommand.main()` or `Deployment.start`. A registration lasts as long as the process.
+///
+/// A `Directory` stores a policy, resolver or scaler of its configuration by name if it is the registered object, or a
+/// value with equal properties. Choose a backend, or a value that contains a closure, with a `Setting` instead.
 public enum PluginRegistry {
   /// Opens the backend of a storage node.
   ///
@@ -18,8 +21,6 @@ public enum PluginRegistry {
     ]
     var backends: [String: OpenBackend] = [:]
     var sinks: [String: @Sendable (String) throws -> any BackupSink] = [:]
-    var keys: [String: any KeyProvider] = [:]
-    var destinations: [String: BackupDestination] = [:]
     var settings: [ClusterSetting] = []
   }
   static let state = Guarded(State())
@@ -48,14 +49,13 @@ public enum PluginRegistry {
   public static func register(sink scheme: String, open: @escaping @Sendable (String) throws -> any BackupSink) {
     state.withLock { $0.sinks[scheme] = open }
   }
-  package static func register(_ key: any KeyProvider) { state.withLock { $0.keys[key.name] = key } }
-  package static func register(_ place: BackupDestination) {
-    state.withLock { $0.destinations[place.location] = place }
-  }
 
   package static var policies: [any ReplicationPolicy] { state.withLock { $0.policies } }
   package static func policy(_ name: String) throws(ControlError) -> any ReplicationPolicy {
     try find(name, "replication policy", in: policies.map { ($0.name, $0) })
+  }
+  package static func name(of resolver: any EndpointResolver) -> String? {
+    state.withLock { $0.resolvers }.filter { isSameValue($0.value, resolver) }.keys.min()
   }
   static var resolverNames: [String] { state.withLock { $0.resolvers.keys.sorted() } }
   static func resolver(_ name: String) throws(ControlError) -> any EndpointResolver {
@@ -66,12 +66,10 @@ public enum PluginRegistry {
     let open = try find(name, "storage backend", in: state.withLock { $0.backends.sorted { $0.key < $1.key } })
     return .custom(metadataIn: directory) { try open($0, String(text.dropFirst(name.count + 1)), directory) }
   }
-  /// Returns the destination registered for `address`, or else opens it with the sink for its scheme; may block.
-  ///
-  /// The result is nil if neither a destination nor a sink is registered.
+  /// Opens `address` with the sink that is registered for its scheme, or returns nil if there is none; may block.
   static func destination(_ address: String) throws(ControlError) -> BackupDestination? {
-    let (known, open) = state.withLock { ($0.destinations[address], $0.sinks[String(address.prefix { $0 != ":" })]) }
-    guard known == nil, address.contains("://"), let open else { return known }
+    let open = state.withLock { $0.sinks[String(address.prefix { $0 != ":" })] }
+    guard address.contains("://"), let open else { return nil }
     do { return BackupDestination(address, sink: try open(address)) } catch {
       throw ControlError("cannot open the backup destination: \(error)")
     }

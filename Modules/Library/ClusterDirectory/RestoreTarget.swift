@@ -7,7 +7,7 @@ import Foundation
 /// subdirectory, whose entries are then moved up. `cluster.json` is moved last, so that the directory is recognized as
 /// a cluster only when all files are in place. All calls block.
 package final class RestoreTarget {
-  private static let stagingName = "restore.incomplete"
+  static let stagingName = "restore.incomplete"
   /// The file that lists the entries being moved out of the subdirectory, so that a later attempt can remove them.
   ///
   /// A later attempt does so only if this one was interrupted before it moved `cluster.json`.

@@ -24,24 +24,25 @@ extension BackupSource {
   ///   - lost: Commits after `point` that the backup lacks (see `LostCommitFiles`).
   ///   - isRecovery: Whether the original is lost. Known damage then causes only a warning, because the intact pages of
   ///     the latest commit are better than none. A replacement from the destination alone is always a recovery.
+  ///   - base: The configuration of a Swift program, which may supply the storage and the policy.
   /// - Returns: The new volume's origin. If the backup destination refused the hold and the cluster was created without
   ///   one, `rejection` is the destination's error.
   package func makeCluster(
     _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool,
     storage: StorageAddress? = nil, expires: UInt64 = .max, replacing replaced: BackupDefinition? = nil,
-    adding lost: LostCommitFiles? = nil, isRecovery: Bool = false
+    adding lost: LostCommitFiles? = nil, isRecovery: Bool = false, over base: ClusterConfiguration? = nil
   ) throws -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
     var new = described
     new.isBegun = nil
     new.backupSources = sources.isEmpty ? nil : sources.map(\.location)
     new.setKey(new.key, reading: keyNames)
     try new.checkKeyLocation(in: directory)
-    if new.key != nil { try new.keyring()?.prepare() }
+    if new.key != nil { try new.keyring(in: directory)?.prepare() }
     let pageSize = try manifest().pageSize
     new.pageSize = pageSize == Storage.defaultNodes.pageSize ? nil : pageSize
     var plain = new
     plain.engine = EngineKind.standard.name
-    try plain.configuration(in: directory).validate()
+    try plain.configuration(in: directory, engine: nil, over: base).validate()
     do throws(BackupError) {
       if isCopied { try blocking { () async throws(BackupError) in try await history.refuseIfDamaged(point, places) } }
     } catch {
@@ -56,7 +57,7 @@ extension BackupSource {
       try target.begin(hold: hold)
       var unmade = new
       unmade.isBegun = new.nodes != nil
-      var volume = try unmade.volume(in: target.staging)
+      var volume = try unmade.volume(in: target.staging, over: base?.storage)
       shared = try (storage ?? new.storage.map { try StorageAddress($0) }).map {
         try SharedDirectory.takeEmpty($0, for: target.staging, volume.replication)
       }
@@ -71,6 +72,7 @@ extension BackupSource {
         onNote("verifying the backup before the new cluster takes the place of the original")
         try wait { try await history.verifyObjects(of: point, places) }
       }
+      try checkCancellation()
       try makeVolume(volume, from: held.origin, adding: lost)
       try replaced?.installSecrets(for: new, in: target.staging)
       try new.save(in: target.staging)
@@ -124,6 +126,7 @@ extension BackupSource {
     // By default, a cluster archives its commits every five seconds. If it is still writing, the head of its backup
     // therefore moves during these seven seconds.
     for _ in 0..<7 {
+      try checkCancellation()
       Thread.sleep(forTimeInterval: 1)
       guard try wait({ try await history.map().head }) == head else {
         throw refusal("it is still writing to its backup")

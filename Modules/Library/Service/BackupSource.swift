@@ -37,22 +37,26 @@ package struct BackupSource: Sendable {
   /// The cluster's directory, if it was named and the backup belongs to that cluster.
   private var directory: String?
   private var end = End.unknown
+  /// The sources that a Swift program supplies, which are not saved in the file of a new cluster.
+  var programSources: [BackupDestination] = []
+  /// Throws if the creation of a cluster has been cancelled.
+  var checkCancellation: @Sendable () throws -> Void = {}
 
   package var places: KnownPlaces {
-    KnownPlaces(([history.place] + sources + [.ofAnyKind]).map { $0.using(history.place.keys) })
+    KnownPlaces(([history.place] + programSources + sources + [.ofAnyKind]).map { $0.using(history.place.keys) })
   }
   /// Whether the directory of a running cluster was named.
   var isRunning: Bool { directory.map(ControlClient.isRunning) ?? false }
   private var retention: Duration? { directory == nil ? nil : .days(file?.backupDays ?? 1) }
 
   /// Opens a destination, or the destination of the cluster in a directory.
-  package static func destination(_ written: String, keys: [String] = []) throws -> (
+  package static func destination(_ written: String, keys: [String] = [], target: String? = nil) throws -> (
     place: BackupDestination, file: ClusterFile?
   ) {
     guard !written.contains("://"), let file = try ClusterFile.load(from: written) else {
-      return (try BackupDestination(written: written).using(KeyName.keyring(nil, others: keys)), nil)
+      return (try BackupDestination(written: written).using(KeyName.keyring(nil, others: keys, in: target)), nil)
     }
-    let keyring = try KeyName.keyring(nil, others: keys + file.keyNames)
+    let keyring = try KeyName.keyring(nil, others: keys + file.keyNames, in: target ?? written)
     return ((try file.backup(in: written).place ?? .beside(written)).using(keyring), file)
   }
   /// Opens the backups that `name` selects in `written`, which is a destination or a cluster directory.
@@ -71,7 +75,7 @@ package struct BackupSource: Sendable {
     }
     return found.map { BackupSource($0.history, sources: sources, keys: keys, onNote: onNote) }
   }
-  private init(_ history: BackupHistory, sources: [BackupDestination], keys: [String], onNote: @escaping Listener) {
+  init(_ history: BackupHistory, sources: [BackupDestination], keys: [String], onNote: @escaping Listener) {
     keyNames = keys
     self.history = history
     file = nil
@@ -87,13 +91,14 @@ package struct BackupSource: Sendable {
   ///   - point: The point that will be resolved; if it is set, a running cluster first archives its commits.
   ///   - sources: The destinations to which the backups that this one depends on have moved.
   ///   - keys: The names of keys for an encrypted backup, besides those in the cluster's file.
+  ///   - target: The directory into which a Swift program restores, and to which it has given the keys.
   ///   - onNote: Receives the notes and warnings of this call and of all later ones.
   package init(
     _ written: String, named name: String?, for point: PointInTime? = nil, sources: [BackupDestination] = [],
-    keys: [String] = [], onNote: @escaping Listener = { _ in }
+    keys: [String] = [], target: String? = nil, onNote: @escaping Listener = { _ in }
   ) throws {
     self.onNote = onNote
-    let (place, file) = try Self.destination(written, keys: keys)
+    let (place, file) = try Self.destination(written, keys: keys, target: target)
     keyNames = keys + (file?.keyNames ?? [])
     self.file = file
     self.sources = sources + (file?.sourceDestinations(in: written) ?? [])
@@ -115,6 +120,7 @@ package struct BackupSource: Sendable {
       return
     }
     directory = written
+    programSources = ProgramObjects.of(written)?.sources ?? []
     end = status == nil ? Self.end(of: file, state, in: written) : .running
     if status != nil, let point {
       // The cluster is asked to archive its latest commits. A failure is an error only if the point is `.latest`, or if

@@ -142,7 +142,13 @@ final class ClusterFileWriter: Sendable {
       guard let status = try? BorealisControl.wait({ await cluster.status() }), !status.instances.isEmpty else {
         return
       }
+      // The size that stands for a program's scaler is kept, so that a different size always means a modification.
+      let custom = file.program == nil ? [] : blocking { await cluster.instancesWithCustomScalers }
+      let kept = file.instances.filter { custom.contains($0.identifier) }
       file.update(from: status, cluster.customEndpoints)
+      for (i, instance) in file.instances.enumerated() {
+        file.instances[i].size = (kept.first { $0.identifier == instance.identifier } ?? instance).size
+      }
     }
   }
 }

@@ -15,7 +15,7 @@ package struct DirectoryService: Sendable {
   private let terminal: TerminalReport?
   private let stopping = StopSignal(catchingSignals: false)
   /// The configuration of a Swift program, which supplies the parts that `cluster.json` cannot describe.
-  var base: ClusterConfiguration?
+  var program: ProgramConfiguration?
   /// Whether every line of the servers' logs is printed, instead of only the failures.
   package var showsServerLog = false
   /// The file to which the load of the instances is appended each second, or nil if it is not recorded.
@@ -68,7 +68,7 @@ package struct DirectoryService: Sendable {
     terminal?.prepareProcess()
     try ClusterDirectory.prepare(directory)
     OpenFileLimit.raise()
-    let lease = try await LeaseAcquisition.take(directory)
+    let lease = try await LeaseAcquisition.take(directory, unless: stopping)
     let shared = try await SharedDirectory.take(directory, requested: storage)
     // Until here, a signal may end the process at once, because nothing has to be stopped.
     if terminal != nil { stopping.catchSignals() }
@@ -91,7 +91,7 @@ package struct DirectoryService: Sendable {
   private func checked(_ file: ClusterFile) throws -> ClusterFile {
     try LeaseAcquisition.checkCopy(directory, file)
     try file.checkKey(in: directory)
-    do { if file.key != nil { try file.keyring()?.prepare() } } catch {
+    do { if file.key != nil { try file.keyring(in: directory)?.prepare() } } catch {
       throw ControlError("\(error). No data was changed")
     }
     return file
@@ -116,7 +116,7 @@ package struct DirectoryService: Sendable {
     configuration.storage.onOpen = { opened in fleet.withLock { $0 = opened } }
     let recorder = try tracePath.map(LoadRecorder.init)
     let history = LoadHistoryFile(in: directory)
-    if base == nil || Files.exists(history.path) { configuration.loadHistory = await history.load() }
+    if program == nil || Files.exists(history.path) { configuration.loadHistory = await history.load() }
     await ExistingBackups.warn(about: file, to: configuration.backup, in: directory)
     let fileWriter = ClusterFileWriter(file, directory: directory, shared: shared)
     if file.isBegun == true { try await fileWriter.make() }
@@ -129,7 +129,9 @@ package struct DirectoryService: Sendable {
     let attempt = StartAttempt(start, stopping) { [configuration] () async throws(ClusterError) in
       try await Deployment.start(configuration, observedBy: start)
     }
-    guard let deployment = try await attempt.run() else { return terminal?.startWasCanceled() ?? () }
+    guard let deployment = try await attempt.run(exitsAfterwards: terminal != nil) else {
+      return terminal?.startWasCanceled() ?? ()
+    }
     let cluster = try deployment.primary
     Task { await history.keep(cluster) }
     let recording = Task { [loads = cluster.loads] in await recorder?.record(loads) }
@@ -140,7 +142,7 @@ package struct DirectoryService: Sendable {
       // This gives the folder with SQLite's logs a data key; a server engine does the same during its own start. No
       // file may be changed with a wrong key, so the call follows the opening of the volume, which verifies the user's
       // key.
-      if engine == nil, file.key != nil { try file.keyring()?.protect(file.secretFolder(in: directory)) }
+      if engine == nil, file.key != nil { try file.keyring(in: directory)?.protect(file.secretFolder(in: directory)) }
       try await serve(definition, security, server, onRunning: onRunning)
     } catch {
       // Stop the cluster, so that the failure leaves no server running and no volume mounted.
@@ -152,7 +154,8 @@ package struct DirectoryService: Sendable {
   private func configuration(of file: ClusterFile, _ engine: ServerEngine?, _ audit: AuditTrail) throws
     -> ClusterConfiguration
   {
-    var configuration = try file.configuration(in: directory, engine: engine?.engine, over: base)
+    var configuration = try file.configuration(in: directory, engine: engine?.engine, over: program?.base)
+    program?.putParts(into: &configuration, following: file)
     // The proxy is left out of the configuration, because `ProxyService` runs it and can reconfigure it at run time.
     configuration.proxy = nil
     configuration.deploymentParts = []
@@ -196,7 +199,7 @@ package struct DirectoryService: Sendable {
     EngineService(definition)?.start(with: &hooks)
     let aurora = AuroraService(definition, listeners)
     await aurora?.start(with: &hooks)
-    let proxy = ProxyService(definition, security.access, part: base?.proxy?.part)
+    let proxy = ProxyService(definition, security.access, part: program?.base.proxy?.part)
     await proxy.start(with: &hooks)
     SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners).serve(with: &hooks)
     let management = ManagementService(cluster, hooks)

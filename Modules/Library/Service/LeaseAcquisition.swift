@@ -14,7 +14,7 @@ enum LeaseAcquisition {
   /// Takes the lease, after waiting for a process that is exiting.
   ///
   /// - Throws: `.taken` if another process runs the cluster.
-  static func take(_ directory: String) async throws -> ClusterLease {
+  static func take(_ directory: String, unless stopping: StopSignal) async throws -> ClusterLease {
     let begin = ContinuousClock.now
     var isReported = false
     while true {
@@ -27,6 +27,7 @@ enum LeaseAcquisition {
           .taken)
       }
       if let found, case .nobody = presence { return found }
+      if stopping.isRaised { throw ClusterError.stopped }
       var who = "another process"
       if case .held(let process) = ClusterLease.state(of: directory), process > 0 { who = "process \(process)" }
       let waited = ContinuousClock.now - begin

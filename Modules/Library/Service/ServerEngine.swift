@@ -58,7 +58,7 @@ package struct ServerEngine: Sendable {
     }
     let (isFailure, audited) = (adapter.makeLogFilter(), adapter.makeAuditFilter())
     let network = try ManagedNetwork.load(from: directory)
-    try file.keyring()
+    try file.keyring(in: directory)
     // An encrypted managed cluster prints no server errors, because the errors can contain user data and the process's
     // output goes to an unencrypted file.
     let showsFailures = network == nil || file.key == nil

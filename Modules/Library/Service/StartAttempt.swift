@@ -25,11 +25,13 @@ struct StartAttempt: Sendable {
   }
 
   /// Returns the deployment, or nil if a stop was requested before the start had finished.
-  func run() async throws -> Deployment? {
+  ///
+  /// Unless the process exits afterwards, a cancelled start is awaited until it has released the storage.
+  func run(exitsAfterwards: Bool) async throws -> Deployment? {
     let result = try await withCheckedThrowingContinuation {
       (continuation: CheckedContinuation<Deployment?, any Error>) in
       let once = FirstResult(continuation)
-      Task {
+      let starting = Task {
         do { once.resume(.success(try await begin())) } catch {
           // After a cancellation, the task below resumes the continuation instead.
           if !start.isGivenUp { once.resume(.failure(error)) }
@@ -39,6 +41,10 @@ struct StartAttempt: Sendable {
         await stopping.wait()
         guard !once.isOver else { return }
         let end = Task { await start.giveUp() }
+        guard exitsAfterwards else {
+          await starting.value
+          return once.resume(.success(nil))
+        }
         // The cancellation can hang on unavailable storage, so this task normally waits only 500 ms. If instances have
         // begun to start, it waits until they have stopped, so that no database server or mount is left behind.
         try? await Task.sleep(for: .milliseconds(500))

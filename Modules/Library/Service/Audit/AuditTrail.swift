@@ -83,7 +83,7 @@ package final class AuditTrail: Sendable {
     name = file.identifier
     folder = directory + "/audit"
     secrets = file.secretFolder(in: directory)
-    keyring = try file.keyring()
+    keyring = try file.keyring(in: directory)
     retentionDays = file.auditDays ?? 90
     openDestination = {
       let backup = try file.backup(in: directory)

@@ -94,7 +94,13 @@ extension Deployment {
   /// - Returns: The hosts and storage nodes that still need the former key at their next start.
   @discardableResult
   public func rotateKey(to key: (any KeyProvider)? = nil) async throws -> [String] {
-    if let key { PluginRegistry.register(key) }
+    if let key {
+      try await onThread(throwing: {
+        var objects = ProgramObjects.of(try directory)
+        objects?.add([key])
+        objects?.assign(to: try directory)
+      })
+    }
     return listed(try await perform(SecurityOperation.rotateKey(to: key?.name), needing: .encryption)["behind"] ?? "")
   }
   private func perform(_ operation: ManagementOperation, needing feature: Feature) async throws -> [String: String] {

@@ -44,7 +44,7 @@ actor KeyService {
     try await onThread(throwing: { [watch, directory = definition.store.directory] in
       guard let key else { return try watch.check().problem.map { throw $0 } ?? () }
       try KeyName.check(key.name, isOutside: [directory])
-      try key.verify(KeyName.provider(key.name))
+      try key.verify(KeyName.provider(key.name, in: directory))
     })
   }
 
@@ -64,7 +64,7 @@ actor KeyService {
     file.key = name
     let key = try await onThread(throwing: { [file, directory = definition.store.directory] in
       try file.checkKeyLocation(in: directory)
-      let key = try VolumeKey(KeyName.provider(name))
+      let key = try VolumeKey(KeyName.provider(name, in: directory))
       try machines?.check(key)
       return key
     })
@@ -95,7 +95,7 @@ actor KeyService {
     try await fileWriter.shared?.storeOnThread()
     var holds: [String] = []
     do {
-      try await onThread(throwing: { [keyring] in try keyring.rotate(to: KeyName.provider(name)) })
+      try await onThread(throwing: { [keyring] in try keyring.rotate(to: KeyName.provider(name, in: directory)) })
       try await fileWriter.shared?.storeOnThread()
       var history = await cluster.status().backup?.history
       if history == nil { history = await onThread { BackupState.load(from: directory)?.history } }
