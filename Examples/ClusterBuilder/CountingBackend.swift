@@ -14,8 +14,7 @@ struct CountingBackend: WrappingStorageBackend {
   let syncs: SyncCounter
 
   init(directory: String, syncs: SyncCounter) throws {
-    // By default, log writes may be made durable asynchronously without a call of `sync`, and would not be counted.
-    base = try FileStorageBackend(directory: directory, options: FileStorageOptions(logWrites: .blocking))
+    base = try FileStorageBackend(directory: directory)
     self.syncs = syncs
   }
 

@@ -5,8 +5,10 @@ public import BorealisCore
 /// Use it to count, delay or transform some of the calls. The calls that the wrapper implements must still satisfy the
 /// contract of `StorageBackend`.
 ///
-/// `readIfReady`, the optional non-blocking read, is not forwarded. It returns false by default, so every read goes
-/// through the wrapper's `read`.
+/// The optional fast path is not forwarded by default, so the wrapper's `read`, `write` and `sync` see every read,
+/// write and sync. A wrapper that need not see the log can keep the lower commit latency of the base's queue:
+///
+///     var queuesLogJobs: Bool { base.queuesLogJobs }
 public protocol WrappingStorageBackend: StorageBackend {
   /// The wrapped backend.
   var base: any StorageBackend { get }
@@ -37,15 +39,12 @@ extension WrappingStorageBackend {
   public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
     try base.truncate(file, to: size)
   }
-  /// Forwards to `base`.
-  ///
-  /// If it is true, `base` can perform jobs of the log lane itself, without calling the wrapper's `write` and `sync`. A
-  /// wrapper that must see every write and sync has to return false.
-  public var queuesLogJobs: Bool { base.queuesLogJobs }
-  /// Forwards to `base`.
-  public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool { base.begin(job, for: lane) }
-  /// Forwards to `base`.
-  public var leadership: (any FlushLeadership)? { base.leadership }
+  /// Returns false, because a queue of `base` would write the log without calling the wrapper's `write` and `sync`.
+  public var queuesLogJobs: Bool { false }
+  /// Forwards to `base` if the wrapper's `queuesLogJobs` is true, and otherwise declines the job.
+  public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool { queuesLogJobs && base.begin(job, for: lane) }
+  /// Forwards to `base` if the wrapper's `queuesLogJobs` is true.
+  public var leadership: (any FlushLeadership)? { queuesLogJobs ? base.leadership : nil }
   /// Forwards to `base`.
   public var freeBytes: ByteCount? { base.freeBytes }
   /// Forwards to `base`.

@@ -25,6 +25,7 @@ private struct LeakingBackend: WrappingStorageBackend {
   let base: any StorageBackend
   let disk: any StorageBackend
   let leaks: Guarded<Bool>
+  var queuesLogJobs: Bool { base.queuesLogJobs }
   func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
     (leaks.withLock { $0 } ? disk : base).begin(job, for: lane)
   }

@@ -17,6 +17,7 @@ enum NodeSizeBenchmark {
   private struct UnlimitedBackend: WrappingStorageBackend {
     let base: any StorageBackend
     var freeBytes: ByteCount? { nil }
+    var queuesLogJobs: Bool { base.queuesLogJobs }
   }
 
   static func run(in directory: String, _ effort: Effort) throws -> [Measurement] {
