@@ -2,6 +2,7 @@
 public enum BuiltInPolicies {
   /// All built-in policies.
   public static var all: [any ReplicationPolicy] {
+    // `validate()` accepts every value of these types, so none may have a parameter that affects its rules.
     [
       AuroraPolicy(), FullAndTailPolicy(), ZoneLostPolicy(), MajorityPolicy(), SingleCopyPolicy(),
       MirroredPagesPolicy(),

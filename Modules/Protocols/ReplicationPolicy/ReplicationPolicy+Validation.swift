@@ -38,11 +38,18 @@ extension ReplicationPolicy {
   /// new rule stays) or *reverted* (the old rule stays). Errors name the members A, B, C and so on in the order of
   /// `slots`, and replacements get the following letters.
   ///
-  /// The whole check takes about 2^(copies + 2) · copies² / 2 steps, which is a few milliseconds for six copies.
+  /// The time of the check grows with 2^copies · copies². It returns at once for the types in `BuiltInPolicies.all`,
+  /// whose rules are constant and are enumerated by the tests of Borealis.
   ///
   /// - Throws: `.readMissesWrite` or `.writeMissesWrite` with the two sets and the step, `.malformedRule`, or
   ///   `.malformedSlots`.
   public func validate() throws(ReplicationPolicyError) {
+    if BuiltInPolicies.all.contains(where: { type(of: $0) == Self.self }) { return }
+    try validateByEnumeration()
+  }
+
+  /// Performs the check of `validate()`, even for a built-in policy.
+  package func validateByEnumeration() throws(ReplicationPolicyError) {
     try checkSlots()
     let members = slots.enumerated().map { index, slot in
       SegmentMember(node: NodeID(UInt32(index)), zone: ZoneID(UInt8(slot.zone)), kind: slot.kind)
@@ -168,6 +175,8 @@ extension ReplicationPolicy {
   ) throws(ReplicationPolicyError) {
     guard let pending = c.pending else { return }
     try checkWellFormed(pending, over: active, step: step + ", begun")
+    // Each pair below consists of two quorums of the same rule, so the tables are needed only if a rule is unsound.
+    if c.rule.quorumsOverlap, pending.quorumsOverlap { return }
     let count = c.members.count
     let (oldWrites, oldReads) = (SubsetTable.writes(c.rule, count: count), SubsetTable.reads(c.rule, count: count))
     let (newWrites, newReads) = (SubsetTable.writes(pending, count: count), SubsetTable.reads(pending, count: count))

@@ -62,6 +62,17 @@ extension QuorumRule {
     for clause in read { for threshold in clause { result.formUnion(threshold.members) } }
     return result
   }
+  /// Whether every write quorum overlaps every read quorum and every other write quorum.
+  var quorumsOverlap: Bool {
+    let all = members.rawValue
+    var subset = all
+    while true {
+      let rest = MemberSet(rawValue: all ^ subset)
+      if isWriteQuorum(MemberSet(rawValue: subset)), isReadQuorum(rest) || isWriteQuorum(rest) { return false }
+      if subset == 0 { return true }
+      subset = (subset - 1) & all
+    }
+  }
   /// The write quorums that contain no smaller write quorum, which take 2^n steps to find for n members.
   public var minimalWriteQuorums: [MemberSet] { SubsetTable.writes(self, count: members.highest).minimal }
   /// The read quorums that contain no smaller read quorum.

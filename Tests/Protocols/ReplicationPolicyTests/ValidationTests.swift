@@ -12,7 +12,7 @@ import Testing
 
   @Test(arguments: BuiltInPolicies.all.map(\.name)) func builtInPoliciesAreSound(name: String) throws {
     let policy = try #require(BuiltInPolicies.named(name))
-    try policy.validate()
+    try policy.validateByEnumeration()
   }
 
   @Test func threeOfSixWritesMissEachOther() throws {
@@ -81,6 +81,11 @@ import Testing
     #expect(error.code == .readMissesWrite)
     #expect(error.step == "replacing A by G, committed")
     #expect(error.sets.count == 2 && error.sets[0].isDisjoint(with: error.sets[1]))
+  }
+
+  @Test func theNameOfABuiltInPolicyDoesNotSkipTheCheck() throws {
+    try AuroraPolicy().validate()
+    #expect(failure(of: QuorumPolicy(name: "aurora", slots: six, write: 4, read: 2))?.code == .readMissesWrite)
   }
 
   @Test func malformedPoliciesAreRefused() {
