@@ -181,8 +181,16 @@ extension Cluster {
     for instance in load.instances {
       change(instance.instance) { member in
         // An instance that is neither available nor paused, such as one that is starting, keeps its capacity.
-        let isAsked = member.state == .available || member.state == .paused
-        answers.append(isAsked ? member.scaler.capacity(for: instance, in: load, now: now) : member.capacity)
+        guard member.state == .available || member.state == .paused else { return answers.append(member.capacity) }
+        let (requested, allowed) = member.scaler.boundedCapacity(for: instance, in: load, now: now)
+        answers.append(allowed)
+        guard requested != allowed, !member.hasReportedBounds else { return }
+        member.hasReportedBounds = true
+        post(
+          "scalerOutOfBounds",
+          "the scaler of \(member.identifier) returned a capacity outside its bounds (\(requested)), so the cluster "
+            + "uses \(allowed); correct the scaler or widen its bounds", level: .warning,
+          fields: ["instance": member.identifier.name])
       }
     }
     let sizing = Sizing(answers: answers)

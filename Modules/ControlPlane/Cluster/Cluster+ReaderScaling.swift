@@ -9,6 +9,8 @@ import BorealisSystem
 struct ReaderScalingState: Sendable {
   var settings: ReaderScaling?
   var scaler: (any ReaderScaler)?
+  /// Whether a result outside the bounds of the scaler has been reported.
+  var hasReportedBounds = false
   /// When a reader may be added next, after one could not be started.
   var retryAt = Instant.zero
   /// The reason why requested readers are not being added, or nil if none is blocked.
@@ -51,7 +53,15 @@ extension Cluster {
     if let time = ControlGroup.own.processorNanoseconds() {
       readerScaling.limitedTimes = readerScaling.limitedTimes.suffix(5) + [(now, time)]
     }
-    guard hasWriter, !isChanging, let wanted = readerScaling.scaler?.readers(for: load, now: now) else { return }
+    guard hasWriter, !isChanging, let (requested, wanted) = readerScaling.scaler?.boundedReaders(for: load, now: now)
+    else { return }
+    if requested != wanted, !readerScaling.hasReportedBounds {
+      readerScaling.hasReportedBounds = true
+      post(
+        "scalerOutOfBounds",
+        "the reader scaler returned a number outside its bounds (\(requested)), so the cluster uses \(wanted); "
+          + "correct the scaler or widen its bounds", level: .warning)
+    }
     let count = load.readers.count
     if wanted > count { scaleOut(from: count, to: wanted, settings, now) } else { readerScaling.refusal = nil }
     if wanted < count { scaleIn(from: count, now) }

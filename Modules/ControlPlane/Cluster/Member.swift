@@ -52,6 +52,8 @@ struct Member: Sendable {
   var needsStart = true
   /// Receives the result of a new reader's first start.
   var arrival: ReaderArrival?
+  /// Whether a result outside the bounds of the scaler has been reported.
+  var hasReportedBounds = false
   var meter = LoadMeter()
   /// The last time at which the instance had a client or became available.
   var usedAt = Instant.zero

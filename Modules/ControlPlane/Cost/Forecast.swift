@@ -98,9 +98,9 @@ public struct Forecast: Sendable {
     if isOverloaded, !wasOverloaded { overloads += 1 }
     let sizing = Sizing(
       answers: load.instances.map {
-        instances[$0.instance]?.scaler.capacity(for: $0, in: load, now: now) ?? $0.capacity
+        instances[$0.instance]?.scaler.boundedCapacity(for: $0, in: load, now: now).allowed ?? $0.capacity
       })
-    if !sizing.isPause, let count = readerScaler?.readers(for: load, now: now) { readers = count }
+    if !sizing.isPause, let count = readerScaler?.boundedReaders(for: load, now: now).allowed { readers = count }
     if isPaused, !sizing.isPause, load.instances.contains(where: Self.hasClients) { coldStarts += 1 }
     isPaused = sizing.isPause
     var used = Usage()

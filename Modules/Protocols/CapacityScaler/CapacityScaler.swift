@@ -15,7 +15,8 @@ public import BorealisCore
 ///
 /// 1. The result depends only on the scaler's value and the arguments. The scaler uses no clock, no randomness and no
 ///    shared state, so it can be simulated and tested with synthetic loads.
-/// 2. `initial` and every result are within `bounds`.
+/// 2. `initial` and every result are within `bounds`, and `initial` has at least 64 MiB of memory. A cluster replaces
+///    any other result with the nearest bound, and posts the warning `scalerOutOfBounds` once for each instance.
 /// 3. Two calls with the same time and the same load return the same result.
 /// 4. The scaler never fails. It accepts any load, including values that are out of range, such as a CPU share above 1
 ///    or a negative number of connections.
@@ -43,12 +44,35 @@ public protocol CapacityScaler: Sendable {
 /// ## Contract
 ///
 /// 1. Rules 1, 3 and 4 of `CapacityScaler` apply.
-/// 2. Every result is within `bounds`, which is within 0...15.
+/// 2. Every result is within `bounds`, which is within 0...15. A cluster replaces any other result with the nearest
+///    bound, and posts the warning `scalerOutOfBounds` once.
 public protocol ReaderScaler: Sendable {
   /// The minimum and maximum number of readers, which must not change.
   var bounds: ClosedRange<Int> { get }
   /// Returns the total number of readers that the cluster should have from now on.
   mutating func readers(for cluster: ClusterLoad, now: Instant) -> Int
+}
+
+extension CapacityScaler {
+  /// Calls the scaler, and returns its result together with the nearest capacity within its bounds.
+  package mutating func boundedCapacity(
+    for instance: InstanceLoad, in cluster: ClusterLoad, now: Instant
+  ) -> (requested: InstanceCapacity, allowed: InstanceCapacity) {
+    let bounds = bounds
+    let requested = capacity(for: instance, in: cluster, now: now)
+    // Capacities are ordered by memory first, so the bounds alone do not exclude an impossible number of CPUs.
+    let isPossible = requested.processors.isFinite && requested.processors >= 0
+    return (requested, bounds.nearest(to: isPossible ? requested : instance.capacity))
+  }
+}
+
+extension ReaderScaler {
+  /// Calls the scaler, and returns its result together with the nearest number within its bounds.
+  package mutating func boundedReaders(for cluster: ClusterLoad, now: Instant) -> (requested: Int, allowed: Int) {
+    let bounds = bounds
+    let requested = readers(for: cluster, now: now)
+    return (requested, min(bounds.upperBound, max(bounds.lowerBound, requested)))
+  }
 }
 
 /// The load of an instance, as measured since the previous call of its scaler.

@@ -65,6 +65,20 @@ private struct DialledReaders: ReaderScaler {
     #expect((40...3000).contains(await cluster.usage.writeIOs))
   }
 
+  @Test func resultsOutsideTheBoundsAreLimitedAndReportedOnce() async throws {
+    let cluster = try await start {
+      Writer(DialledSize(dial: Dial(40)))
+      ReaderScaling(DialledReaders(dial: Dial(-3)))
+    }
+    try await eventually("both scalers are reported") {
+      cluster.recentEvents.count { $0.name == "scalerOutOfBounds" } >= 2
+    }
+    await pass(seconds: 2, cluster)
+    #expect(await loads(cluster)[0].acu == 8)
+    #expect(cluster.recentEvents.filter { $0.name == "scalerOutOfBounds" }.count == 2)
+    await cluster.stop()
+  }
+
   @Test func eachSmallCommitIsOneWrite() async throws {
     let cluster = try await start { Backup.off }
     await pass(seconds: 2, cluster)
