@@ -52,7 +52,8 @@ final class DirectWrites: @unchecked Sendable {
   ///
   /// Relaxed ordering is sufficient, because the value guards no other memory.
   private let evictedStart: Atomic<UInt64> = Atomic(.max)
-  private let largeBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: largeLength, alignment: 4096)
+  /// It is allocated on first use, because a short-lived cluster rarely needs it.
+  private var largeBuffer: UnsafeMutableRawBufferPointer?
   private let largeLock = Mutex(())
   /// Whether what is written is fetched back into the page cache.
   let fetchesBack = Atomic(true)
@@ -81,7 +82,7 @@ final class DirectWrites: @unchecked Sendable {
   deinit {
     close()
     buffer.deallocate()
-    largeBuffer.deallocate()
+    largeBuffer?.deallocate()
   }
   func close() {
     if isClosed.exchange(true, ordering: .acquiringAndReleasing) { return }
@@ -129,8 +130,10 @@ final class DirectWrites: @unchecked Sendable {
       let piece = UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(DirectWrites.largeLength))
       do throws(SystemFailure) {
         try largeLock.withLock { (_: inout sending Void) throws(SystemFailure) in
-          largeBuffer.copyMemory(from: piece)
-          try descriptor.write(at: offset + UInt64(start), .init(rebasing: largeBuffer[..<piece.count]))
+          let aligned = largeBuffer ?? .allocate(byteCount: DirectWrites.largeLength, alignment: 4096)
+          largeBuffer = aligned
+          aligned.copyMemory(from: piece)
+          try descriptor.write(at: offset + UInt64(start), .init(rebasing: aligned[..<piece.count]))
         }
       } catch {
         guard refuses(error) else { throw error }

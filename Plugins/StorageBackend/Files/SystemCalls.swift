@@ -124,13 +124,20 @@ struct Descriptor: Sendable {
       rest = rest.dropFirst(count)
     }
   }
+  /// An aligned block of zeros that all threads share, and that is never changed.
+  ///
+  /// A block for each call would stay resident after it is freed, in the `malloc` arena of every thread that has
+  /// reserved space. A process that starts many clusters would then grow until all arenas held several.
+  nonisolated(unsafe) private static let zeros: UnsafeRawBufferPointer = {
+    let block = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4096)
+    block.initializeMemory(as: UInt8.self, repeating: 0)
+    return UnsafeRawBufferPointer(block)
+  }()
   /// Writes zeros over a range, in steps; `afterStep` runs after each.
   func writeZeros(
     from start: UInt64, to end: UInt64, step: Int, afterStep: () throws(SystemFailure) -> Void
   ) throws(SystemFailure) {
-    let zeros = UnsafeMutableRawBufferPointer.allocate(byteCount: step, alignment: 4096)
-    defer { zeros.deallocate() }
-    zeros.initializeMemory(as: UInt8.self, repeating: 0)
+    let (zeros, step) = (Self.zeros, min(step, Self.zeros.count))
     var offset = start
     while offset < end {
       let count = min(end - offset, UInt64(step))
