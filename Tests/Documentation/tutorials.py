@@ -255,7 +255,8 @@ def main() -> int:
     if not (build / "borealis").is_file():
         parser.error(f"{build} does not contain the program borealis")
     failures = commands = examples = 0
-    for path in [ROOT / "README.md", *sorted((ROOT / "Documentation").rglob("*.md"))]:
+    outside_manual = [ROOT / "README.md", ROOT / "Modules/Protocols/Implementing.md"]
+    for path in [*outside_manual, *sorted((ROOT / "Documentation").rglob("*.md"))]:
         try:
             if path.name == SCRIPTED.get(options.only):
                 commands += check_script(path, build)
