@@ -15,9 +15,9 @@ public import BorealisCore
 /// 2. The result depends only on the resolver's value and the arguments. The resolver uses no clock, no randomness and
 ///    no shared state.
 /// 3. The resolver uses the `members` of each call. An instance that is no longer among them gets no connections, and a
-///    new one gets its share from then on.
+///    new or returning one gets its share from then on.
 /// 4. Every instance is chosen eventually, provided that the instances stay the same, each choice increases the chosen
-///    instance's connection count, and clients connect from all zones.
+///    instance's connection count, and clients connect from all zones or from an unknown zone.
 public protocol EndpointResolver: Sendable {
   /// Returns the instance for a new connection.
   ///

@@ -50,13 +50,14 @@ public struct NodePlacement: Sendable, Hashable {
 ///
 /// The conformance suite cites these numbers.
 ///
-/// 1. `slots` is constant and has 1 to 14 entries, which use every zone index in `0..<zones` and no other.
+/// 1. `name` and `slots` are constant. There are 1 to 14 slots, which use every zone index in `0..<zones` and no other,
+///    and at least one of them is a full segment.
 /// 2. `rule` and `zoneLostRule` depend only on their arguments, and refer to no member outside the given set.
 /// 3. In every membership that a transition can produce, every read quorum overlaps every write quorum, and any two
 ///    write quorums overlap. `validate()` checks this by enumerating all transitions.
 /// 4. The whole membership is both a write quorum and a read quorum of its rule.
 /// 5. `place` is deterministic, gives each slot its own node, maps each zone index to one zone, and spreads the groups
-///    over the nodes.
+///    over the nodes. The topology may have more zones than the policy needs.
 public protocol ReplicationPolicy: Sendable {
   /// A short name for messages and the command line, such as `aurora`.
   var name: String { get }

@@ -1,4 +1,5 @@
 import BorealisBackupSink
+import BorealisSystem
 import Synchronization
 
 extension SinkTrial {
@@ -10,6 +11,8 @@ extension SinkTrial {
     let before = try await names()
     try demand(before.isEmpty, "the store should be empty, and lists \(before)")
     for size in Self.sizes {
+      // A sink must not remember that the object was absent.
+      _ = try? await sink.read("v/log/\(size)", nil)
       try await sink.write("v/log/\(size)", bytes("\(size)", size))
       try await demandObject("v/log/\(size)", bytes("\(size)", size))
     }
@@ -69,7 +72,14 @@ extension SinkTrial {
     let delays: [Duration?] = [nil, .zero, .milliseconds(1), .milliseconds(5), .milliseconds(20)]
     for (index, delay) in delays.enumerated() {
       let (name, whole) = ("v/\(index)", bytes("\(index)", 1 << 20))
-      try await cancel(after: delay, "write") { try await sink.write(name, whole) }
+      let hasSucceeded = Guarded(false)
+      try await cancel(after: delay, "write") {
+        try await sink.write(name, whole)
+        hasSucceeded.withLock { $0 = true }
+      }
+      if hasSucceeded.withLock({ $0 }) {
+        try demand(try await names(name) == [name], "a cancelled write returned normally, but stored nothing")
+      }
       try await sink.write(name, whole)
       try await demandObject(name, whole)
     }
@@ -169,6 +179,8 @@ extension SinkTrial {
 
   func deletedIsGone() async throws {
     try await write(["v/a", "v/ab", "v/b/only", "w"])
+    // This fills any cache of the sink.
+    try await demandObject("v/a", bytes("v/a", 3))
     for name in ["v/a", "v/b/only"] { try await sink.delete(name) }
     try await demandOnly(["v/ab", "w"])
     let next = try await reopened()
@@ -200,13 +212,19 @@ extension SinkTrial {
 
   func legalIsTaken() async throws {
     let (long, deep) = (String(repeating: "n", count: 200), String(repeating: "d/", count: 99) + "dd")
-    for name in [long, deep, "-", "abcdefghijklmnopqrstuvwxyz/0123456789", "a..b/c./-d.new"] {
+    for name in [long, deep, "-", "abcdefghijklmnopqrstuvwxyz/0123456789", "a..b/c./-d.new", "a.tmp", "a.part"] {
       try await sink.write(name, bytes(name, 10))
       try await demandObject(name, bytes(name, 10))
     }
     let largest = bytes("largest", BackupObject.sizeMax)
     try await sink.write("largest", largest)
     try await demandObject("largest", largest)
+    // A sink that stores large objects in parts has to join them. Parts of 5 MiB or of a power of two end here.
+    for boundary in [5 << 20, 32 << 20] {
+      let range = boundary - 100..<boundary + 100
+      let read = try await sink.read("largest", range)
+      try demand(bytesAreEqual(read, Array(largest[range])), "the range \(range) of a large object has other bytes")
+    }
   }
 
   func illegalIsRefused() async throws {

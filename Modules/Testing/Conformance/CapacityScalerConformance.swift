@@ -39,7 +39,41 @@ public enum CapacityScalerConformance {
 struct LoadGenerator {
   var random: DeterministicGenerator
   private(set) var now = Instant(nanoseconds: 1_000_000_000)
-  init(seed: UInt64) { random = DeterministicGenerator(seed: seed) }
+  /// The first Monday of 2024, in seconds since 1970.
+  private static let monday: UInt64 = 1_704_067_200
+  /// The wall-clock time at which `now` was zero; twelve consecutive seeds cover the months of a year.
+  private let origin: UInt64
+  init(seed: UInt64) { (random, origin) = (DeterministicGenerator(seed: seed), Self.monday + seed * 30 * 86_400) }
+
+  /// Calls `body` for every quarter of an hour of an overloaded week, and then of an idle week.
+  ///
+  /// The cluster's last instance has `role`, and the capacity that `body` has last returned. A reader is accompanied by
+  /// a writer of the largest size. The last argument of `body` describes the situation.
+  static func forTwoWeeks(
+    from initial: InstanceCapacity, role: InstanceRole,
+    _ body: (InstanceLoad, ClusterLoad, Instant, String) throws -> InstanceCapacity
+  ) rethrows {
+    let days = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"]
+    let writer = InstanceLoad(instance: "i99", role: .writer, capacity: InstanceCapacity(acu: 256))
+    let week = 7 * 96
+    var capacity = initial
+    for step in 0..<2 * week {
+      var load = InstanceLoad(instance: "i0", role: role, tier: 0, capacity: capacity)
+      if step < week {
+        (load.processorShare, load.connections, load.memoryUsed) = (1, 5000, capacity.memory)
+        (load.workingSet, load.memoryWanted) = (.gibibytes(768), .gibibytes(1024))
+      } else {
+        load.idleNanoseconds = UInt64(step - week) * 900_000_000_000
+      }
+      var cluster = ClusterLoad(instances: role == .writer ? [load] : [writer, load])
+      cluster.wallClockSeconds = monday + UInt64(step) * 900
+      let time = "\(days[step / 96 % 7]) at \(step % 96 / 4):\(["00", "15", "30", "45"][step % 4]) UTC"
+      let state = step < week ? "short of CPU and memory" : "idle"
+      let subject = role == .writer ? "a writer" : "a reader beside a writer of 256 ACU"
+      let now = Instant(nanoseconds: UInt64(step) * 900_000_000_000)
+      capacity = try body(load, cluster, now, "on \(time), for \(subject), \(state) since Monday")
+    }
+  }
 
   /// Advances time by up to 90 s, and sometimes by up to a day, so that even the longest delays of a scaler expire.
   mutating func passTime() {
@@ -54,13 +88,15 @@ struct LoadGenerator {
       instances.append(instance(i + 1, .reader, PromotionTier(random.index(16)), InstanceCapacity(acu: 2), quiet))
     }
     var load = ClusterLoad(instances: instances)
+    load.wallClockSeconds = origin + now.nanoseconds / 1_000_000_000
     if !quiet, instances.count % 4 == 0 { load.history = Self.history(repeating: load) }
     return load
   }
   /// Returns a `LoadHistory` that predicts `load`, because it recorded that load exactly one day earlier.
   private static func history(repeating load: ClusterLoad) -> LoadHistory {
     var (history, load) = (LoadHistory(), load)
-    for time: UInt64 in [0, 86_400] {
+    let today = max(86_400, load.wallClockSeconds)
+    for time in [today - 86_400, today] {
       load.wallClockSeconds = time
       history.record(load)
     }
@@ -136,13 +172,24 @@ private func answersRepeat(_ scaler: any CapacityScaler) throws {
 
 private func initialIsWithinBounds(_ scaler: any CapacityScaler) throws {
   try demand(scaler.bounds.contains(scaler.initial), "starts with \(scaler.initial), outside \(scaler.bounds)")
+  try demand(scaler.initial.memory >= .mebibytes(64), "starts with \(scaler.initial), but an instance needs 64 MiB")
 }
 
 private func answersAreWithinBounds(_ scaler: any CapacityScaler) throws {
   let bounds = scaler.bounds
+  for role in [InstanceRole.writer, .reader] {
+    var scaler = scaler
+    try LoadGenerator.forTwoWeeks(from: scaler.initial, role: role) { load, cluster, now, situation in
+      let answer = scaler.capacity(for: load, in: cluster, now: now)
+      try demand(bounds.contains(answer), "returned \(answer), outside \(bounds), \(situation)")
+      return answer
+    }
+  }
   for seed in 0..<16 {
-    try answers(scaler, seed: UInt64(seed)) { scaler, _, _, _, answer in
-      try demand(bounds.contains(answer), "returned \(answer), outside \(bounds)")
+    try answers(scaler, seed: UInt64(seed)) { scaler, load, cluster, _, answer in
+      try demand(
+        bounds.contains(answer),
+        "returned \(answer), outside \(bounds), at \(cluster.wallClockSeconds) seconds since 1970, for \(load)")
       try demand(scaler.bounds == bounds, "the bounds changed from \(bounds) to \(scaler.bounds)")
     }
   }

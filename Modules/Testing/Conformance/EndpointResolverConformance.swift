@@ -53,14 +53,14 @@ private func someZone(_ random: inout DeterministicGenerator) -> ZoneID? {
 
 /// Counts how often each member is chosen in `times` calls.
 ///
-/// Each choice adds a connection, and the client's zone rotates.
+/// Each choice adds a connection, and the client's zone rotates. It is unknown if `zones` is 0.
 private func ask(
   _ resolver: inout any EndpointResolver, _ members: [EndpointMember], times: Int, zones: Int
 ) throws -> [InstanceIdentifier: Int] {
   var members = members
   var counts: [InstanceIdentifier: Int] = [:]
   for time in 0..<times {
-    let answer = resolver.choose(among: members, from: ZoneID(UInt8(time % zones)))
+    let answer = resolver.choose(among: members, from: zones == 0 ? nil : ZoneID(UInt8(time % zones)))
     guard let i = members.firstIndex(where: { $0.instance == answer }) else {
       throw Finding("chose \(answer?.name ?? "nil") among \(members.map(\.instance))")
     }
@@ -72,14 +72,18 @@ private func ask(
 
 private func answerIsAMember(_ resolver: any EndpointResolver) throws {
   var random = DeterministicGenerator(seed: 1)
-  for _ in 0..<500 {
+  for round in 0..<500 {
     // Each list of members gets a fresh copy of the resolver. Other checks test a list that changes between calls.
     var resolver = resolver
-    let members = someMembers(&random)
+    var members = someMembers(&random)
+    let least = round % 5 == 4 ? 5000 : 0
+    for i in members.indices { members[i].connections += least }
     let zone = someZone(&random)
     for _ in 0..<3 {
       let answer = resolver.choose(among: members, from: zone)
-      try demand((answer == nil) == members.isEmpty, "chose \(answer?.name ?? "nil") among \(members.count)")
+      try demand(
+        (answer == nil) == members.isEmpty,
+        "chose \(answer?.name ?? "nil") among \(members.count) members with at least \(least) connections each")
       guard let answer else { continue }
       try demand(members.contains { $0.instance == answer }, "chose \(answer), which is not among the members")
     }
@@ -112,6 +116,8 @@ private func leaversGetNothing(_ resolver: any EndpointResolver) throws {
       let counts = try ask(&resolver, rest, times: 4 * count, zones: 2)
       try demand(counts[all[gone].instance] == nil, "chose \(all[gone].instance), which has left")
     }
+    let answer = resolver.choose(among: [], from: nil)
+    try demand(answer == nil, "chose \(answer?.name ?? "") after all members had left")
   }
 }
 
@@ -123,6 +129,9 @@ private func newcomersGetAShare(_ resolver: any EndpointResolver) throws {
       _ = try ask(&resolver, all.filter { $0.instance != all[new].instance }, times: 4 * count, zones: 2)
       let counts = try ask(&resolver, all, times: 32 * count, zones: 2)
       try demand(counts[all[new].instance] != nil, "\(all[new].instance), which joined later, is never chosen")
+      _ = try ask(&resolver, all.filter { $0.instance != all[new].instance }, times: 4 * count, zones: 2)
+      let later = try ask(&resolver, all, times: 32 * count, zones: 2)
+      try demand(later[all[new].instance] != nil, "\(all[new].instance), which left and returned, is never chosen")
     }
   }
 }
@@ -142,4 +151,10 @@ private func noMemberStarves(_ resolver: any EndpointResolver) throws {
       }
     }
   }
+  var (mixed, first, second) = (members(4, zones: 2), resolver, resolver)
+  let unknown = try ask(&first, mixed, times: 256, zones: 0)
+  try demand(unknown.count == 4, "clients whose zone is unknown reach only \(unknown.keys.sorted()) of 4 members")
+  mixed[0].role = .writer
+  let counts = try ask(&second, mixed, times: 256, zones: 2)
+  try demand(counts.count == 4, "of the writer i0 and three readers, only \(counts.keys.sorted()) are chosen")
 }

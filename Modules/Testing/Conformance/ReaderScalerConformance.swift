@@ -94,6 +94,12 @@ private func boundsArePossible(_ scaler: any ReaderScaler) throws {
 
 private func answersAreWithinBounds(_ scaler: any ReaderScaler) throws {
   let bounds = scaler.bounds
+  var copy = scaler
+  try LoadGenerator.forTwoWeeks(from: InstanceCapacity(acu: 2), role: .reader) { load, cluster, now, situation in
+    let answer = copy.readers(for: cluster, now: now)
+    try demand(bounds.contains(answer), "returned \(answer), outside \(bounds), \(situation)")
+    return load.capacity
+  }
   for seed in 0..<16 {
     try answers(scaler, seed: UInt64(seed)) { scaler, _, _, answer in
       try demand(bounds.contains(answer), "returned \(answer), outside \(bounds)")

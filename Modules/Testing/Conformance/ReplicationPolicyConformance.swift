@@ -68,6 +68,13 @@ private func topology(for policy: any ReplicationPolicy, extra: Int) -> [NodePla
   }
 }
 
+/// A topology with one zone more than the policy needs, in which each zone has enough nodes for any zone index.
+private func widerTopology(for policy: any ReplicationPolicy) -> [NodePlacement] {
+  (0..<(policy.zones + 1) * policy.copies).map {
+    NodePlacement(node: NodeID(UInt32($0)), zone: ZoneID(UInt8($0 / policy.copies)))
+  }
+}
+
 private func slotsAreWellFormed(_ policy: any ReplicationPolicy) throws {
   let slots = policy.slots
   try expect((1...14).contains(slots.count), "\(slots.count) slots")
@@ -76,6 +83,9 @@ private func slotsAreWellFormed(_ policy: any ReplicationPolicy) throws {
   for zone in 0..<policy.zones { try expect(slots.contains { $0.zone == zone }, "no copy in zone \(zone)") }
   try expect(slots.allSatisfy { $0.zone >= 0 && $0.zone < policy.zones }, "a zone outside 0..<\(policy.zones)")
   try expect(!policy.name.isEmpty, "no name")
+  let name = policy.name
+  try expect(policy.name == name, "the name changed, so an existing volume could not be opened")
+  try expect(policy.kinds.contains(.full), "no slot is a full segment, so no copy stores pages")
 }
 
 private func ruleIsAFunction(_ policy: any ReplicationPolicy) throws {
@@ -84,6 +94,13 @@ private func ruleIsAFunction(_ policy: any ReplicationPolicy) throws {
   for _ in 0..<3 { try expect(policy.rule(members: members) == rule, "two answers for the same members") }
   let renamed = members.map { SegmentMember(node: NodeID($0.node.value + 100), zone: $0.zone, kind: $0.kind) }
   try expect(policy.rule(members: renamed) == rule, "the rule depends on node numbers")
+  for lost in members {
+    let survivors = MemberSet.first(members.count).filter(members) { $0.zone != lost.zone }
+    guard !survivors.isEmpty else { continue }
+    try expect(
+      policy.zoneLostRule(for: survivors, of: members) == policy.zoneLostRule(for: survivors, of: renamed),
+      "the rule for the loss of zone \(lost.zone) changes between calls or depends on node numbers")
+  }
 }
 
 private func ruleFollowsMembers(_ policy: any ReplicationPolicy) throws {
@@ -104,7 +121,7 @@ private func ruleFollowsMembers(_ policy: any ReplicationPolicy) throws {
   }
 }
 
-private func quorumsMeet(_ policy: any ReplicationPolicy) throws { try policy.validate() }
+private func quorumsMeet(_ policy: any ReplicationPolicy) throws { try policy.validateByEnumeration() }
 
 private func everyPairMeets(_ policy: any ReplicationPolicy) throws {
   let members = members(of: policy)
@@ -125,6 +142,15 @@ private func extremes(_ policy: any ReplicationPolicy) throws {
   try expect(rule.isReadQuorum(all), "all members are no read quorum")
   try expect(!rule.isWriteQuorum([]), "no member at all is a write quorum")
   try expect(!rule.isReadQuorum([]), "no member at all is a read quorum")
+  for group in 0...policy.zones {
+    // Other checks report a placement that fails.
+    let placed = try? policy.place(group: ProtectionGroupID(UInt32(group)), over: widerTopology(for: policy))
+    guard let placed, placed.count == policy.copies else { continue }
+    let rule = policy.rule(members: placed)
+    try expect(
+      rule.isWriteQuorum(all) && rule.isReadQuorum(all),
+      "a group in the zones \(placed.map(\.zone)) has no quorum; the zone of a member is not the index of its slot")
+  }
 }
 
 private func configurationsEncode(_ policy: any ReplicationPolicy) throws {
@@ -144,12 +170,12 @@ private func configurationsEncode(_ policy: any ReplicationPolicy) throws {
 }
 
 private func placementFollowsSlots(_ policy: any ReplicationPolicy) throws {
-  for extra in 0...3 {
-    let nodes = topology(for: policy, extra: extra)
+  for nodes in (0...3).map({ topology(for: policy, extra: $0) }) + [widerTopology(for: policy)] {
     for group in 0..<20 {
       let placed = try policy.place(group: ProtectionGroupID(UInt32(group)), over: nodes)
       let again = try policy.place(group: ProtectionGroupID(UInt32(group)), over: nodes.reversed())
       try expect(placed == again, "group \(group) is placed differently the second time")
+      try expect(placed.count == policy.copies, "\(placed.count) members were placed for \(policy.copies) slots")
       try expect(placed.map(\.kind) == policy.kinds, "kinds \(placed.map(\.kind))")
       var zones: [ZoneID?] = Array(repeating: nil, count: policy.zones)
       for (i, member) in placed.enumerated() {

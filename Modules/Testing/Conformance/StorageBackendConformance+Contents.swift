@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 
 extension StorageBackendConformance {
-  /// Checks items 1 and 12 of the `StorageBackend` contract: the bytes that reads return.
+  /// Checks items 1, 11 and 12 of the `StorageBackend` contract: the bytes that reads return.
   static let contents: [Check] = [
     Check(name: "1 a new place is empty", needs: [], body: newPlaceIsEmpty),
     Check(name: "1 reads return what was written last", needs: [], body: readsReturnLastWrite),
@@ -12,6 +12,7 @@ extension StorageBackendConformance {
     Check(name: "1 empty reads and writes change nothing", needs: [], body: emptyCalls),
     Check(name: "1 the four files are apart", needs: [], body: filesAreApart),
     Check(name: "1 random calls agree with a model", needs: [], body: agreesWithModel),
+    Check(name: "11 intact storage reports no loss", needs: [], body: noFalseLoss),
     Check(name: "12 what is ready is what a read gives", needs: [], body: readyReads),
   ]
 }
@@ -38,6 +39,23 @@ private func readsReturnLastWrite(_ trial: StorageTrial) throws {
     if index % 10 == 9 { try backend.sync(.pages) }
   }
   try trial.expect(backend, .pages, at: 0, is: model, "after all writes")
+  let large = generator.bytes((4 << 20) + 512)
+  try backend.put(.log, at: 0, large)
+  try trial.expect(backend, .log, at: 0, is: large, "a write and a read of more than 4 MiB")
+}
+
+private func noFalseLoss(_ trial: StorageTrial) throws {
+  let backend = try trial.place.open()
+  for file in StorageFile.allCases {
+    let operations: [StorageOperation] = [
+      .write(file, at: 0, [1, 2, 3]), .reserve(file, upTo: 8192), .sync(file), .release(file, from: 0, length: 4096),
+      .truncate(file, to: 0), .sync(file),
+    ]
+    for operation in operations {
+      try backend.perform(operation)
+      if let loss = backend.findLoss() { throw StorageTrial.Violation("findLoss after \(operation): \(loss)") }
+    }
+  }
 }
 
 /// Checks that the nonblocking `readIfReady` returns the same bytes as `read`.
@@ -55,6 +73,14 @@ private func readyReads(_ trial: StorageTrial) throws {
     var bytes = [UInt8](repeating: 0xA5, count: 1 + generator.index(9_000))
     guard bytes.withUnsafeMutableBytes({ backend.readIfReady(file, at: offset, into: $0) }) else { continue }
     try trial.expect(backend, file, at: offset, is: bytes, "what was ready in round \(round)")
+  }
+  for operation in [StorageOperation.release(.pages, from: 0, length: 4096), .truncate(.pages, to: 0)] {
+    var bytes = generator.bytes(4096)
+    try backend.put(.pages, at: 0, bytes)
+    try trial.expect(backend, .pages, at: 0, is: bytes, "before \(operation)")
+    try backend.perform(operation)
+    guard bytes.withUnsafeMutableBytes({ backend.readIfReady(.pages, at: 0, into: $0) }) else { continue }
+    try trial.expect(backend, .pages, at: 0, is: bytes, "what was ready after \(operation)")
   }
   backend.close()
   var late = [UInt8](repeating: 0, count: 512)
@@ -97,6 +123,7 @@ private func releasedBytesAreZero(_ trial: StorageTrial) throws {
   }
   try backend.release(.pages, from: 1 << 40, length: .gibibytes(1))
   try trial.expect(try backend.size(of: .pages).value == 300_000, "a release beyond the end changed the size")
+  try trial.expect(backend, .pages, at: 0, is: model, "after a release at an offset that does not fit in 32 bits")
   let bytes = generator.bytes(5_000)
   try backend.put(.pages, at: 120_000, bytes)
   try trial.expect(backend, .pages, at: 120_000, is: bytes, "written again after the release")

@@ -22,12 +22,14 @@ private final class TrialLane: LogLane {
     var isReturned: Bool
   }
   private let all = Mutex<[Ended]>([])
+  /// The number of calls of `goOn`.
+  let continuations = Atomic(0)
   var results: [Ended] { all.withLock { $0 } }
 
   func ended(_ job: StorageJob, error: StorageBackendError?) {
     all.withLock { $0.append(Ended(id: job.id, error: error, isReturned: false)) }
   }
-  func goOn() {}
+  func goOn() { continuations.add(1, ordering: .relaxed) }
   func returned(_ job: StorageJob) { all.withLock { $0.append(Ended(id: job.id, error: nil, isReturned: true)) } }
 
   /// Polls until the backend, which uses its own threads, reports the job.
@@ -80,6 +82,9 @@ private func queuedJobs(_ trial: StorageTrial) throws {
   for id in queued {
     try trial.expect(lane.results.count { $0.id == id } == 1, "job \(id) was reported more than once")
   }
+  // The calls for the latest jobs may still be on their way.
+  let missing = lane.results.count - lane.continuations.load(ordering: .relaxed)
+  try trial.expect(missing <= 50, "goOn was not called after \(missing) jobs, so a storage node would stop writing")
   if trial.place.abilities.contains(.losePower) {
     let again = try trial.place.losePower(seed: 61)
     try trial.expect(again, .log, at: 0, is: model, "after loss of power")

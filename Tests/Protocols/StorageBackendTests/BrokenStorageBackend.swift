@@ -16,14 +16,15 @@ enum Flaw: String, CaseIterable, Sendable {
   case worksAfterClose, forgetsUnsyncedOnClose, losesSyncedWhenClosed, opensTwice
   case swallowsQueuedJobs, forgetsQueuedJobsWhenClosed
   case isReadyWithHalf
+  case ignoresShortWrites, releasesAt32BitOffsets, omitsGoOn, takesTruncationForLoss, isReadyWithReleasedBytes
 
   /// The check that has to see it.
   var check: String {
     switch self {
     case .beginsWithOldBytes: "1 a new place is empty"
-    case .losesWrites, .reordersWrites: "1 reads return what was written last"
+    case .losesWrites, .reordersWrites, .ignoresShortWrites: "1 reads return what was written last"
     case .garbageBeyondTheEnd: "1 bytes beyond the end are zero"
-    case .keepsReleasedBytes: "1 released bytes are zero and the size stays"
+    case .keepsReleasedBytes, .releasesAt32BitOffsets: "1 released bytes are zero and the size stays"
     case .keepsCutBytes: "1 bytes cut off are zero when the file grows again"
     case .emptyWritesGrow: "1 empty reads and writes change nothing"
     case .mixesUpJournals: "1 the four files are apart"
@@ -46,9 +47,10 @@ enum Flaw: String, CaseIterable, Sendable {
     case .forgetsUnsyncedOnClose: "8 opening again shows everything written"
     case .losesSyncedWhenClosed: "8 what was synced survives close and loss of power"
     case .opensTwice: "9 a second opening throws locked"
-    case .swallowsQueuedJobs: "10 queued jobs end as performed ones do"
+    case .swallowsQueuedJobs, .omitsGoOn: "10 queued jobs end as performed ones do"
     case .forgetsQueuedJobsWhenClosed: "10 closing waits for queued jobs"
-    case .isReadyWithHalf: "12 what is ready is what a read gives"
+    case .takesTruncationForLoss: "11 intact storage reports no loss"
+    case .isReadyWithHalf, .isReadyWithReleasedBytes: "12 what is ready is what a read gives"
     }
   }
 }
@@ -73,6 +75,7 @@ final class BrokenPlace: StorageBackendPlace {
     var cut: [UInt8] = []
     var shared: [UInt8] = []
     var count = 0
+    var largestLog: UInt64 = 0
     var isClosed = false
     var wasFull = false
     var isNew = true
@@ -132,9 +135,17 @@ final class BrokenStorageBackend: StorageBackend {
     self.place = place
   }
 
-  var queuesLogJobs: Bool { flaw == .swallowsQueuedJobs || flaw == .forgetsQueuedJobsWhenClosed }
+  var queuesLogJobs: Bool { flaw == .swallowsQueuedJobs || flaw == .forgetsQueuedJobsWhenClosed || flaw == .omitsGoOn }
+  func findLoss() -> StorageBackendError? {
+    guard flaw == .takesTruncationForLoss, let size = try? base.size(of: .log).value else { return nil }
+    place.remembering { $0.largestLog = max($0.largestLog, size) }
+    return place.remembering { $0.largestLog > size } ? StorageBackendError(.lost, operation: "check", file: .log) : nil
+  }
   func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
     switch flaw {
+    case .omitsGoOn:
+      lane.ended(job, error: base.perform(job))
+      return true
     case .swallowsQueuedJobs:
       lane.ended(job, error: nil)
       return true
@@ -144,6 +155,12 @@ final class BrokenStorageBackend: StorageBackend {
     }
   }
   func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    if flaw == .isReadyWithReleasedBytes, let last = place.remembering({ $0.unsynced.last }), last.file == file,
+      last.offset == offset, last.bytes.count == buffer.count
+    {
+      buffer.copyBytes(from: last.bytes)
+      return true
+    }
     let half = UnsafeMutableRawBufferPointer(rebasing: buffer[..<(buffer.count / 2)])
     return flaw == .isReadyWithHalf && (try? base.read(file, at: offset, into: half)) != nil
   }
@@ -172,6 +189,7 @@ final class BrokenStorageBackend: StorageBackend {
       return (memory.count, memory.wasFull)
     }
     switch flaw {
+    case .ignoresShortWrites: return try base.put(file, at: offset, Array(write.bytes.prefix(1 << 20)))
     case .losesWrites where count % 7 == 0: return
     case .staysFull where wasFull: throw StorageBackendError(.noSpace, operation: "write", file: file)
     case .reordersWrites:
@@ -232,6 +250,7 @@ final class BrokenStorageBackend: StorageBackend {
     }
   }
   func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
+    if flaw == .releasesAt32BitOffsets { return try base.release(file, from: offset & 0xFFFF_FFFF, length: length) }
     if flaw == .keepsReleasedBytes { return }
     if flaw == .releasesWholeBlocks && length.value > 0 {
       let end = (offset + length.value + 4095) / 4096 * 4096
