@@ -19,7 +19,8 @@ SLOW_MODELS = (
 )
 # These tests compute for seconds without suspending, which would stall the clusters of their targets' other tests.
 COMPUTING = (
-    r"^ClusterSeamTests\.((EndpointResolver|Scaler)ConformanceTests|PredictiveScalingTests/(?!aRunningCluster))"
+    r"^ClusterSeamTests\.((EndpointResolver|Scaler)ConformanceTests|PlantedPluginBugTests"
+    r"|PredictiveScalingTests/(?!aRunningCluster))"
     r"|^MachinesTests\.(FormatTests|FormatLevelTests/everyVersion)"
 )
 COMPUTING_CONTROL = r"^ControlTests\.SettingDeclarationTests/aSealedText|^AWSProtocolTests\.FuzzTests"
