@@ -210,7 +210,7 @@ import BorealisSystem
 #else
   /// A placeholder for builds without the trait Router, whose clients connect to the instances.
   actor EndpointListeners {
-    let ports: [String: UInt16]?
+    private(set) var ports: [String: UInt16]?
     let nameServer: EngineAddress? = nil
 
     init(_: Deployment, _ engine: ServerEngine, _ file: ClusterFile, in _: String, isRelayed: Bool?) async throws {
