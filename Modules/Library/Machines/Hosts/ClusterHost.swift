@@ -334,16 +334,9 @@ public final class ClusterHost: Sendable {
   }
   /// Whether the nodes that have reported recently, and have promised no epoch above `epoch`, could be a write quorum.
   private func reachesQuorum(upTo epoch: UInt32) -> Bool {
-    let (nodes, topology) = (link.nodes(within: FailureDetector.silence / 1_000_000), link.topology)
-    let policy = cluster.configuration.storage.replication
-    guard let group = try? policy.firstConfiguration(group: ProtectionGroupID(0), over: topology, proposedBy: .zero)
-    else { return false }
-    // A spare may have replaced a member, so running nodes are matched to members by zone.
-    var running = topology.filter { nodes[$0.node]?.running.map { $0.promisedEpoch <= epoch } ?? false }.map(\.zone)
-    let up = MemberSet.first(group.members.count).filter(group.members) { member in
-      running.firstIndex(of: member.zone).map { running.remove(at: $0) } != nil
-    }
-    return group.isWriteQuorum(up)
+    let reports = link.nodes(within: FailureDetector.silence / 1_000_000).compactMapValues(\.running)
+    return ReportedQuorum(reports: reports, topology: link.topology, policy: cluster.configuration.storage.replication)
+      .isReached(upTo: epoch)
   }
 
   /// Reads the writer assignment from the cluster store, and returns a description of the problem if that fails.

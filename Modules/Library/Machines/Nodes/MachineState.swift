@@ -1,4 +1,5 @@
 import Borealis
+import Foundation
 
 /// A storage machine's identity within a volume, which is stored in `node.json` in its directory.
 struct Membership: Hashable, Sendable, Codable {
@@ -47,6 +48,8 @@ struct MachineState: Sendable, Codable {
     var uncoalescedBytes: UInt64?
     var indexBytes: UInt64?
     var memoryLimitBytes: UInt64?
+    /// The encoded configuration of the node's first protection group; nil from a spare or from an earlier release.
+    var firstGroup: Data?
   }
   struct Segment: Sendable, Codable {
     var group: UInt32

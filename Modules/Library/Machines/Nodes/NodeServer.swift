@@ -2,6 +2,7 @@ import BorealisEncryption
 public import Borealis
 public import BorealisTCP
 import BorealisSystem
+import Foundation
 
 /// Runs one machine's storage nodes for a cluster whose instances run in other processes, as `borealis node` does.
 ///
@@ -345,7 +346,8 @@ public final class NodeServer: Sendable {
   }
   private static func describe(_ node: StorageNodeHost) -> MachineState.Running {
     let statistics = node.statistics
-    let segments = (node.configurations ?? []).compactMap { group in
+    let groups: [GroupConfiguration] = node.configurations ?? []
+    let segments = groups.compactMap { group in
       node.status(of: group.group).map {
         MachineState.Segment(group: group.group.value, scl: $0.scl.value, usedBytes: $0.usedBytes)
       }
@@ -358,6 +360,7 @@ public final class NodeServer: Sendable {
       log: node.logPosition.map { NodeLogPosition(run: node.start.run, opened: node.start.logPosition, position: $0) },
       flushes: statistics.flushes, flushNanoseconds: statistics.flushNanoseconds, diskBytes: statistics.diskBytes,
       uncoalescedBytes: statistics.uncoalescedBytes, indexBytes: statistics.indexBytes,
-      memoryLimitBytes: statistics.memoryLimitBytes)
+      memoryLimitBytes: statistics.memoryLimitBytes,
+      firstGroup: groups.min { $0.group.value < $1.group.value }.map { Data($0.encoded()) })
   }
 }
