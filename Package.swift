@@ -809,6 +809,26 @@ if let names = Context.environment["BOREALIS_TARGETS"], !names.isEmpty {
   package.products.removeAll { ($0 as? Product.Executable)?.targets.allSatisfy(needed.contains) != true }
 }
 
+// SwiftPM recompiles a target only if the module file of a direct dependency has changed. In a whole-module build, the
+// file of a module that re-exports a type stays the same when that type's layout changes, so its clients would keep the
+// old layout and corrupt memory. These builds therefore make every indirect dependency a direct one.
+if profile != nil {
+  var direct: [String: [String]] = [:]
+  for target in package.targets {
+    for case .byNameItem(let name, _) in target.dependencies { direct[target.name, default: []].append(name) }
+  }
+  for target in package.targets {
+    var pending: [String] = direct[target.name] ?? []
+    var known = Set(pending)
+    while let name = pending.popLast() {
+      for other in direct[name] ?? [] where known.insert(other).inserted {
+        target.dependencies.append(.byName(name: other))
+        pending.append(other)
+      }
+    }
+  }
+}
+
 for target in package.targets where target.type != .system {
   guard !target.name.hasPrefix("CBorealis") else {
     if profile == .demo || profile == .test { target.cSettings = (target.cSettings ?? []) + [.unsafeFlags(["-O2"])] }

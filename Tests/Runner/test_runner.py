@@ -67,6 +67,11 @@ class TableTests(unittest.TestCase):
             modules = {module for target in part.targets for module in needs[target]}
             self.assertEqual(modules & {"BorealisRADOS", "BorealisService", "GRDB"}, set(), part.name)
 
+    def test_a_module_is_rebuilt_when_an_indirect_dependency_changes(self) -> None:
+        commands = json.loads(pathlib.Path(os.environ["BUILD"], "description.json").read_text())["swiftCommands"]
+        (command,) = (one for one in commands.values() if one["moduleName"] == "Quickstart")
+        self.assertIn("BorealisVolumeHost.swiftmodule", {pathlib.Path(one["name"]).name for one in command["inputs"]})
+
     def test_the_inputs_of_a_part_include_the_scripts_that_it_imports(self) -> None:
         groups = Inputs(ROOT).groups(*run.select("killed-writers"))
         self.assertLessEqual({"Features", "Operations", "Security", "API", "Machines"}, groups)
