@@ -252,27 +252,45 @@ import Testing
     #expect(backend.findLoss()?.file == .pages)
   }
 
-  @Test func anotherFileGoesOnWhileOneIsFlushed() throws {
+  @Test func writesAndFlushesGoOnWhileTheLogGrows() async {
+    // The limit and the signal handler affect the whole process.
+    await #expect(processExitsWith: .success) { try FileStorageBackendTests.writeBesideAReservation() }
+  }
+  private static let isHeld = Flag()
+
+  /// A reservation beyond the file size limit raises SIGXFSZ, whose handler holds the thread inside `reserve`.
+  private static func writeBesideAReservation() throws {
     let place = try TemporaryDirectory()
+    defer { withExtendedLifetime(place) {} }
     let backend = try FileStorageBackend(directory: place.path)
-    let bytes = [UInt8](repeating: 1, count: 1 << 20)
-    let reserving = Atomic(true)
-    let written = Atomic(UInt64(0))
+    try backend.reserve(.log, upTo: .kibibytes(64))
+    try #require(try backend.size(of: .log) == .kibibytes(64))
+    var limit = rlimit(rlim_cur: 1 << 20, rlim_max: 1 << 20)
+    try #require(setrlimit(__rlimit_resource_t(1), &limit) == 0)  // 1: RLIMIT_FSIZE
+    // The flag is initialized here, because that is not safe in a signal handler.
+    isHeld.isOn = false
+    signal(SIGXFSZ) { _ in
+      FileStorageBackendTests.isHeld.isOn = true
+      for _ in 0..<120_000 where FileStorageBackendTests.isHeld.isOn { usleep(1000) }
+      // The other thread is waiting for the reservation.
+      if FileStorageBackendTests.isHeld.isOn { _exit(2) }
+    }
     try onThreads(2) { index in
       if index == 0 {
-        defer { reserving.store(false, ordering: .relaxed) }
-        // Again on a machine that gives the other thread no time meanwhile.
-        for size in UInt64(1)...32 where written.load(ordering: .relaxed) == 0 {
-          try backend.reserve(.log, upTo: .mebibytes(16 * size))
-        }
+        // The thread has inherited the mask of Swift's pool, which blocks signals.
+        var none = sigset_t()
+        pthread_sigmask(SIG_SETMASK, &none, nil)
+        try? backend.reserve(.log, upTo: .mebibytes(2))
         return
       }
-      while reserving.load(ordering: .relaxed) {
-        try backend.put(.pages, at: written.load(ordering: .relaxed) % 64 << 20, bytes)
-        written.wrappingAdd(1, ordering: .relaxed)
+      try blockUntil("the reservation is held") { isHeld.isOn }
+      defer { isHeld.isOn = false }
+      // The write to the log is within its reserved space, and the other files grow.
+      for file in StorageFile.allCases {
+        try backend.put(file, at: 0, [1])
+        try backend.sync(file)
       }
     }
-    #expect(try backend.size(of: .log) >= .mebibytes(16))
-    #expect(written.load(ordering: .relaxed) > 0)
+    for file in StorageFile.allCases { try #require(try backend.bytes(file, at: 0, count: 1) == [1]) }
   }
 }
