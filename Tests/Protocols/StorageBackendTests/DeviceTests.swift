@@ -43,22 +43,26 @@ struct DeviceTests {
   /// Without a change of the file its flush asks nothing of the journal; with today's number it does, once.
   @Test("the file through which a device is flushed is renewed every hour, and gets the journal's number of then")
   func renewsTheDeviceFile() throws {
-    let disk = try LoopDisk()
+    let disk = try LoopDisk(mount: "commit=3600")
     defer { disk.unmount() }
     let backend = try FileStorageBackend(directory: disk.path + "/node")
     defer { backend.close() }
     let lock = try Descriptor.open(disk.path + "/node/lock", flags: O_RDONLY)
     defer { lock.close() }
     try lock.flushData()
-    let now = SystemClock.now
-    let before = try disk.commits()
-    #expect(!backend.renewDeviceFile(now: now))
-    try lock.flushData()
-    #expect(try disk.commits() == before)
-    #expect(backend.renewDeviceFile(now: now.advanced(byNanoseconds: DeviceFileRenewal.interval)))
-    try lock.flushData()
-    #expect(try disk.commits() == before + 1)
-    #expect(!backend.renewDeviceFile(now: now.advanced(byNanoseconds: DeviceFileRenewal.interval + 1)))
+    var now = SystemClock.now
+    // The kernel counts a commit only after it has woken the flushing thread, so a count can be outdated.
+    try blockUntil("only the renewal causes a commit") {
+      let before = try disk.commits()
+      try #require(!backend.renewDeviceFile(now: now))
+      try lock.flushData()
+      let unchanged = try disk.commits()
+      now = now.advanced(byNanoseconds: DeviceFileRenewal.interval)
+      try #require(backend.renewDeviceFile(now: now))
+      try lock.flushData()
+      return try unchanged == before && becomesTrue(seconds: 1) { try disk.commits() == before + 1 }
+    }
+    #expect(!backend.renewDeviceFile(now: now.advanced(byNanoseconds: 1)))
   }
   @Test("a log that is a link to another disk has that one flushed")
   func linkedLog() async throws {
