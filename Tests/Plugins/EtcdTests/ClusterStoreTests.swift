@@ -22,9 +22,12 @@ func offThePool(_ body: @escaping @Sendable () throws -> Void) async throws { tr
 
   @Test(arguments: zip([FlawedStore.Flaw.staleReads, .swapsInTwoSteps, .losesWrites], [1, 3, 4]))
   func aFlawedStoreIsRejected(flaw: FlawedStore.Flaw, check: Int) async {
-    let shared = InMemoryClusterStore()
     await #expect(throws: ConformanceFailure.self) {
-      try await offThePool { try ClusterStoreConformance.checks[check].run { FlawedStore(flaw, shared) } }
+      // A planted race shows only in a run whose threads overlap.
+      for _ in 0..<(flaw == .swapsInTwoSteps ? 100 : 1) {
+        let shared = InMemoryClusterStore()
+        try await offThePool { try ClusterStoreConformance.checks[check].run { FlawedStore(flaw, shared) } }
+      }
     }
   }
 

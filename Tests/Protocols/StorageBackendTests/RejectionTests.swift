@@ -6,7 +6,11 @@ import Testing
   @Test(arguments: Flaw.allCases)
   func isRejected(flaw: Flaw) throws {
     let check = try #require(StorageBackendConformance.checks.first { $0.name == flaw.check })
-    let failure = #expect(throws: ConformanceFailure.self) { _ = try check.run { BrokenPlace(flaw) } }
+    // A planted race shows only in a run whose threads overlap.
+    let races: [Flaw] = [.sharesABuffer, .writesWholeSectors, .reservationErasesBehindTheEnd]
+    let failure = #expect(throws: ConformanceFailure.self) {
+      for _ in 0..<(races.contains(flaw) ? 100 : 1) { _ = try check.run { BrokenPlace(flaw) } }
+    }
     // By the check's own finding, and not because the broken place could not be set up.
     #expect(failure?.check == flaw.check)
     #expect(failure?.reason.contains("no place") == false)

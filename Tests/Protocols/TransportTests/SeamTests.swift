@@ -29,9 +29,12 @@ import Testing
   }
   @Test(arguments: zip(BrokenStore.Flaw.allCases, [0, 1, 2, 3, 4]))
   func aBrokenStoreIsRejected(flaw: BrokenStore.Flaw, check: Int) {
-    let shared = InMemoryMetadataStore()
     #expect(throws: ConformanceFailure.self) {
-      try MetadataStoreConformance.checks[check].run { BrokenStore(flaw, shared) }
+      // A planted race shows only in a run whose threads overlap.
+      for _ in 0..<(flaw == .comparesAndThenSwaps ? 100 : 1) {
+        let shared = InMemoryMetadataStore()
+        try MetadataStoreConformance.checks[check].run { BrokenStore(flaw, shared) }
+      }
     }
   }
 }
