@@ -81,7 +81,7 @@ def query(work: Workspace, name: str, megabytes: int) -> None:
         damage(Path(name, node))
     work.up(name)
     expect(work.sql(name, MARKED) == marked, "the restored row differs")
-    contains(work.log(name), "was read from the backup")
+    wait_until("the restored page is logged", lambda: "was read from the backup" in work.log(name))
     work.stop(name)
     shutil.rmtree(f"{name}-backup")
     work.up(name)

@@ -261,7 +261,7 @@ import Testing
       let warning = try await RegionHost.start(clusters[0], options)
       try await warning.cluster.insert(1)
       try await eventually("the status warns") { warning.status.regions[0].trouble?.contains("no secondary") == true }
-      #expect(warning.cluster.recentEvents.contains { $0.name == "primaryUnconfirmed" })
+      try await eventually { warning.cluster.recentEvents.contains { $0.name == "primaryUnconfirmed" } }
       #expect(!warning.cluster.recentEvents.contains { "\($0)".contains("another writer has opened") })
       await warning.stop()
 

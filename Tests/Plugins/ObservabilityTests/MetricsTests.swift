@@ -53,6 +53,7 @@
         for i in 1...9 { try await cluster.writer.execute("INSERT INTO t VALUES (?)", i) }
         try await waitUntil("ten commits") { counted(factory, "borealis_commits_total", of("orders-1")) == 10 }
         #expect(counted(factory, "borealis_commits_total", of("orders-2")) == 0)
+        try await eventually { try !factory.expectTimer("borealis_commit_duration", of("orders-1")).values.isEmpty }
         let timer = try factory.expectTimer("borealis_commit_duration", of("orders-1"))
         #expect(!timer.values.isEmpty && timer.values.allSatisfy { $0 > 0 })
         let open = try await cluster.instance("orders-2").connect()
@@ -76,7 +77,7 @@
         try await waitUntil("the VDL") {
           last(factory, "borealis_volume_durable_lsn", whole).map { $0 >= vdl } == true
         }
-        #expect(last(factory, "borealis_volume_epoch", whole) == 1)
+        try await waitUntil("the epoch") { last(factory, "borealis_volume_epoch", whole) == 1 }
         let node = whole + [("node", "n0")]
         try await waitUntil("bytes of a node") {
           last(factory, "borealis_node_used_bytes", node).map { $0 > 0 } == true
@@ -90,7 +91,7 @@
         try await cluster.writer.execute("INSERT INTO t VALUES (1)")
         let planned = whole + [("cause", "planned")]
         try await waitUntil("a failover") { counted(factory, "borealis_failovers_total", planned) == 1 }
-        #expect(try factory.expectTimer("borealis_failover_duration", planned).values.count == 1)
+        try await eventually { try factory.expectTimer("borealis_failover_duration", planned).values.count == 1 }
         try await waitUntil("the writer has changed") {
           last(factory, "borealis_instance_is_writer", of("orders-2")) == 1
             && last(factory, "borealis_instance_is_writer", of("orders-1")) == 0
