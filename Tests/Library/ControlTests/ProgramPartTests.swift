@@ -68,6 +68,7 @@ import Testing
       let source = try #require(original.backup.place)
       try await Deployment.with(original) { shop in
         try await shop.writer.execute("CREATE TABLE t AS SELECT 1 AS n")
+        _ = try await shop.primary.archive()
         try await waitUntil {
           try await source.sink.list("", after: nil, limit: 1000).contains { $0.name.contains("definitions") }
         }

@@ -4,7 +4,7 @@ import Testing
 
 /// The verification before an operation after which a snapshot has the only copy of the data.
 @Suite struct LatestBackupTests {
-  private let sink = InMemoryBackupSink()
+  private let sink = DamageableSink()
 
   private func startWithUndetectedDamage() async throws -> Cluster {
     let cluster = try await Cluster.start(
@@ -16,10 +16,7 @@ import Testing
     try await cluster.writeBaseBackup(isFull: true)
     // Both the log and the base backup have the row.
     for object in try await sink.list("", after: nil, limit: 1000) where object.size > 100_000 {
-      var bytes = try await sink.read(object.name, nil)
-      bytes[bytes.count / 2] ^= 1
-      try await sink.delete(object.name)
-      try await sink.write(object.name, bytes)
+      sink.damage(object.name)
     }
     return cluster
   }

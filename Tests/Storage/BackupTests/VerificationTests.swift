@@ -194,6 +194,7 @@ private final class ManagedSink: BackupSink {
   @Test func theCopyOfARestoreWaitsForASlowBackupButNotForAFailingOne() async throws {
     let (source, own) = (ManagedSink(), ManagedSink())
     let original = try await shop(source)
+    try await original.archive()
     for _ in 0..<48 { try await original.writer.execute("INSERT INTO t VALUES (randomblob(1 << 20))") }
     await original.stop()
     own.delaysLog.store(true, ordering: .relaxed)
