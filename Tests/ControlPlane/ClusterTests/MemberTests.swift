@@ -76,15 +76,11 @@ struct MemberTests {
     try await eventually("it is being replaced") {
       cluster.recentEvents.contains { if case .failoverBegan = $0.kind { true } else { false } }
     }
-    let isAsked = Flag(false)
-    let asked = Task {
-      isAsked.isOn = true
-      return try await cluster.failover()
-    }
+    let asked = Task { try await cluster.failover() }
     let removal = Task { try await cluster.remove("orders-1") }
-    try await eventually("it is asked") { isAsked.isOn }
-    // Both wait for it then.
-    try await Task.sleep(for: .milliseconds(500))
+    try await eventually("the request waits for the replacement") {
+      cluster.recentEvents.contains { if case .waiting("a planned failover", _) = $0.kind { true } else { false } }
+    }
     isHeld.isOn = false
     #expect(try await asked.value.newWriter == "orders-2")
     try await removal.value

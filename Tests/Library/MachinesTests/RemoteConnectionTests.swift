@@ -199,6 +199,12 @@ import Testing
         Task { _ = try await connections[3].execute("INSERT INTO t (id) " + Self.endless) },
       ]
       try await Task.sleep(for: .milliseconds(500))
+      let probe = try await writer.cluster.patientWriter.connect()
+      try await probe.execute("PRAGMA busy_timeout = 1")
+      try await eventually("the INSERT holds the write lock") {
+        await error { try await probe.execute("BEGIN IMMEDIATE; ROLLBACK") }?.code == .busy
+      }
+      probe.close()
       writer.vanish()
       var errors: [SQLError?] = []
       for task in tasks { errors.append(await error { try await task.value }) }
