@@ -157,7 +157,7 @@ struct IsolationTests {
         do {
           let readers = SQLiteVFS(reader: instance)
           let session = try SQLiteSession(readers, "/test.db")
-          while !isOver.load(ordering: .relaxed) {
+          while !isOver.load(ordering: .relaxed) || looks.load(ordering: .relaxed) == 0 {
             try session.transaction(.read) {
               for _ in 0..<2 {
                 let sum = try integer(session, "SELECT sum(balance) FROM account")

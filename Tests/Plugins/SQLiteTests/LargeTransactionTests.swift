@@ -165,7 +165,7 @@ struct LargeTransactionTests {
     try session.execute(Self.fill)
     try one.session("/other.db").execute(Self.fill)
     // To give back what the fills have replaced takes records, too.
-    #expect(comesTrue { one.isSettled })
+    #expect(comesTrue { (try? one.files.attributes(at: "/other.db").isUnsettled) == false && one.isSettled })
     try session.execute("ATTACH '/other.db' AS o; BEGIN; UPDATE t SET k = 0; UPDATE o.t SET k = 0 WHERE id % 10 = 0")
     let before = one.volume.statistics.recordBytes
     try session.execute(end)

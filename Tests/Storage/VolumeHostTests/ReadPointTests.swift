@@ -1,4 +1,5 @@
 import Borealis
+import BorealisTestSupport
 import Foundation
 import Synchronization
 import Testing
@@ -49,8 +50,7 @@ struct ReadPointTests {
     try write(volume, 0..<4, 1)
     #expect(volume.statistics.readers == 2)
     leaving.close()
-    for _ in 0..<500 where volume.statistics.readers > 1 { Thread.sleep(forTimeInterval: 0.01) }
-    #expect(volume.statistics.readers == 1)
+    #expect(becomesTrue { volume.statistics.readers == 1 })
     #expect(expired.load(ordering: .relaxed) == 0)
   }
 
