@@ -274,7 +274,7 @@
     }
 
     @Test(.timeLimit(.minutes(2))) func silenceEndsByTheLimitsOrByCancelling() async throws {
-      let server = try ScriptedServer([.silence, .silence, .silence, .status(204)])
+      let server = try ScriptedServer([.silence, .status(204)])
       let sink = try server.sink { ($0.connections, $0.silenceLimit) = (1, .seconds(3600)) }
       let first = Task { await failure { try await sink.read("a", nil) } }
       try await waitUntil { server.requests.count == 1 }
@@ -284,11 +284,16 @@
         call.cancel()
         #expect(await call.value?.code == .unavailable)
       }
-      let quiet = try server.sink { ($0.attempts, $0.silenceLimit) = (1, .seconds(2)) }
-      #expect(await failure { try await quiet.read("a", nil) }?.code == .unavailable)
-      let brief = try server.sink { ($0.attempts, $0.silenceLimit, $0.requestLimit) = (1, .seconds(3600), .seconds(2)) }
-      #expect(await failure { try await brief.read("a", nil) }?.code == .unavailable)
-      try await waitUntil { server.requests.count == 3 }
+      for (silence, whole) in [(2, 3600), (3600, 2)] {
+        try await waitUntil("a request is sent before its limit") {
+          let silent = try ScriptedServer([.silence])
+          let limited = try silent.sink {
+            ($0.attempts, $0.silenceLimit, $0.requestLimit) = (1, .seconds(silence), .seconds(whole))
+          }
+          #expect(await failure { try await limited.read("a", nil) }?.code == .unavailable)
+          return silent.requests.count == 1
+        }
+      }
       try await sink.delete("a")
     }
   }
