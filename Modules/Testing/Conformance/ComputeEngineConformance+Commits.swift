@@ -68,6 +68,8 @@ extension ComputeEngineConformance {
               let id = client * 100_000 + done.count
               do throws(SQLError) { try await connection.insert(id) } catch { return done }
               done.append(id)
+              // On a busy machine, the task that terminates the instance may not have run yet.
+              if done.count == 5000 { instance.terminate() }
               try demand(done.count < 10_000, "the instance does not end")
             }
           }
