@@ -14,6 +14,8 @@ private final class ManagedSink: BackupSink {
   /// While this is set, writes of the log wait.
   let delaysLog = Atomic(false)
   let deniesWrites = Atomic(false)
+  let deniesPages = Atomic(false)
+  let deniedPages = Atomic(0)
   let delaysListings = Atomic(false)
 
   func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
@@ -21,6 +23,10 @@ private final class ManagedSink: BackupSink {
       try? await Task.sleep(for: .milliseconds(10))
     }
     guard !deniesWrites.load(ordering: .relaxed) else { throw BackupSinkError(.denied, name) }
+    if name.contains("/pages/"), deniesPages.load(ordering: .relaxed) {
+      deniedPages.add(1, ordering: .relaxed)
+      throw BackupSinkError(.denied, name)
+    }
     try await base.write(name, bytes)
   }
   func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
@@ -189,6 +195,15 @@ private final class ManagedSink: BackupSink {
       await cluster.status().backup.map { $0.trouble == nil && $0.latest != nil && $0.verifiedAt != nil } ?? false
     }
     await cluster.stop()
+  }
+
+  @Test func aStopBeforeTheFirstBaseBackupWarns() async throws {
+    let sink = ManagedSink()
+    sink.deniesPages.store(true, ordering: .relaxed)
+    let cluster = try await shop(sink)
+    try await waitUntil("a base backup has failed") { sink.deniedPages.load(ordering: .relaxed) > 0 }
+    await cluster.stop()
+    #expect(cluster.recentEvents.contains { $0.description.contains("before its base backup was complete") })
   }
 
   @Test func theCopyOfARestoreWaitsForASlowBackupButNotForAFailingOne() async throws {

@@ -144,8 +144,8 @@ package actor LogArchiverHost {
       // `warnIfIncomplete` reports a failure to archive the log or to forward the spool.
       _ = await withTimeout(milliseconds: 30_000) { try? await self.waitForLastLog(upTo: end) }
       // A backup cannot be restored without a base backup. For a small volume, a base backup takes only milliseconds,
-      // so wait briefly if one is in progress.
-      for _ in 0..<100 where !verification.isRestorable && progress.baseInProgress != nil {
+      // so wait briefly for it.
+      for _ in 0..<100 where !verification.isRestorable && progress.run != nil {
         try? await Task.sleep(for: .milliseconds(5))
       }
       if jobs.problem(of: .log) == nil {
@@ -173,11 +173,17 @@ package actor LogArchiverHost {
     try await progress.waitForLog(upTo: end, returnsOnProblem: true)
   }
   private func writeLastCheckpoint() async throws(BackupError) { try await checkpoints.writeLast() }
-  /// Warns if a graceful stop leaves commits up to `end` outside the destination.
+  /// Warns if a graceful stop leaves commits up to `end` that cannot be restored from the destination.
   private func warnIfIncomplete(upTo end: LSN, isForwarded: Bool) {
     let isArchived = progress.run.map { $0.archived.lsn >= end && $0.archived.run == $0.number } ?? false
     let spool = settings.place.spool
-    guard !jobs.isStopped, !volume.isMirroring, !isArchived || !isForwarded else { return }
+    guard !jobs.isStopped, !volume.isMirroring else { return }
+    if isArchived, isForwarded {
+      guard verification.verifiedRun == progress.run?.number, !verification.isRestorable else { return }
+      return context.warn(
+        "the writer has stopped before its base backup was complete, so its last commits cannot be restored from "
+          + "\(settings.place.address) yet; keep the cluster's storage until a writer has completed a base backup")
+    }
     let reason = jobs.problem(of: .log) ?? spool?.forwardingFailure.map { "\($0)" } ?? "archiving timed out"
     let message =
       "the writer has stopped, but the backup in \(settings.place.address) may lack its last commits (\(reason)); "
