@@ -10,10 +10,14 @@ package final class InstanceResources: Sendable {
     var capacity = InstanceCapacity(acu: 0)
     /// The CPU limit that is in effect, as a number of processors, or nil while there is none.
     var processors: Double?
+    /// The memory limit of one server.
     var memoryBytes: UInt64 = 0
+    var servers = 0
     var memoryKills: UInt64 = 0
     var cacheBytes: UInt64 = 0
     var problem: String?
+
+    var memoryLimit: UInt64 { memoryBytes * UInt64(max(1, servers)) }
   }
   /// The cgroup in which the instance's server runs, or nil if instance sizes are not enforced.
   package let group: ResourceGroup?
@@ -58,7 +62,7 @@ package final class InstanceResources: Sendable {
     group?.prepare()
     state.withLock { state in
       // `processors` starts at 0 instead of nil, so that `setProcessors` sees a change and removes any earlier limit.
-      state = State(processors: 0, memoryKills: group?.memoryKills ?? 0)
+      state = State(processors: 0, servers: state.servers, memoryKills: group?.memoryKills ?? 0)
       setProcessors(nil, &state)
     }
     resize(to: capacity, within: bounds)
@@ -72,10 +76,22 @@ package final class InstanceResources: Sendable {
       state.capacity = capacity
       if state.processors != nil { setProcessors(capacity.processors, &state) }
       let bytes = max(Self.memoryMin, bounds.upperBound.memory.value)
-      guard bytes > state.memoryBytes else { return }
-      do throws(SystemError) { try group?.limit(memoryBytes: bytes) } catch { state.problem = "\(error)" }
-      state.memoryBytes = bytes
+      changeMemory(&state) { $0.memoryBytes = max($0.memoryBytes, bytes) }
     }
+  }
+  /// Counts a server that is about to start, for an engine that runs a replacement beside the server that it replaces.
+  ///
+  /// Until `removeServer()`, the cgroup has the instance's memory once for each server.
+  package func addServer() { state.withLock { changeMemory(&$0) { $0.servers += 1 } } }
+  /// Stops counting a server whose process has exited, or could not be started.
+  package func removeServer() { state.withLock { changeMemory(&$0) { $0.servers -= 1 } } }
+  /// The memory limit of all servers together, in bytes.
+  package var memoryLimit: UInt64 { state.withLock { $0.memoryLimit } }
+  private func changeMemory(_ state: inout State, _ change: (inout State) -> Void) {
+    let before = state.memoryLimit
+    change(&state)
+    guard state.memoryLimit != before else { return }
+    do throws(SystemError) { try group?.limit(memoryBytes: state.memoryLimit) } catch { state.problem = "\(error)" }
   }
   /// Applies the CPU limit of the current size.
   package func enforce() { state.withLock { setProcessors($0.capacity.processors, &$0) } }

@@ -32,6 +32,25 @@ import Testing
     #expect(separate == (nil, nil, nil))
   }
 
+  @Test func aReplacementServerHasMemoryOfItsOwn() {
+    let resources = InstanceResources(cluster: "shop", instance: "shop-2")
+    let (small, large) = (InstanceCapacity(acu: 1), InstanceCapacity(acu: 4))
+    resources.begin(small, within: small...small)
+    resources.addServer()
+    #expect(resources.memoryLimit == small.memory.value)
+    resources.addServer()
+    #expect(resources.memoryLimit == 2 * small.memory.value)
+    resources.resize(to: large, within: large...large)
+    #expect(resources.memoryLimit == 2 * large.memory.value)
+    // A restart can begin before the former servers have exited.
+    resources.begin(small, within: small...small)
+    #expect(resources.memoryLimit == 2 * small.memory.value)
+    for _ in 0..<2 {
+      resources.removeServer()
+      #expect(resources.memoryLimit == small.memory.value)
+    }
+  }
+
   @Test(arguments: [2, 8, 64] as [UInt64]) func allCachesFitInTheBudget(gibibytes: UInt64) {
     var budget = CacheBudget(memoryBytes: gibibytes << 30)
     let owners = (0..<4).map { _ in Owner() }

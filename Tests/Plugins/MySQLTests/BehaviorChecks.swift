@@ -1,5 +1,6 @@
 #if MySQL
   import Borealis
+  import BorealisSystem
   import BorealisTestSupport
   import Testing
 
@@ -187,6 +188,8 @@
       let limit = try #require(limited.database?.replica?.view.limit)
       let (writing, reading) = (try await writer.connect(), try await limited.connect())
       defer { for one in [writing, reading] { one.close() } }
+      let resources = try #require(limited.context.resources)
+      let memory = resources.memoryLimit
       var count = 0
       /// Commits a row, and requires that the one connection to the reader shows it.
       func addRow(bytes: Int) async throws {
@@ -209,10 +212,13 @@
         try await addRow(bytes: 100)
         return limited.serverProcess != first.pid
       }
+      // The limit is read first, because it falls only after the first server's process has disappeared.
+      #expect(resources.memoryLimit >= 2 * memory || !Files.exists("/proc/\(first.pid)"))
       try await waitUntil("the first server has exited", seconds: 600) {
         try await addRow(bytes: 100)
         return !first.isRunning
       }
+      try await waitUntil("the memory limit is that of one server", seconds: 600) { resources.memoryLimit == memory }
       try await addRow(bytes: 100)
       for sql in ["CHECKSUM TABLE growing", "SELECT COUNT(*), SUM(CRC32(padding)) FROM growing"] {
         let (written, read) = (try await writing.rows(sql), try await reading.rows(sql))

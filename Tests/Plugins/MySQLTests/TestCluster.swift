@@ -102,6 +102,9 @@
       var order = InstanceStart(
         cluster: "orders", instance: name, zone: ZoneID(0), capacity: Self.bounds.lowerBound, storage: storage)
       order.bounds = Self.bounds
+      // Only this reader shares the memory budget, so that the others' buffer pools do not depend on the machine.
+      if name == "limited" { order.resources = InstanceResources(cluster: "orders", instance: name) }
+      order.resources?.begin(order.capacity, within: Self.bounds)
       let started = try await engine.start(order)
       let instance = try #require(started as? MySQLEngineInstance)
       instances.withLock { $0.append(instance) }

@@ -99,6 +99,9 @@
         path: configuration.installation.program, arguments: arguments, user: configuration.account?.user,
         directory: configuration.local, environment: configuration.environment)
       program.group = configuration.resources?.group
+      configuration.resources?.addServer()
+      var hasProcess = false
+      defer { if !hasProcess { configuration.resources?.removeServer() } }
       process = try ChildProcess(program) { [log] line in
         guard line != AccessLibrary.announcement else { return log.withLock { $0.hasAccessControl = true } }
         log.withLock { log in
@@ -107,8 +110,10 @@
         }
         configuration.onLog(line)
       } onEnd: { [onExit] _, _ in
+        configuration.resources?.removeServer()
         onExit.current?()
       }
+      hasProcess = true
       _ = process.whileRunning(MemoryScore.expose)
       try waitForConnections(timeoutMilliseconds, onDelay, isWanted)
       do throws(ServerError) { try checkLibrary(for: configuration.access) } catch {
