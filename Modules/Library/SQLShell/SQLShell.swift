@@ -231,7 +231,9 @@ public final class SQLShell {
     if let error = error as? SQLiteError {
       message += ": \(error.message) (SQLite code \(error.extendedCode))"
       if let cause = error.cause { message += "\n  \(cause)" }
-      if error.isOutcomeUnknown { message += "\n  whether it was committed is unknown" }
+      // The message of a running cluster already says this.
+      let unknown = "whether it was committed is unknown"
+      if error.isOutcomeUnknown, !error.message.hasSuffix(unknown) { message += "\n  " + unknown }
     } else {
       message += ": \(error)"
     }
