@@ -22,6 +22,8 @@
     /// Returns the batch size for embeddings, 1 for predictions, and 0 for sentiments, which are not supported.
     public func batchSize(for task: ModelTask) -> Int { task == .embedding ? size : task == .prediction ? 1 : 0 }
     /// Posts to `/embeddings`.
+    ///
+    /// An empty text is sent as one space, because OpenAI's API refuses a whole batch that contains an empty text.
     public func embed(_ texts: [String]) async throws(ModelError) -> [[Float]] {
       struct Request: Encodable {
         let model: String
@@ -34,7 +36,8 @@
         }
         let data: [Item]
       }
-      let reply: Reply = try await post("/embeddings", Request(model: model, input: texts))
+      let reply: Reply = try await post(
+        "/embeddings", Request(model: model, input: texts.map { $0.isEmpty ? " " : $0 }))
       return try ordered(reply.data.map { ($0.index, $0.embedding) }, count: texts.count)
     }
     /// Posts each row to `/chat/completions`, with one line for each of its values.

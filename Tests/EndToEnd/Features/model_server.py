@@ -51,6 +51,8 @@ class Handler(BaseHTTPRequestHandler):
 
     def answer(self, body: str, authorization: str) -> tuple[int, object]:
         if self.path == "/v1/embeddings" and authorization == f"Bearer {KEY}":
+            if "" in json.loads(body)["input"]:
+                return 400, {"error": {"message": "'$.input' is invalid."}}
             data = [{"index": i, "embedding": vector(text)} for i, text in enumerate(json.loads(body)["input"])]
             return 200, {"data": data[::-1]}
         if self.path == "/v1/chat/completions" and authorization == f"Bearer {KEY}":

@@ -116,11 +116,12 @@ def postgresql(binary: str) -> None:
         mock.answering.set()
 
         mock.requests = 0
+        client.execute("INSERT INTO t VALUES ('')")
         client.execute(fill)
         print(f"PostgreSQL: 10,000 rows in {mock.requests} requests")
         expect(mock.requests <= 45, "too many requests")
         stored = client.execute("SELECT body, vector FROM t").fetchall()
-        equal([row for row in stored if row[1] != vector(row[0])][:3], [])
+        equal([row for row in stored if row[1] != vector(row[0] or " ")][:3], [])
         expect_no_trace(place)
 
         place.ask("failover")

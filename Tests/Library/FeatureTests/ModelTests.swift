@@ -134,6 +134,8 @@ import Testing
         ComprehendModel(url, region: "eu-west-1", environment: keys),
       ]
       for model in models { for check in ModelEndpointConformance.checks { try await check.run(model) } }
+      // The first dimension is the length of the text that the mock has received, and the mock refuses an empty one.
+      #expect(try await models[0].embed(["abc", "", "de"]).map(\.first) == [3, 1, 2])
       let error = await #expect(throws: ModelError.self) {
         try await OpenAIModel(url + "/v1", model: "mock", key: "wrong-key").embed(["a"])
       }
