@@ -113,6 +113,19 @@ def related(service: Service) -> None:
     refused("InvalidPermission.Duplicate", ec2.authorize_security_group_ingress, **group, **short)
     for wrong in ({"FromPort": 6000}, {"IpRanges": [{"CidrIp": "10.0.0.0/33"}]}):
         refused("InvalidParameterValue", ec2.authorize_security_group_ingress, **group, IpPermissions=[rule | wrong])
+    ingress = ec2.update_security_group_rule_descriptions_ingress
+    egress = ec2.update_security_group_rule_descriptions_egress
+    own = {"Filters": [{"Name": "group-id", "Values": [group["GroupId"]]}]}
+    outbound, inbound = ec2.describe_security_group_rules(**own)["SecurityGroupRules"]
+    by_id = [{"SecurityGroupRuleId": outbound["SecurityGroupRuleId"], "Description": "out"}]
+    egress(**group, SecurityGroupRuleDescriptions=by_id)
+    ingress(**group, IpPermissions=[rule | {"IpRanges": [{"CidrIp": "10.0.0.0/8", "Description": "in"}]}])
+    refused("InvalidParameterValue", ingress, **group, SecurityGroupRuleDescriptions=by_id)
+    refused("InvalidPermission.NotFound", ingress, **group, IpPermissions=[rule, rule | {"FromPort": 1}])
+    refused("MissingParameter", egress, **group)
+    described = [outbound | {"Description": "out"}, inbound | {"Description": "in"}]
+    equal(ec2.describe_security_group_rules(**own)["SecurityGroupRules"], described)
+    ingress(**group, IpPermissions=[rule])  # This removes the description.
     role = iam.create_role(RoleName="monitor", AssumeRolePolicyDocument='{"Statement": []}', Tags=tags)["Role"]
     key, name = kms.create_key()["KeyMetadata"]["Arn"], "/aws/rds/cluster/shop/postgresql"
     logs.create_log_group(logGroupName=name)

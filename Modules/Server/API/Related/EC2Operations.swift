@@ -15,6 +15,7 @@
       let listing = ["Filter", "MaxResults"]
       let rules = ["GroupId", "IpPermissions", "CidrIp"] + SecurityGroupRules.portMembers
       let (adding, removing) = (rules + ["TagSpecification"], rules + ["SecurityGroupRuleId"])
+      let describing = ["GroupId", "IpPermissions", "SecurityGroupRuleDescription"]
       func changing(
         _ name: String, _ members: [String],
         _ body: @escaping @Sendable (inout SecurityGroupRules, AWSRequest) throws -> AWSValue
@@ -58,6 +59,8 @@
         changing("RevokeSecurityGroupIngress", removing) { try $0.revoke($1, isEgress: false) },
         changing("RevokeSecurityGroupEgress", removing) { try $0.revoke($1, isEgress: true) },
         changing("ModifySecurityGroupRules", ["GroupId", "SecurityGroupRule"]) { try $0.modify($1) },
+        changing("UpdateSecurityGroupRuleDescriptionsIngress", describing) { try $0.describe($1, isEgress: false) },
+        changing("UpdateSecurityGroupRuleDescriptionsEgress", describing) { try $0.describe($1, isEgress: true) },
         AWSOperation(.ec2, "CreateTags", members: ["ResourceId", "Tag"]) { try await retag($0, removes: false) },
         AWSOperation(.ec2, "DeleteTags", members: ["ResourceId", "Tag"]) { try await retag($0, removes: true) },
         // Clients list a security group's network interfaces before they delete the group, so this operation exists

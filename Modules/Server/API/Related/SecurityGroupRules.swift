@@ -102,6 +102,31 @@
       }
       return ["return": true]
     }
+    /// Replaces the descriptions of rules; a rule that the request names without a description loses its own.
+    mutating func describe(_ request: AWSRequest, isEgress: Bool) throws -> AWSValue {
+      let (byID, byValue) = (
+        request["SecurityGroupRuleDescription"].list ?? [], try rules(in: request, isEgress: isEgress)
+      )
+      guard !byID.isEmpty || !byValue.isEmpty else {
+        throw AWSError(
+          "MissingParameter", "The request names no rule. Specify IpPermissions or SecurityGroupRuleDescriptions.")
+      }
+      for update in byID {
+        let index = try Self.index(of: update["SecurityGroupRuleId"].string ?? "", in: all)
+        guard all[index]["isEgress"].bool == isEgress, update["Description"].string?.utf8.count ?? 0 <= 255 else {
+          throw AWSError.rdsValue(
+            "This operation needs an \(isEgress ? "egress" : "ingress") rule, and a description of at most 255 bytes.")
+        }
+        all[index]["description"] = update["Description"]
+      }
+      for rule in byValue {
+        guard let index = position(of: rule) else {
+          throw AWSError("InvalidPermission.NotFound", "The group has no such rule, so nothing was changed.")
+        }
+        all[index]["description"] = rule["description"]
+      }
+      return ["return": true]
+    }
 
     private func position(of rule: AWSValue) -> Int? {
       all.firstIndex { one in Self.identity.allSatisfy { one[$0] == rule[$0] } }

@@ -138,44 +138,47 @@
       @AuthorizeSecurityGroupIngress,2,3 @CreateSecurityGroup,4,5 @CreateTags,6,7 @DeleteSecurityGroup,8,9
       @DeleteTags,10,7 @DescribeAvailabilityZones,11,12 @DescribeNetworkInterfaces,13,14
       @DescribeSecurityGroupRules,15,16 @DescribeSecurityGroups,17,18 @ModifySecurityGroupRules,19,20
-      @RevokeSecurityGroupEgress,21,22 @RevokeSecurityGroupIngress,23,24 { TagSpecification,25 DryRun,b *GroupId
-      SourceSecurityGroupName SourceSecurityGroupOwnerId IpProtocol FromPort,i ToPort,i CidrIp IpPermissions,26 {
-      return,b securityGroupRuleSet,27 { CidrIp FromPort,i GroupId GroupName IpPermissions,26 IpProtocol
-      SourceSecurityGroupName SourceSecurityGroupOwnerId ToPort,i TagSpecification,25 DryRun,b { return,b
-      securityGroupRuleSet,27 { *GroupDescription *GroupName VpcId TagSpecification,25 DryRun,b { groupId tagSet,28
-      securityGroupArn { DryRun,b *ResourceId,29 *Tag,30 { { GroupId GroupName DryRun,b { return,b groupId { DryRun,b
-      *ResourceId,29 Tag,30 { ZoneName,31 ZoneId,32 AllAvailabilityZones,b DryRun,b Filter,33 { availabilityZoneInfo,34
-      { NextToken MaxResults,i IncludeManagedResources,b DryRun,b NetworkInterfaceId,35 Filter,33 {
-      networkInterfaceSet,36 nextToken { Filter,33 SecurityGroupRuleId,37 DryRun,b NextToken MaxResults,i {
-      securityGroupRuleSet,27 nextToken { GroupId,38 GroupName,39 NextToken MaxResults,i DryRun,b Filter,33 { nextToken
-      securityGroupInfo,40 { *GroupId *SecurityGroupRule,41 DryRun,b { return,b { SecurityGroupRuleId,37 DryRun,b
-      *GroupId SourceSecurityGroupName SourceSecurityGroupOwnerId IpProtocol FromPort,i ToPort,i CidrIp IpPermissions,26
-      { return,b unknownIpPermissionSet,42 revokedSecurityGroupRuleSet,43 { CidrIp FromPort,i GroupId GroupName
-      IpPermissions,26 IpProtocol SourceSecurityGroupName SourceSecurityGroupOwnerId ToPort,i SecurityGroupRuleId,37
-      DryRun,b { return,b unknownIpPermissionSet,42 revokedSecurityGroupRuleSet,43 [44, [45, [46,item [47,item [s, [48,
-      [s, [s, [49, [50,item [s, [51,item [s, [s, [s, [52,item [53, [54,item [55,item { ResourceType Tag,30 { IpProtocol
-      FromPort,i ToPort,i Groups,56 IpRanges,57 Ipv6Ranges,58 PrefixListIds,59 { securityGroupRuleId groupId
-      groupOwnerId isEgress,b ipProtocol fromPort,i toPort,i cidrIpv4 cidrIpv6 prefixListId referencedGroupInfo,60
-      description tagSet,28 securityGroupRuleArn { key value { Key Value { Name Value,61 { optInStatus messageSet,62
-      regionName zoneName zoneId groupName networkBorderGroup zoneType parentZoneName parentZoneId groupLongName
-      geographySet,63 subGeographySet,64 zoneState { association,65 attachment,66 availabilityZone
-      connectionTrackingConfiguration,67 description groupSet,68 interfaceType ipv6AddressesSet,69 macAddress
-      networkInterfaceId outpostArn ownerId privateDnsName publicDnsName publicIpDnsNameOptions,70 privateIpAddress
-      privateIpAddressesSet,71 ipv4PrefixSet,72 ipv6PrefixSet,73 requesterId requesterManaged,b sourceDestCheck,b status
-      subnetId tagSet,28 vpcId denyAllIgwTraffic,b ipv6Native,b ipv6Address operator,74 associatedSubnetSet,75
-      availabilityZoneId { groupId ipPermissionsEgress,42 tagSet,28 vpcId securityGroupArn ownerId groupName
-      groupDescription ipPermissions,42 { *SecurityGroupRuleId SecurityGroupRule,76 { ipProtocol fromPort,i toPort,i
-      groups,77 ipRanges,78 ipv6Ranges,79 prefixListIds,80 { securityGroupRuleId groupId isEgress,b ipProtocol
-      fromPort,i toPort,i cidrIpv4 cidrIpv6 prefixListId referencedGroupId description [81, [82, [83, [84, { groupId
-      peeringStatus userId vpcId vpcPeeringConnectionId [s, [85,item [86,item [87,item { allocationId associationId
+      @RevokeSecurityGroupEgress,21,22 @RevokeSecurityGroupIngress,23,24
+      @UpdateSecurityGroupRuleDescriptionsEgress,25,26 @UpdateSecurityGroupRuleDescriptionsIngress,27,28 {
+      TagSpecification,29 DryRun,b *GroupId SourceSecurityGroupName SourceSecurityGroupOwnerId IpProtocol FromPort,i
+      ToPort,i CidrIp IpPermissions,30 { return,b securityGroupRuleSet,31 { CidrIp FromPort,i GroupId GroupName
+      IpPermissions,30 IpProtocol SourceSecurityGroupName SourceSecurityGroupOwnerId ToPort,i TagSpecification,29
+      DryRun,b { return,b securityGroupRuleSet,31 { *GroupDescription *GroupName VpcId TagSpecification,29 DryRun,b {
+      groupId tagSet,32 securityGroupArn { DryRun,b *ResourceId,33 *Tag,34 { { GroupId GroupName DryRun,b { return,b
+      groupId { DryRun,b *ResourceId,33 Tag,34 { ZoneName,35 ZoneId,36 AllAvailabilityZones,b DryRun,b Filter,37 {
+      availabilityZoneInfo,38 { NextToken MaxResults,i IncludeManagedResources,b DryRun,b NetworkInterfaceId,39
+      Filter,37 { networkInterfaceSet,40 nextToken { Filter,37 SecurityGroupRuleId,41 DryRun,b NextToken MaxResults,i {
+      securityGroupRuleSet,31 nextToken { GroupId,42 GroupName,43 NextToken MaxResults,i DryRun,b Filter,37 { nextToken
+      securityGroupInfo,44 { *GroupId *SecurityGroupRule,45 DryRun,b { return,b { SecurityGroupRuleId,41 DryRun,b
+      *GroupId SourceSecurityGroupName SourceSecurityGroupOwnerId IpProtocol FromPort,i ToPort,i CidrIp IpPermissions,30
+      { return,b unknownIpPermissionSet,46 revokedSecurityGroupRuleSet,47 { CidrIp FromPort,i GroupId GroupName
+      IpPermissions,30 IpProtocol SourceSecurityGroupName SourceSecurityGroupOwnerId ToPort,i SecurityGroupRuleId,41
+      DryRun,b { return,b unknownIpPermissionSet,46 revokedSecurityGroupRuleSet,47 { DryRun,b GroupId GroupName
+      IpPermissions,30 SecurityGroupRuleDescription,48 { return,b { DryRun,b GroupId GroupName IpPermissions,30
+      SecurityGroupRuleDescription,48 { return,b [49, [50, [51,item [52,item [s, [53, [s, [s, [54, [55,item [s, [56,item
+      [s, [s, [s, [57,item [58, [59,item [60,item [61, { ResourceType Tag,34 { IpProtocol FromPort,i ToPort,i Groups,62
+      IpRanges,63 Ipv6Ranges,64 PrefixListIds,65 { securityGroupRuleId groupId groupOwnerId isEgress,b ipProtocol
+      fromPort,i toPort,i cidrIpv4 cidrIpv6 prefixListId referencedGroupInfo,66 description tagSet,32
+      securityGroupRuleArn { key value { Key Value { Name Value,67 { optInStatus messageSet,68 regionName zoneName
+      zoneId groupName networkBorderGroup zoneType parentZoneName parentZoneId groupLongName geographySet,69
+      subGeographySet,70 zoneState { association,71 attachment,72 availabilityZone connectionTrackingConfiguration,73
+      description groupSet,74 interfaceType ipv6AddressesSet,75 macAddress networkInterfaceId outpostArn ownerId
+      privateDnsName publicDnsName publicIpDnsNameOptions,76 privateIpAddress privateIpAddressesSet,77 ipv4PrefixSet,78
+      ipv6PrefixSet,79 requesterId requesterManaged,b sourceDestCheck,b status subnetId tagSet,32 vpcId
+      denyAllIgwTraffic,b ipv6Native,b ipv6Address operator,80 associatedSubnetSet,81 availabilityZoneId { groupId
+      ipPermissionsEgress,46 tagSet,32 vpcId securityGroupArn ownerId groupName groupDescription ipPermissions,46 {
+      *SecurityGroupRuleId SecurityGroupRule,82 { ipProtocol fromPort,i toPort,i groups,83 ipRanges,84 ipv6Ranges,85
+      prefixListIds,86 { securityGroupRuleId groupId isEgress,b ipProtocol fromPort,i toPort,i cidrIpv4 cidrIpv6
+      prefixListId referencedGroupId description { SecurityGroupRuleId Description [87, [88, [89, [90, { groupId
+      peeringStatus userId vpcId vpcPeeringConnectionId [s, [91,item [92,item [93,item { allocationId associationId
       ipOwnerId publicDnsName publicIp customerOwnedIp carrierIp { attachTime,t attachmentId deleteOnTermination,b
-      deviceIndex,i networkCardIndex,i instanceId instanceOwnerId status enaSrdSpecification,88 enaQueueCount,i {
-      tcpEstablishedTimeout,i udpStreamTimeout,i udpTimeout,i [89,item [90,item { dnsHostnameType publicIpv4DnsName
-      publicIpv6DnsName publicDualStackDnsName [91,item [92,item [93,item { managed,b principal hiddenByDefault,b
-      [s,item { IpProtocol FromPort,i ToPort,i CidrIpv4 CidrIpv6 PrefixListId ReferencedGroupId Description [94,item
-      [95,item [96,item [97,item { Description UserId GroupName GroupId VpcId VpcPeeringConnectionId PeeringStatus {
+      deviceIndex,i networkCardIndex,i instanceId instanceOwnerId status enaSrdSpecification,94 enaQueueCount,i {
+      tcpEstablishedTimeout,i udpStreamTimeout,i udpTimeout,i [95,item [96,item { dnsHostnameType publicIpv4DnsName
+      publicIpv6DnsName publicDualStackDnsName [97,item [98,item [99,item { managed,b principal hiddenByDefault,b
+      [s,item { IpProtocol FromPort,i ToPort,i CidrIpv4 CidrIpv6 PrefixListId ReferencedGroupId Description [100,item
+      [101,item [102,item [103,item { Description UserId GroupName GroupId VpcId VpcPeeringConnectionId PeeringStatus {
       Description CidrIp { Description CidrIpv6 { Description PrefixListId { message { name { name { enaSrdEnabled,b
-      enaSrdUdpSpecification,98 { groupId groupName { ipv6Address publicIpv6DnsName isPrimaryIpv6,b { association,65
+      enaSrdUdpSpecification,104 { groupId groupName { ipv6Address publicIpv6DnsName isPrimaryIpv6,b { association,71
       primary,b privateDnsName privateIpAddress { ipv4Prefix { ipv6Prefix { description userId groupName groupId vpcId
       vpcPeeringConnectionId peeringStatus { description cidrIp { description cidrIpv6 { description prefixListId {
       enaSrdUdpEnabled,b

@@ -43,6 +43,7 @@ OPERATIONS = {
     "ec2": (
         "ec2",
         r"""(Create|Delete|Describe)SecurityGroups? | (Authorize|Revoke)SecurityGroup(Ingress|Egress)
+        | UpdateSecurityGroupRuleDescriptions(Ingress|Egress)
         | (Describe|Modify)SecurityGroupRules | (Create|Delete)Tags | Describe(AvailabilityZones|NetworkInterfaces)""",
     ),
     "iam": (
