@@ -7,6 +7,7 @@ import subprocess
 import tempfile
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from marks import MARK, marked
 from sites import MYSQL, POSTGRESQL, Namespaces, Service, client, equal, expect, refused, run_scenarios, token
@@ -77,6 +78,75 @@ def encryption(binary: str) -> None:
                 expect(text in trail, f"{text} is not in:\n{trail}")
             expect(PASSWORD not in trail and MARK not in trail and "Describe" not in trail, trail)
             borealis(binary, "audit", service.directory, "--verify")
+
+
+def snapshot_copies(binary: str) -> None:
+    """A copy with a key needs that key and no other, even if the service is killed while it copies."""
+    with tempfile.TemporaryDirectory() as keys:
+
+        def options(*names: str) -> tuple[str, ...]:
+            return (*SINGLE, f"--key={keys}/default", *(f"--key={name}={keys}/{name}" for name in names))
+
+        for name in ("default", "source", "kept", "lost"):
+            borealis(binary, "key", "create", f"{keys}/{name}")
+        with Service(binary, *options("source", "kept", "lost")) as service:
+            home, away = service.rds, service.client("rds", "eu-north-1")
+
+            def available(rds: Any, name: str) -> dict[str, Any]:
+                snapshot = {"DBClusterSnapshotIdentifier": name}
+                rds.get_waiter("db_cluster_snapshot_available").wait(
+                    **snapshot, WaiterConfig={"Delay": 1, "MaxAttempts": 300}
+                )
+                return rds.describe_db_cluster_snapshots(**snapshot)["DBClusterSnapshots"][0]
+
+            def copy(rds: Any, source: str, name: str, **key: str) -> None:
+                rds.copy_db_cluster_snapshot(
+                    SourceDBClusterSnapshotIdentifier=source, TargetDBClusterSnapshotIdentifier=name, **key
+                )
+
+            def restore(rds: Any, name: str, **key: str) -> None:
+                rds.restore_db_cluster_from_snapshot(
+                    DBClusterIdentifier=name, SnapshotIdentifier=name, Engine=POSTGRESQL, **key
+                )
+
+            login = service.create("shop", KmsKeyId="alias/source")
+            login.sql(f"CREATE TABLE t AS SELECT '{MARK}' || md5(i::text) AS v FROM generate_series(1, 200000) i")
+            service.delete("shop", FinalDBSnapshotIdentifier="one")
+            original = available(home, "one")["DBClusterSnapshotArn"]
+            refused("KMSKeyNotAccessibleFault", copy, rds=away, source=original, name="far", KmsKeyId="alias/none")
+            arn = "arn:aws:kms:eu-north-1:111122223333:key/kept"
+            copy(away, original, "far", KmsKeyId=arn)
+            wait_until("the copy has begun", lambda: any(service.directory.glob("backups/far-*/*/pages/*")), 0.005)
+            service.restart()
+            equal(available(away, "far")["KmsKeyId"], arn)
+            copy(away, original, "lost", KmsKeyId="alias/lost")
+            reported = available(away, "lost")["KmsKeyId"].split(":")
+            equal((reported[3], reported[5]), ("eu-north-1", "key/lost"))
+            copy(home, original, "near", KmsKeyId="alias/kept")
+            available(home, "near")
+            copy(home, "near", "shared")
+            home.delete_db_cluster_snapshot(DBClusterSnapshotIdentifier="near")
+            available(home, "shared")
+
+            service.stop()
+            os.unlink(f"{keys}/lost")
+            service.options = options("source", "kept")
+            service.start()
+            expect("named lost" in refused("InvalidParameterValue", restore, rds=away, name="lost"), "no key is named")
+            restore(away, "lost", KmsKeyId="alias/source")
+            wait_until("the restore has failed", lambda: service.cluster("lost", away)["Status"] == "failed")
+            service.delete("lost", away)
+
+            service.stop()
+            os.unlink(f"{keys}/source")
+            service.options = options("kept")
+            service.start()
+            for rds, name in ((away, "far"), (home, "shared")):
+                restore(rds, name)
+                service.add_instance(name, f"{name}-1", rds)
+                equal(service.wait(name, rds=rds)["KmsKeyId"], available(rds, name)["KmsKeyId"])
+                equal(service.login(name, rds=rds).sql("SELECT count(*) FROM t"), "200000")
+            equal(marked(service.directory, MARK), [])
 
 
 def passwords(binary: str, engine: str) -> None:
@@ -225,4 +295,4 @@ def security_groups(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(encryption, postgresql, mysql, security_groups)
+    run_scenarios(encryption, snapshot_copies, postgresql, mysql, security_groups)

@@ -1,4 +1,5 @@
 import BorealisLifecycle
+import BorealisSystem
 import Foundation
 import Testing
 
@@ -6,10 +7,16 @@ import Testing
 struct LifecycleServiceTests {
   private static let region = "eu-west-1"
 
-  private func withService(_ body: (LifecycleService) async throws -> Void) async throws {
+  private func withService(keys: [String] = [], _ body: (LifecycleService) async throws -> Void) async throws {
     let directory = "/tmp/lifecycle-\(UInt32.random(in: 0...UInt32.max))"
-    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let keyFiles = keys.map { "\(directory).\($0)" }
+    defer { for path in [directory] + keyFiles { try? FileManager.default.removeItem(atPath: path) } }
     var options = LifecycleService.Options()
+    for (name, path) in zip(keys, keyFiles) {
+      try Files.write(
+        Data((0..<32).map { _ in UInt8.random(in: 0...255) }).base64EncodedString(), to: path, mode: 0o600)
+      options.keys[name] = "file:" + path
+    }
     options.replication = "single"
     let service = try await LifecycleService(directory: directory, options: options)
     do { try await body(service) } catch { Issue.record(error) }
@@ -26,11 +33,13 @@ struct LifecycleServiceTests {
   }
 
   @Test(.timeLimit(.minutes(10))) func runsAClusterFromItsCreationToItsDeletion() async throws {
-    try await withService { service in
+    try await withService(keys: ["default", "archive"]) { service in
       let family = try InstalledEngine.find(rdsEngine: "aurora-postgresql", version: nil).family
       try await service.createParameterGroup("tuned", kind: .cluster, family: family, description: "", in: Self.region)
       try await service.modifyParameterGroup("tuned", kind: .cluster, in: Self.region, values: ["work_mem": "8192"])
-      let cluster = try await createCluster("shop", service, ClusterSettings(parameterGroup: "tuned"))
+      var settings = ClusterSettings(parameterGroup: "tuned")
+      settings.keyName = "default"
+      let cluster = try await createCluster("shop", service, settings)
       let instance = try await service.createInstance("shop-1", in: cluster, instanceClass: "db.t4g.medium")
       try await service.setReaderScaling("0-2 cpu 0.9", ofCluster: "shop", in: Self.region)
       #expect(try await service.waitUntilSettled(cluster)?.instances.map(\.status) == [.available])
@@ -41,6 +50,7 @@ struct LifecycleServiceTests {
       try await service.deleteCluster(cluster, finalSnapshot: "last")
       #expect(try await service.waitUntilSettled(cluster) == nil)
       #expect(try service.catalog.snapshot("last", in: Self.region).status == .available)
+      try await SnapshotCopyChecks(service: service, original: service.catalog.snapshot("last", in: Self.region)).run()
     }
   }
 

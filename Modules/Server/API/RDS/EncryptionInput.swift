@@ -39,12 +39,20 @@
       return name
     }
 
-    /// Refuses an instance or snapshot request if it asks for a key or for IAM authentication that the cluster lacks.
+    /// Returns the `KmsKeyId` of a request as an ARN; `name` is the name of the key that it selects.
+    func requestedARN(ofKey name: String, in request: AWSRequest) -> String {
+      let id = request.requiredText("KmsKeyId")
+      if id.hasPrefix("arn:") { return String(id.prefix(2048)) }
+      return (try? createdKeys.get(id, for: request))?["Metadata"]["Arn"].string
+        ?? "arn:aws:kms:\(request.region):\(Self.account):key/\(name)"
+    }
+
+    /// Refuses an instance request if it asks for a key or for IAM authentication that the cluster lacks.
     func checkSecurity(of cluster: ClusterRecord, agreesWith request: AWSRequest) throws {
       let name = try keyName(in: request)
       guard name == nil || name == cluster.keyName || request.given("KmsKeyId") == nil && cluster.keyName != nil else {
         throw AWSError.rdsCombination(
-          "Instances and snapshots have the encryption of their cluster. Omit StorageEncrypted and KmsKeyId; to change "
+          "Instances have the encryption of their cluster. Omit StorageEncrypted and KmsKeyId; to change "
             + "the key, restore a snapshot with KmsKeyId.")
       }
       guard request["EnableIAMDatabaseAuthentication"] != true || cluster.acceptsIAMTokens == true else {

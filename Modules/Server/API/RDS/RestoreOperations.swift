@@ -75,9 +75,17 @@
     private func restoreFromSnapshot(_ request: AWSRequest) async throws -> ClusterRecord {
       let snapshot = try namedSnapshot(request, "SnapshotIdentifier")
       try snapshot.source.checkAgrees(with: request, in: ["Engine", "DatabaseName"])
+      var settings = try ClusterInput(request, context: self).settings
+      // A cluster that inherits the snapshot's key reports the same ARN, unless that belongs to another Region.
+      let key = snapshot.source.keyARN
+      if settings.keyName == nil, key.string?.contains(":\(request.region):") == true {
+        settings.edit = { [edit = settings.edit] catalog, cluster in
+          try edit?(&catalog, cluster)
+          catalog.update(cluster: cluster.id) { $0.annotations[attribute: "KmsKeyId"] = key }
+        }
+      }
       return try await service.restoreCluster(
-        request.requiredText("DBClusterIdentifier"), in: request.region, from: snapshot,
-        settings: ClusterInput(request, context: self).settings)
+        request.requiredText("DBClusterIdentifier"), in: request.region, from: snapshot, settings: settings)
     }
 
     private func restoreToTime(_ request: AWSRequest) async throws -> ClusterRecord {

@@ -53,13 +53,17 @@
 
     private func copySnapshot(_ request: AWSRequest) async throws -> AWSValue {
       let original = try namedSnapshot(request, "SourceDBClusterSnapshotIdentifier")
-      try checkSecurity(of: original.source, agreesWith: request)
+      let key = try keyName(in: request).map { name in
+        var ofSource = original.source.annotations
+        ofSource[attribute: "KmsKeyId"] = .string(requestedARN(ofKey: name, in: request))
+        return (name: name, annotations: ofSource)
+      }
       var annotations = Annotations(tags: request["CopyTags"] == true ? original.annotations.tags : [:])
       try annotations.add(tags: request.tags())
       annotations[attribute: "SourceDBClusterSnapshotArn"] = .string(original.rdsARN("cluster-snapshot"))
       let copy = try await service.copySnapshot(
         original, to: request.requiredText("TargetDBClusterSnapshotIdentifier"), in: request.region,
-        annotations: annotations)
+        annotations: annotations, key: key)
       return ["DBClusterSnapshot": dbClusterSnapshot(copy)]
     }
 

@@ -64,6 +64,8 @@ public struct Annotations: Codable, Equatable, Sendable {
 }
 
 /// The backup of a deleted cluster, which is removed once it has expired and no snapshot or clone needs it.
+///
+/// A snapshot that was copied with a key has such a backup too, under its own resource ID.
 struct RetainedBackup: Codable, Equatable, Sendable {
   /// The resource ID of the deleted cluster.
   var cluster: String

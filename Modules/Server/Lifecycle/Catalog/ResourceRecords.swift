@@ -30,7 +30,9 @@ public struct SnapshotRecord: Codable, Equatable, Sendable {
   /// Whether the cluster had no database yet, so that a restore creates an empty database with the settings of
   /// `source`.
   var isEmpty = false
-  /// The backup of the primary cluster, which has the snapshot if `source` was a secondary cluster.
+  /// The backup that has the snapshot, if it is not that of `source`.
+  ///
+  /// It is the primary's backup if `source` was a secondary cluster, or the backup of a copy that was made with a key.
   var primaryBackup: BackupReference?
 
   /// The backup that has the snapshot.
@@ -39,7 +41,7 @@ public struct SnapshotRecord: Codable, Equatable, Sendable {
 
 /// A reference to a cluster's backup, which stays valid after the cluster is deleted.
 struct BackupReference: Codable, Equatable, Sendable {
-  /// The resource ID of the cluster.
+  /// The resource ID of the cluster, or of a snapshot that was copied with a key.
   var cluster: String
   var location: String
 

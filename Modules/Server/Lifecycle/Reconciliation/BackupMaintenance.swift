@@ -33,15 +33,24 @@ struct BackupMaintenance {
     let original = catalog.snapshots.first { $0.id == id }
     guard original?.status != .creating else { return }
     var failure = original == nil || original?.status == .failed ? "the original is not available" : nil
-    if let history = original?.history {
+    var history = original?.history
+    if let original, history != nil {
       do {
-        let source = try BackupSource(snapshot.backup.location, named: history, keys: catalog.allKeys)
-        try source.replaceSnapshot(snapshot.id, at: source.resolve(.snapshot(id)))
-      } catch { failure = "\(error)" }
+        let source = try BackupSource(original.backup.location, named: history, keys: catalog.allKeys)
+        if snapshot.backup == original.backup {
+          try source.replaceSnapshot(snapshot.id, at: source.resolve(.snapshot(id)))
+        } else {
+          history = try EncryptedSnapshotCopy(snapshot: snapshot, supervisor: supervisor).write(id, of: source)
+        }
+      } catch {
+        // The next start of the service repeats a copy that its stop has interrupted.
+        guard !supervisor.isStopped else { return }
+        failure = "\(error)"
+      }
     }
     try supervisor.change { catalog in
       catalog.update(snapshot: snapshot.id) { copy in
-        (copy.history, copy.isEmpty) = (original?.history, original?.isEmpty == true)
+        (copy.history, copy.isEmpty) = (history, original?.isEmpty == true)
         copy.source.pendingPassword = original?.source.pendingPassword
         if copy.status == .creating { copy.status = failure == nil ? .available : .failed }
       }

@@ -139,8 +139,12 @@ final class BackupMonitor: Sendable {
   private func post(_ message: String, of backup: BackupReference, _ supervisor: Supervisor) {
     let catalog = supervisor.store.current
     let deleted = catalog.retainedBackups.first { $0.cluster == backup.cluster }?.source
-    guard let record = catalog.cluster(id: backup.cluster) ?? deleted else { return }
-    supervisor.log.add(message, "failure", of: record)
+    if let record = catalog.cluster(id: backup.cluster) ?? deleted {
+      return supervisor.log.add(message, "failure", of: record)
+    }
+    for snapshot in catalog.snapshots where snapshot.backup == backup && snapshot.status == .available {
+      supervisor.log.add(message, "failure", of: snapshot)
+    }
   }
 }
 

@@ -94,6 +94,12 @@ extension LifecycleService {
     // commits made in between are not included.
     if origin?.point == .latest { cluster.origin?.point = .time(cluster.created) }
     try settings.apply(to: &cluster, in: catalog)
+    if let name = cluster.keyName, catalog.keys?[name] == nil {
+      throw LifecycleError(
+        .invalidValue, .cluster,
+        "The source is encrypted with the key named \(name), which the service no longer has. Start the service with "
+          + "--key \(name)=KEY.")
+    }
     return try catalog.store(cluster, then: settings.edit)
   }
 }

@@ -18,6 +18,17 @@ extension LifecycleService {
     _ snapshot: SnapshotRecord, to identifier: String, in region: String? = nil,
     annotations: Annotations = Annotations()
   ) async throws(LifecycleError) -> SnapshotRecord {
+    try await copySnapshot(snapshot, to: identifier, in: region, annotations: annotations, key: nil)
+  }
+
+  /// Copies a snapshot; with a `key`, the copy gets a backup of its own, which needs only that key.
+  ///
+  /// The data is also copied if the original has the same key name, because it may still need a former key of that
+  /// name, or the key of a primary cluster or of a clone's source. The copy's `source` gets `key.annotations`.
+  package func copySnapshot(
+    _ snapshot: SnapshotRecord, to identifier: String, in region: String?, annotations: Annotations,
+    key: (name: String, annotations: Annotations)?
+  ) async throws(LifecycleError) -> SnapshotRecord {
     try await submit { [self] catalog in
       let original = try catalog.available(snapshot)
       try checkIsIntact(original)
@@ -25,6 +36,18 @@ extension LifecycleService {
         identifier, in: region ?? original.region, source: original.source, time: original.created)
       copy.primaryBackup = original.primaryBackup
       (copy.annotations, copy.original, copy.isEmpty) = (annotations, original.id, original.isEmpty)
+      if let key {
+        guard original.source.keyName != nil else {
+          throw LifecycleError(
+            .invalidCombination, .snapshot,
+            "Snapshot \(original.identifier) is not encrypted, so its copy cannot have a key. Restore it with a key.")
+        }
+        (copy.source.keyName, copy.source.annotations) = (key.name, key.annotations)
+        let location = backupLocation(ofCluster: copy.id)
+        copy.primaryBackup = BackupReference(cluster: copy.id, location: location)
+        // Like the expired backup of a deleted cluster, it is scrubbed while it is needed, and removed afterwards.
+        catalog.retainedBackups.append(RetainedBackup(cluster: copy.id, location: location, expires: 0))
+      }
       catalog.snapshots.append(copy)
       return copy
     }
