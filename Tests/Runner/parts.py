@@ -367,8 +367,9 @@ PARTS = [
     Part("logins-long", LONG, 600, 3600,
          f"export BOREALIS_ROTATIONS=20; {security(logins='', audit='postgresql mariadb')}", alone=True,
          needs=(*AWS_MYSQL, "etcd", "pgaudit", "mariadb-audit"), needs_root=True),
-    Part("aws-security", LONG, 130, 1800,
-         f"{security(api='encryption postgresql mysql')}; unshare --net {security(api='security_groups')}",
+    Part("aws-security", LONG, 180, 1800,
+         f"{security(api='encryption snapshot_copies postgresql mysql')}; "
+         f"unshare --net {security(api='security_groups')}",
          needs=AWS_MYSQL, needs_root=True),
 
     # Monitoring, with a real browser and a real Prometheus.

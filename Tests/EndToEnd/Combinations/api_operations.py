@@ -221,6 +221,7 @@ def ec2_group(d: API, number: int) -> None:
     former = d.on(d.production, "describe_db_clusters")["DBClusters"][0]["VpcSecurityGroups"]
     modify(d, {}, VpcSecurityGroupIds=[group["GroupId"]])
     added = ec2("authorize_security_group_ingress", **group, **rules)["SecurityGroupRules"][0]["SecurityGroupRuleId"]
+    ec2("update_security_group_rule_descriptions_ingress", **group, **rules)
     other = {"IpProtocol": "-1", "CidrIpv4": "198.51.100.0/24"}
     ec2(
         "modify_security_group_rules",
@@ -385,7 +386,8 @@ def copy_snapshot(d: API, number: int) -> None:
     point, name = pick(snapshots(d), number), f"s{next(d.writers.numbers)}"
     region, old_name = point.name.split(":")[3], point.name.split(":")[-1]
     names = {"SourceDBClusterSnapshotIdentifier": point.name, "TargetDBClusterSnapshotIdentifier": name}
-    d.rds("copy_db_cluster_snapshot", **names)
+    key = {"KmsKeyId": "alias/aws/rds"} if d.is_encrypted and number % 2 else {}
+    d.rds("copy_db_cluster_snapshot", **names, **key)
     point.name = await_snapshot(d, name, 0, time.time()).name
     attribute = {"AttributeName": "restore", "ValuesToRemove": ["all"]}
     d.rds("modify_db_cluster_snapshot_attribute", DBClusterSnapshotIdentifier=name, **attribute)

@@ -42,6 +42,7 @@ UNRELATED_REQUESTS |= {"PutRetentionPolicy", "DeleteRetentionPolicy", "CreateRol
 UNRELATED_REQUESTS |= {"UpdateRoleDescription", "UpdateAssumeRolePolicy", "AttachRolePolicy", "DetachRolePolicy"}
 UNRELATED_REQUESTS |= {"TagRole", "UntagRole", "CreateKey", "UpdateKeyDescription", "PutKeyPolicy"}
 UNRELATED_REQUESTS |= {"ScheduleKeyDeletion", "DeleteDBClusterAutomatedBackup"}
+UNRELATED_REQUESTS |= {"UpdateSecurityGroupRuleDescriptionsEgress"}
 
 
 def commands(command: dict[str, Any], path: tuple[str, ...] = ()) -> dict[str, dict[str, Any]]:
