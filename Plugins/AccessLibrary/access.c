@@ -7,7 +7,7 @@
 // - Durable sequences on MariaDB, whose `fdatasync` of the binary log flushes InnoDB first where that is necessary.
 // - The refusal of XA statements on a MySQL reader, for which BOREALIS_IS_READER is set.
 //
-// PostgreSQL loads the library only for postgresql.c.
+// PostgreSQL loads the library only for the other source files.
 //
 // One file serves both servers and needs the headers of neither, so it declares the few structures that it uses.
 // Both servers check the interface versions below, and refuse the plugin if their own differ in the first byte.
@@ -25,6 +25,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "keepalive.h"
 #include "topology.h"
 
 // MARK: The allow-list
@@ -61,6 +62,7 @@ static int is_allowed(int client) {
 // Sends an error to a client outside the allow-list, and shuts its socket down. The descriptor is still returned to the
 // server, which can neither read from it nor write to it.
 static int admit(int client) {
+  if (client >= 0) borealis_set_keepalive(client);
   if (client < 0 || is_allowed(client)) return client;
   static const char text[] = "This address is not in the cluster's allow-list; add it with `borealis allow`";
   // An error packet with the sequence number 0 and the code 1130, ER_HOST_NOT_PRIVILEGED.

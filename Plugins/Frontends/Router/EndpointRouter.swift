@@ -4,6 +4,7 @@
   import BorealisComputeEngine
   import BorealisConnectionProxy
   import BorealisEndpointResolver
+  import BorealisKeepalive
   import BorealisSystem
   import NIOCore
   import NIOPosix
@@ -26,6 +27,7 @@
     private let watch: Task<Void, Never>
     private let limits: RouterLimits
     private let onError: @Sendable (RouterError) -> Void
+    private let engine: (any KeepaliveSource)?
     private let kernel: KernelForwarding?
     private let routesChanged: AsyncStream<Void>.Continuation
 
@@ -34,6 +36,7 @@
       onError: @escaping @Sendable (RouterError) -> Void
     ) {
       self.kernel = kernel
+      engine = cluster.configuration.engine as? any KeepaliveSource
       let table = RouteTable()
       self.table = table
       self.limits = limits
@@ -172,7 +175,7 @@
     /// - Throws: `.cannotListen` if the address is unavailable, or `.stopped` if the router has stopped.
     @discardableResult
     public func open(_ route: Route) async throws(RouterError) -> Route {
-      let relay = RouteRelay(route, limits, onError: onError)
+      let relay = RouteRelay(route, limits, engine, onError: onError)
       // The relay is registered before it listens, so that a role change also closes its earliest connections.
       guard table.add(relay) else { throw RouterError(.stopped, "\(route.host):\(route.port)", "") }
       do {
@@ -202,8 +205,6 @@
           }
         }
         .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-        // TCP keepalive detects clients whose machine has failed without closing the connection.
-        .childChannelOption(.socketOption(.so_keepalive), value: 1)
         .childChannelOption(.allowRemoteHalfClosure, value: true)
         .childChannelInitializer { client in relay.accept(client) }
       if let bytes = limits.sendBufferBytes {

@@ -1,5 +1,6 @@
 #if Router
   import BorealisComputeEngine
+  import BorealisKeepalive
   import BorealisSystem
   import NIOCore
   import NIOPosix
@@ -32,14 +33,19 @@
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: min(8, SystemInfo.processors))
     private let decide: @Sendable (Client) -> Decision
     private let onLeave: @Sendable (Client) -> Void
+    private let keepalive: @Sendable (_ listener: EngineAddress) -> Keepalive
     private let listeners = Guarded<[EngineAddress: any Channel]>([:])
     private let connected = Guarded<[ObjectIdentifier: Client]>([:])
     private let bytes = ByteCounter()
 
     /// Creates a gateway without listeners; the closures run on an event loop, and must not block.
-    package init(decide: @escaping @Sendable (Client) -> Decision, onLeave: @escaping @Sendable (Client) -> Void) {
+    package init(
+      decide: @escaping @Sendable (Client) -> Decision, onLeave: @escaping @Sendable (Client) -> Void,
+      keepalive: @escaping @Sendable (_ listener: EngineAddress) -> Keepalive
+    ) {
       self.decide = decide
       self.onLeave = onLeave
+      self.keepalive = keepalive
     }
 
     package var clients: [Client] { connected.withLock { Array($0.values) } }
@@ -71,7 +77,6 @@
         .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
         .serverChannelOption(.backlog, value: 1024)
         .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-        .childChannelOption(.socketOption(.so_keepalive), value: 1)
         .childChannelOption(.allowRemoteHalfClosure, value: true)
         .childChannelInitializer { channel in
           channel.eventLoop.makeCompletedFuture { try self.accept(channel, on: address) }
@@ -79,6 +84,7 @@
         .bind(to: SocketAddress(ipAddress: address.host, port: Int(address.port))).wait()
     }
     private func accept(_ channel: any Channel, on listener: EngineAddress) throws {
+      channel.closeWhenPeerVanishes { self.keepalive(listener) }
       let relay = RelayHandler(.client, bytes, linger: Self.linger)
       relay.onActive = { [self] relay in
         let client = Client(listener: listener, address: channel.remoteAddress?.ipAddress ?? "", channels: [channel])

@@ -2,6 +2,7 @@
   import BorealisCluster
   import BorealisComputeEngine
   import BorealisConnectionProxy
+  import BorealisKeepalive
   import BorealisSystem
   import NIOCore
   import NIOPosix
@@ -51,13 +52,18 @@
     }
     private let state: Mutex<State>
     private let limits: RouterLimits
+    private let engine: (any KeepaliveSource)?
     private let onError: @Sendable (RouterError) -> Void
     private let toServers = ByteCounter()
     private let toClients = ByteCounter()
 
-    init(_ route: Route, _ limits: RouterLimits, onError: @escaping @Sendable (RouterError) -> Void) {
+    init(
+      _ route: Route, _ limits: RouterLimits, _ engine: (any KeepaliveSource)?,
+      onError: @escaping @Sendable (RouterError) -> Void
+    ) {
       state = Mutex(State(route: route))
       self.limits = limits
+      self.engine = engine
       self.onError = onError
     }
 
@@ -89,6 +95,7 @@
     func accept(_ client: any Channel) -> EventLoopFuture<Void> {
       state.withLock { $0.statistics.accepted += 1 }
       return client.eventLoop.makeCompletedFuture {
+        client.closeWhenPeerVanishes { self.engine?.keepalive ?? .standard }
         let relay = RelayHandler(.client, self.toServers, linger: self.limits.linger)
         // Routing waits for activation, because a channel that is not active yet would be mistaken for a closed one.
         relay.onActive = { relay in

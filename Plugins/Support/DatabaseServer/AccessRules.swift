@@ -15,6 +15,10 @@ package struct AccessRules: Hashable, Sendable {
   ///
   /// A writer starts this way if it must first set passwords in the database, as after a backtrack.
   package var isClosed = false
+  /// Whether the cluster belongs to a service of several machines, so that clients connect through its gateways.
+  package var isBehindGateways = false
+  /// The environment variables from which the `AccessLibrary` chooses the keepalive times.
+  package var keepaliveEnvironment: [String] { isBehindGateways ? ["BOREALIS_BEHIND_GATEWAYS=1"] : [] }
 
   /// Whether clients on the loopback interface must use TLS, too.
   package var requiresTLS = false

@@ -46,6 +46,7 @@ final class AccessService: Sendable {
   /// Applies the settings to new connections, and throws if a server does not enforce them; blocks.
   func update(_ file: ClusterFile, machines: [String]) throws {
     var rules = AccessRules(parameters: file.engineParameters)
+    rules.isBehindGateways = engine.network?.service != nil
     rules.loginPort = responder.port
     rules.acceptsTokens = file.iamCredentials != nil
     rules.topologyFile = engine.network.map { _ in engine.engine.directories.topologyFile(of: engine.cluster) }

@@ -35,5 +35,6 @@ class Relays:
                 self.processes.pop(relay).wait()
         for address, port, target in wanted - set(self.processes):
             listener = f"TCP4-LISTEN:{port},bind={address},fork,reuseaddr,nodelay,keepalive,backlog=1024"
+            listener += ",keepidle=300,keepintvl=30,keepcnt=2"
             command = ["socat", "-b65536", listener, f"TCP4:{target}:{port},nodelay"]
             self.processes[address, port, target] = subprocess.Popen(command, start_new_session=True)

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisKeepalive
 
 // These functions derive the machines' orders from the catalog alone, so a new leader issues the same orders.
 extension Catalog {
@@ -73,6 +74,7 @@ extension Catalog {
     // A gateway makes the clients of a paused route wait. A client can resume a paused cluster while its hosts are
     // still stopping, so the routes stay paused until the hosts are ordered to run again.
     let isPaused = isPaused(cluster) || cluster.placement?.activity != .running
+    let keepalive = Keepalive(parameters: parameters(of: cluster))
     func route(
       _ address: String, to targets: [Int], port: UInt16? = nil, isReader: Bool = false, excludesWriter: Bool = false
     )
@@ -81,7 +83,7 @@ extension Catalog {
       MachineOrders.Route(
         address: address, port: port ?? cluster.port, network: cluster.network, targets: targets,
         prefersReaders: isReader, excludesWriter: excludesWriter, engine: cluster.engine, allow: allow,
-        isPaused: isPaused)
+        isPaused: isPaused, keepalive: keepalive == .standard ? nil : keepalive)
     }
     let hosts = cluster.instanceIdentifiers.map(\.host)
     // A target is the last byte of an address in the cluster network: 1 is the writer endpoint, and 2 is the reader

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisKeepalive
 import BorealisService
 import Foundation
 
@@ -45,6 +46,8 @@ struct MachineOrders: Codable, Equatable, Sendable {
     let allow: [String]?
     /// Whether clients wait until the cluster has been resumed.
     let isPaused: Bool
+    /// When a client has vanished, or nil for the standard times.
+    var keepalive: Keepalive?
   }
 
   var machines: [MachineRecord] = []

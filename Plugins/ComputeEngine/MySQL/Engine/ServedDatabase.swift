@@ -90,6 +90,7 @@
       }
       limit?.begin()
       engine.parameters.add(server)
+      engine.monitorClients(of: server) { try $0.endSession(ofClient: $1) }
     }
     deinit { terminate() }
 

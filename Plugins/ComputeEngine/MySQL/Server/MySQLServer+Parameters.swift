@@ -17,6 +17,12 @@
       try? MySQLInstallation.find(flavor, series: configuration.installation.series, in: configuration.places)
         .fullVersion
     }
+    /// Ends the session of the client whose address is `host:port`; blocks.
+    func endSession(ofClient address: String) throws(SQLError) {
+      for row in try admin.query("SELECT id FROM information_schema.processlist WHERE host = $1", .text(address)) {
+        try admin.query("KILL CONNECTION \(try row.get(0, as: Int.self))")
+      }
+    }
     func reloadCertificate() throws(ServerError) {
       do { try admin.query(flavor.reloadCertificate) } catch {
         throw ServerError(.program, "server of \(instance)", "could not load its new certificate: \(error.message)")

@@ -97,7 +97,8 @@
       admin = KeptConnection(Self.target(socketDirectory, configuration, user: Accounts.clusterUser))
       var program = Program(
         path: configuration.installation.program, arguments: arguments, user: configuration.account?.user,
-        directory: configuration.local, environment: configuration.environment)
+        directory: configuration.local,
+        environment: configuration.environment + configuration.access.keepaliveEnvironment)
       program.group = configuration.resources?.group
       configuration.resources?.addServer()
       var hasProcess = false

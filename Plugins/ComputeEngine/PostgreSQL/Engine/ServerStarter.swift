@@ -149,6 +149,7 @@ struct ServerStarter: Sendable {
         try server.apply(engine.access.current)
       }
       engine.parameters.add(server)
+      engine.monitorClients(of: server) { try $0.endSession(ofClient: $1) }
       return (server, configuration.certificates)
     }
   }

@@ -14,6 +14,16 @@ extension PostgreSQLServer: RunningServer {
   package func installedVersion() -> String? {
     try? PostgreSQLInstallation.find(version: installation.version, in: configuration.places).fullVersion
   }
+  /// Ends the session of the client whose address is `host:port`; blocks.
+  func endSession(ofClient address: String) throws(SQLError) {
+    let session = try PQSession(ownTarget(for: .role))
+    defer { session.close() }
+    let statement = """
+      select pg_terminate_backend(pid) from pg_stat_get_activity(null)
+      where host(client_addr) || ':' || client_port::text = $1
+      """
+    _ = try session.query(statement, parameters: [.text(address)])
+  }
   package func reload(parameters: [String: String], after loaded: [String: String]) throws(PostgreSQLError) -> [String]
   {
     func table(_ user: [String: String]) throws(PostgreSQLError) -> [ServerParameter] {

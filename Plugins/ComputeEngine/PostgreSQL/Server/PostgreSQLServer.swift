@@ -97,6 +97,7 @@ package final class PostgreSQLServer: Sendable {
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
     program.environment = MemoryScore.environmentOfServers + (try files.prepareManaged(version: version))
     if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
+    program.environment += configuration.access.keepaliveEnvironment
     // libpq takes its default user name from /etc/passwd, which has no entry for a cluster's private user ID. `PGUSER`
     // supplies the name for dblink and for the programs that the server runs.
     if let account = configuration.account, account.isPrivate {

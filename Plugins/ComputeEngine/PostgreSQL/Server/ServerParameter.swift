@@ -1,5 +1,6 @@
 import BorealisClusterModel
 import BorealisCore
+import BorealisKeepalive
 
 /// A parameter of a server, with the reason for its value.
 struct ServerParameter: Sendable {
@@ -69,7 +70,7 @@ extension ServerParameter {
   /// The parameters that every server of a cluster gets, in the order in which they are written.
   static func table(_ settings: ServerSettings) -> [ServerParameter] {
     durability(settings) + damage + volume + log(settings) + tablespaces(settings) + replication + streaming(settings)
-      + memory(settings) + features(settings) + operation(settings) + access(settings) + language
+      + memory(settings) + features(settings) + operation(settings) + access(settings) + keepalives + language
   }
 
   private static func features(_ settings: ServerSettings) -> [ServerParameter] {
@@ -346,6 +347,11 @@ extension ServerParameter {
     }
     return all
   }
+
+  private static let keepalives: [ServerParameter] = [
+    ("tcp_keepalives_idle", Keepalive.standard.idle), ("tcp_keepalives_interval", Keepalive.standard.interval),
+    ("tcp_keepalives_count", Keepalive.standard.count),
+  ].map { ServerParameter(name: $0, value: "\($1)", reason: "a vanished client releases its locks, as on RDS") }
 
   private static let language = [
     ServerParameter(

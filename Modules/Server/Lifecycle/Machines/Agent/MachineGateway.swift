@@ -1,6 +1,7 @@
 #if Router && Etcd
   import Borealis
   import BorealisClusterDirectory
+  import BorealisKeepalive
   import BorealisRouter
   import BorealisService
   import BorealisSystem
@@ -40,6 +41,8 @@
             table.lastUse[network] = .now
           }
         }
+      } keepalive: { [table] listener in
+        table.withLock { $0.routes[listener]?.keepalive } ?? .standard
       }
     }
 

@@ -1,0 +1,2 @@
+// Sets the keepalive times of a connection that the server has accepted.
+void borealis_set_keepalive(int client);
