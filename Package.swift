@@ -262,8 +262,13 @@ let package = Package(
       name: "BorealisDatabaseServer",
       dependencies: [
         "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisCrypto", "BorealisFileSystem",
-        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisSystem",
+        "BorealisKeepalive", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisSystem",
       ], path: "Plugins/Support/DatabaseServer"),
+    .target(
+      name: "BorealisKeepalive",
+      dependencies: [
+        "BorealisSystem", .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
+      ], path: "Plugins/Support/Keepalive"),
 
     // MARK: Plugins, by the protocol that they implement
 
@@ -340,8 +345,8 @@ let package = Package(
       name: "BorealisPostgreSQL",
       dependencies: [
         "BorealisClusterModel", "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCore", "BorealisCrypto",
-        "BorealisDatabaseServer", "BorealisFileSystem", "BorealisModelEndpoint", "BorealisSystem", "BorealisVolume",
-        "BorealisVolumeHost", "CBorealisPQ", "CBorealisSystem",
+        "BorealisDatabaseServer", "BorealisFileSystem", "BorealisKeepalive", "BorealisModelEndpoint", "BorealisSystem",
+        "BorealisVolume", "BorealisVolumeHost", "CBorealisPQ", "CBorealisSystem",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Plugins/ComputeEngine/PostgreSQL", exclude: ["C"],
@@ -368,7 +373,7 @@ let package = Package(
       name: "BorealisRouter",
       dependencies: [
         "BorealisCluster", "BorealisClusterModel", "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCore",
-        "BorealisEndpointResolver", "BorealisSystem", "CBorealisSocketLookup",
+        "BorealisEndpointResolver", "BorealisKeepalive", "BorealisSystem", "CBorealisSocketLookup",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Plugins/Frontends/Router", exclude: ["C"]),
@@ -463,8 +468,9 @@ let package = Package(
       name: "BorealisLifecycle",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
-        "BorealisEncryption", "BorealisEtcd", "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisParsing",
-        "BorealisPostgreSQL", "BorealisRouter", "BorealisService", "BorealisSystem", "CBorealisSystem",
+        "BorealisEncryption", "BorealisEtcd", "BorealisKeepalive", "BorealisMachines", "BorealisMount", "BorealisMySQL",
+        "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisService", "BorealisSystem",
+        "CBorealisSystem",
       ], path: "Modules/Server/Lifecycle"),
     .target(name: "CBorealisConsole", path: "Modules/Server/Console/C"),
     .target(
@@ -678,7 +684,7 @@ let package = Package(
     .testTarget(
       name: "RouterTests",
       dependencies: [
-        "Borealis", "BorealisRouter", "BorealisSystem", "BorealisTestSupport",
+        "Borealis", "BorealisKeepalive", "BorealisRouter", "BorealisSystem", "BorealisTestSupport",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Tests/Plugins/RouterTests"),

@@ -317,6 +317,8 @@ PARTS = [
     Part("aws-metrics", LONG, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL),
     Part("service", LONG, 170, 1800, aws("machines.py", "features lost_requests"), alone=True,
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
+    Part("vanished-clients", LONG, 120, 1800, aws("vanished_clients.py"), alone=True,
+         needs=(*AWS_MYSQL, "etcd", "nftables"), needs_root=True),
     Part("service-long", LONG, 1200, 3600,
          aws("machines.py", "lost_machine maintenance paused rebuilt churn neighbors many many_paused"), alone=True,
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
