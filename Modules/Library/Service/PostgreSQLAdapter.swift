@@ -87,7 +87,7 @@ struct PostgreSQLAdapter: ServerAdapter {
   #if Router
     func refusalDialogue(_ server: ServerEngine, reason: String, isDenied: Bool) -> any RefusalDialogue {
       let files = server.engine.newestCertificate(of: server.cluster)
-      let tls = files.flatMap { TLSStream(certificate: $0.certificate, key: $0.key) }
+      let tls = files.flatMap { TLSStream(certificate: $0.certificate, key: $0.key, protocolName: "postgresql") }
       return PostgreSQLRefusal(message: reason, tls: tls, isDenied: isDenied)
     }
   #endif

@@ -35,6 +35,8 @@
     }
 
     func answer(_ bytes: [UInt8]) -> (reply: [UInt8], isOver: Bool) {
+      // With `sslnegotiation=direct`, a client sends no SSLRequest.
+      if received == 0, bytes.first == TLSStream.handshakeByte { isEncrypted = true }
       received += bytes.count
       guard received <= Self.inputBytesMax else { return ([], true) }
       guard isEncrypted, let tls else { return answer(plain: bytes) }

@@ -117,7 +117,8 @@ struct ServerSettings {
     /// in a build without MySQL support.
     package func refusalDialogue(reason: String, isDenied: Bool, bundle: String) -> (any RefusalDialogue)? {
       guard name != "postgresql" else {
-        return PostgreSQLRefusal(message: reason, tls: TLSStream(certificate: bundle, key: bundle), isDenied: isDenied)
+        let tls = TLSStream(certificate: bundle, key: bundle, protocolName: "postgresql")
+        return PostgreSQLRefusal(message: reason, tls: tls, isDenied: isDenied)
       }
       #if MySQL
         return MySQLRefusal(message: reason, isDenied: isDenied)

@@ -11,9 +11,12 @@ package final class TLSStream {
     fileprivate let isServer: Bool
 
     /// Reads a server's certificate and its key from PEM files, and returns nil if they are not usable; blocks.
-    package convenience init?(certificate: String, key: String) {
+    ///
+    /// The server agrees to `protocolName` if a client offers it with ALPN.
+    package convenience init?(certificate: String, key: String, protocolName: StaticString? = nil) {
       self.init(isServer: true) {
-        SSL_CTX_use_certificate_chain_file($0, certificate) == 1
+        if let protocolName { borealis_stream_accept_protocol($0, protocolName.utf8Start) }
+        return SSL_CTX_use_certificate_chain_file($0, certificate) == 1
           && SSL_CTX_use_PrivateKey_file($0, key, X509_FILETYPE_PEM) == 1
       }
     }
@@ -33,6 +36,8 @@ package final class TLSStream {
     deinit { SSL_CTX_free(context) }
   }
 
+  /// The first byte of a TLS connection.
+  package static let handshakeByte: UInt8 = 0x16
   private static let recordBytes = 16 << 10
   private let session: OpaquePointer
 
@@ -44,14 +49,20 @@ package final class TLSStream {
     if context.isServer { SSL_set_accept_state(session) } else { SSL_set_connect_state(session) }
   }
   /// Creates a server's end from PEM files, and returns nil if they are not usable; blocks.
-  package convenience init?(certificate: String, key: String) {
-    guard let context = Context(certificate: certificate, key: key) else { return nil }
+  package convenience init?(certificate: String, key: String, protocolName: StaticString? = nil) {
+    guard let context = Context(certificate: certificate, key: key, protocolName: protocolName) else { return nil }
     self.init(context)
   }
   deinit { SSL_free(session) }
 
   /// Whether the handshake is complete.
   package var isEstablished: Bool { SSL_is_init_finished(session) == 1 }
+  /// Whether the two ends have agreed on a protocol with ALPN.
+  package var hasAgreedOnProtocol: Bool {
+    var (name, length): (UnsafePointer<UInt8>?, UInt32) = (nil, 0)
+    SSL_get0_alpn_selected(session, &name, &length)
+    return length > 0
+  }
 
   /// Consumes bytes from the peer and returns their plaintext, or nil if TLS has failed or ended.
   package func decrypt(_ bytes: [UInt8]) -> [UInt8]? {
