@@ -1,3 +1,5 @@
+import BorealisCapacityScaler
+import BorealisClusterModel
 public import BorealisComputeEngine
 import BorealisSystem
 
@@ -52,6 +54,8 @@ extension ClusterStatus {
     public var waitingClients = 0
     /// The number of clients that keep a server connection because of their session state or their role.
     public var pinnedClients: Int?
+    /// The number of pinned clients for each reason, of which a client can have several; nil if none is known.
+    public var pinReasons: [String: Int]?
     /// The number of open server connections.
     public var serverConnections = 0
     /// The maximum number of server connections.
@@ -76,6 +80,8 @@ extension Cluster {
   ///
   /// The name contains spaces, so no endpoint can have it.
   package static func proxyName(for endpoint: String) -> String { "proxy of " + endpoint }
+  /// Whether no instance of this process rules out a pause, which idle server connections would delay.
+  package var mayPause: Bool { members.allSatisfy { $0.scaler.bounds.lowerBound < .leastRunning } }
   package nonisolated var computeEngine: any ComputeEngine { engine }
   package nonisolated func setProxy(_ new: (any ProxyFrontend)?) { proxy.withLock { $0 = new } }
 

@@ -33,6 +33,10 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var dnsNames: [String]?
   /// The size in bytes at which the cluster's tables stop growing, or nil for no limit.
   package var storageLimit: UInt64?
+  /// The percentage of the writer's connections that the proxy may keep open without use, or nil for the default.
+  ///
+  /// It is not among the proxy's settings in `cluster.json`, where earlier releases refuse unknown keys.
+  package var proxyIdlePercent: Int?
   /// The API service, if it spans several machines.
   ///
   /// The cluster then does not listen on the addresses itself. The service's *gateways* do, and forward to the hosts.

@@ -9,6 +9,7 @@ import Foundation
 /// The operations behind `borealis proxy`.
 package enum ProxyOperation {
   static let (setName, holdName, confirmLoginName) = ("set-proxy", "hold-proxy", "confirm-proxy-login")
+  static let cancelName = "cancel-proxy-request"
 
   /// Adds, changes or, for nil, removes the proxy.
   ///
@@ -42,6 +43,13 @@ package enum ProxyOperation {
       var peers = ProxySupervisor.Peers()
       if let host = definition.deployment.host {
         peers.count = { host.hostCount }
+        peers.index = { host.hostIndex }
+        peers.cancel = { key in
+          // The protocol has no reply to a cancel request, so a failure cannot be reported to the client.
+          _ = await host.performOnOtherHosts { _ in
+            ManagementOperation(ProxyOperation.cancelName, arguments: ["key": "\(key)"])
+          }
+        }
         peers.send = { hold, readersOnly in
           var arguments = ["hold": hold]
           arguments["readersOnly"] = readersOnly.map { "\($0)" }
@@ -70,6 +78,14 @@ package enum ProxyOperation {
         }
         return [:]
       }
+      hooks.operations[ProxyOperation.cancelName] = { arguments, _ in
+        try DefinitionService.check(arguments, has: ["key"])
+        guard let key = UInt64(arguments["key"] ?? "") else {
+          throw ManagementError(.invalidArgument, "the argument 'key' must be an unsigned 64-bit integer")
+        }
+        await supervisor.cancelHere(key)
+        return [:]
+      }
       hooks.operations[ProxyOperation.confirmLoginName] = { [self] arguments, _ in
         try DefinitionService.check(arguments, has: ["role"], mayHave: ["token"])
         return ["connecting": "\(await isConnectingHere(as: arguments["role"] ?? "", arguments["token"]))"]
@@ -77,7 +93,10 @@ package enum ProxyOperation {
       access?.isProxyConnecting.current = { [self] role, token in blocking { await self.isConnecting(as: role, token) }
       }
       await follow()
-      let task = definition.repeating { [self] in await follow() }
+      let task = definition.repeating { [self] in
+        await follow()
+        await followIdleLimit()
+      }
       state.withLock { $0.task = task }
     }
     func stop() async {
@@ -122,6 +141,13 @@ package enum ProxyOperation {
         state.withLock { $0.applied = wanted }
         try await apply(wanted, isRequired: false)
       }
+    }
+    /// Applies the API's `MaxIdleConnectionsPercent`, and keeps the last value if `network.json` cannot be read.
+    private func followIdleLimit() async {
+      guard definition.engine?.network != nil, state.withLock({ $0.applied != nil }) else { return }
+      let directory = definition.store.directory
+      guard let network = await onThread({ try? ManagedNetwork.load(from: directory) }) else { return }
+      supervisor?.limitIdleConnections(percent: network.proxyIdlePercent)
     }
 
     private func isConnectingHere(as role: String, _ token: String?) async -> Bool {

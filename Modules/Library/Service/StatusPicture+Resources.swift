@@ -26,6 +26,7 @@ extension ClusterStatus.Proxy {
         "  \(clients) clients, \(waitingClients) of them waiting and \(pinnedClients ?? 0) pinned   "
           + "\(serverConnections) of \(serverConnectionsMax) server connections")
     }
+    lines += (pinReasons ?? [:]).sorted { $0.key < $1.key }.map { "  \($0.value) pinned by \($0.key)" }
     lines += discardedState.sorted { $0.key < $1.key }.map { role, state in
       "  warning: session state of role \(role) was discarded (\(state)); if its clients need that, run `borealis "
         + "proxy modify DIRECTORY --session-role \(role)`"

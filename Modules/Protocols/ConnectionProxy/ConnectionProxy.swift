@@ -70,6 +70,8 @@ public struct ProxyStart: Sendable {
   package var lease: @Sendable (_ revoke: @escaping @Sendable () -> Void) -> ServerLease? = { _ in nil }
   /// Returns whether the cluster would still have enough free file descriptors after the pool accepts another client.
   package var hasFreeFiles: @Sendable () -> Bool = { true }
+  /// Passes a cancel request to the pools of the other hosts, and returns when they have handled it.
+  package var forwardCancel: @Sendable (_ key: UInt64) async -> Void = { _ in }
 
   package init(
     cluster: String, endpoint: String, settings: ProxySettings, host: String?, port: UInt16, server: EngineAddress
@@ -101,6 +103,24 @@ public protocol ConnectionPool: Sendable {
   func stop() async
 }
 
+/// One pool's part of what the pools of all hosts and endpoints divide among themselves.
+package struct PoolShare: Sendable {
+  /// The position of the pool among `count` pools, with which it chooses process IDs that the others do not use.
+  package var index = 0
+  package var count = 1
+  /// The number of server connections that may stay open without use.
+  package var idleConnections = 0
+
+  package init() {}
+}
+
+/// A pool that works together with those of the cluster's other hosts.
+package protocol CooperatingPool: ConnectionPool {
+  func assign(_ share: PoolShare)
+  /// Cancels the request of the client that has `key`, if there is one, and never calls `ProxyStart.forwardCancel`.
+  func cancel(_ key: UInt64) async
+}
+
 /// The current client and connection counts of a pool.
 public struct ProxyStatistics: Hashable, Sendable {
   /// The number of clients that are connected.
@@ -109,6 +129,8 @@ public struct ProxyStatistics: Hashable, Sendable {
   public var waitingClients = 0
   /// The number of clients that keep a server connection because of session state or `ProxySettings.sessionRoles`.
   public var pinnedClients = 0
+  /// The number of pinned clients for each reason.
+  package var pinReasons: [String: Int] = [:]
   /// The number of pairs of a database and a role that have a server connection or are waiting for one.
   public var activePools = 0
   /// The roles for which a server connection is being opened.

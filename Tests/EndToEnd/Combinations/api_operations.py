@@ -327,7 +327,7 @@ def proxy(d: API, number: int) -> None:
         delete_proxy(d)
     elif number % 3 == 1:
         d.rds("modify_db_proxy", **name, IdleClientTimeout=1000 + number)
-        pool = {"MaxConnectionsPercent": 50 + number % 40}
+        pool = {"MaxConnectionsPercent": 50 + number % 40, "MaxIdleConnectionsPercent": number % 50}
         d.rds("modify_db_proxy_target_group", **name, TargetGroupName="default", ConnectionPoolConfig=pool)
     else:
         endpoint = {"DBProxyEndpointName": "reading"}

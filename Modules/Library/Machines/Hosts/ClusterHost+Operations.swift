@@ -44,6 +44,8 @@ extension ClusterHost {
 
   /// The number of hosts that can run the writer, including this one.
   package var hostCount: Int { 1 + watch.hosts.count { $0.report.state.name != name && $0.report.state.isCandidate } }
+  /// The position of this host among those hosts, in the order of their names.
+  package var hostIndex: Int { watch.hosts.count { $0.report.state.name < name && $0.report.state.isCandidate } }
 
   private func send(
     _ operation: ManagementOperation, to other: HostWatch.Received,

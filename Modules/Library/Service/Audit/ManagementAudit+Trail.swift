@@ -9,7 +9,7 @@ extension ManagementAudit {
     ScrubOperation.progressName,
     ManagedOperation.eventsName, SecurityOperation.checkKeyName, SecurityOperation.copySecretsName,
     SecurityOperation.followKeyName, ProxyOperation.holdName, ProxyOperation.confirmLoginName,
-    SecurityOperation.confirmAccessName, SecurityOperation.keepLoginsName,
+    ProxyOperation.cancelName, SecurityOperation.confirmAccessName, SecurityOperation.keepLoginsName,
   ]
 
   /// Creates an audit that writes each modifying request and its outcome to `trail`.

@@ -43,12 +43,16 @@
             throw AWSError.rdsValue(
               "InitQuery is not supported, because settings are reset; use ALTER ROLE … SET instead.")
           }
+          guard (0...100).contains(pool["MaxIdleConnectionsPercent"].int ?? 0) else {
+            throw AWSError.rdsValue("MaxIdleConnectionsPercent must be from 0 to 100.")
+          }
           let proxy = try await changeProxy(request) { proxy, _ in
             proxy.settings.maxConnectionsPercent =
               pool["MaxConnectionsPercent"].int ?? proxy.settings.maxConnectionsPercent
             var stored = proxy.annotations[attribute: "ConnectionPoolConfig"].object ?? [:]
             stored.merge(pool.object ?? [:]) { $1 }
             proxy.annotations[attribute: "ConnectionPoolConfig"] = .object(stored)
+            proxy.idlePercent = stored["MaxIdleConnectionsPercent"]?.int.map { min(max($0, 0), 100) }
           }
           return ["DBProxyTargetGroup": Self.targetGroup(of: proxy)]
         },

@@ -74,10 +74,11 @@ struct ProxyCommand: ParsableCommand {
   }
 
   struct Show: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Show the proxy's addresses, clients and warnings.")
+    static let configuration = CommandConfiguration(abstract: "Show the proxy's addresses, clients, pins and warnings.")
     @Argument(help: "The cluster directory.") var directory: String
+    @Flag(help: "Print a JSON object, or null without a proxy.") var json = false
 
-    func run() throws { try ProxyCommand.show(directory) }
+    func run() throws { try ProxyCommand.show(directory, asJSON: json) }
   }
   struct Add: ParsableCommand {
     static let configuration = CommandConfiguration(abstract: "Add a proxy to a cluster.")
@@ -128,9 +129,10 @@ struct ProxyCommand: ParsableCommand {
     print(
       new.map { "The proxy will listen on port \($0.port) when the cluster starts." } ?? "The cluster has no proxy.")
   }
-  private static func show(_ directory: String) throws {
+  private static func show(_ directory: String, asJSON: Bool = false) throws {
     try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
       guard case .status(let status) = reply else { return }
+      guard !asJSON else { return print(status.proxy.map { StoredJSON.encode($0) } ?? "null") }
       for line in status.proxy?.lines ?? ["The cluster has no proxy."] { print(printable(line)) }
     }
   }

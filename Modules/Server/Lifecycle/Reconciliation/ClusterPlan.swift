@@ -232,6 +232,7 @@ struct ClusterPlan {
     let wanted = target.network
     return seen.network.map {
       $0.identifiers != wanted.identifiers || $0.dnsNames != wanted.dnsNames || $0.storageLimit != wanted.storageLimit
+        || $0.proxyIdlePercent != wanted.proxyIdlePercent
     } ?? false
   }
   var hasOtherAccess: Bool {

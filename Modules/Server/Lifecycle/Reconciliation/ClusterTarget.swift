@@ -13,6 +13,7 @@ struct ClusterTarget: Equatable, Sendable {
   let sourceKeys: [String]
   let allow: [String]?
   let proxy: ProxySettings?
+  private let proxyIdlePercent: Int?
   /// The unfinished blue/green deployment of which the cluster is a part.
   let deployment: BlueGreenRecord?
   private let dnsNames: [String]?
@@ -51,6 +52,7 @@ struct ClusterTarget: Equatable, Sendable {
     let proxies = catalog.proxies.filter { $0.cluster == record.id }
     proxy =
       hasInstances ? proxies.first.map { [service] in service == nil ? $0.effectiveSettings : $0.hostSettings } : nil
+    proxyIdlePercent = proxies.first?.idlePercent
     let names = EndpointNames(in: record.region, of: catalog).map { names in
       (names.all(of: record) + proxies.flatMap(names.all)).map(\.name)
     }
@@ -88,6 +90,7 @@ struct ClusterTarget: Equatable, Sendable {
     var network = ManagedNetwork(prefix: record.network, port: record.port, hosts: Dictionary(hosts) { one, _ in one })
     network.isClosed = shouldRun || service != nil ? nil : true
     network.storageLimit = storageLimit
+    network.proxyIdlePercent = proxyIdlePercent
     network.service = service
     network.identifiers = Dictionary(record.instanceIdentifiers.map { ("\($0.host)", $0.identifier) }) { one, _ in one }
     network.dnsNames = dnsNames

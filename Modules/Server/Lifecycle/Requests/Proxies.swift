@@ -27,6 +27,8 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
   let network: String
   /// The settings from API requests, to which `effectiveSettings` adds the addresses and the session roles.
   package var settings: ProxySettings
+  /// The target group's `MaxIdleConnectionsPercent`, or nil for the default.
+  package var idlePercent: Int?
   package var annotations: Annotations
   package var readerEndpoint: ReaderEndpoint?
   /// The resource ID of the target cluster, which may have been deleted.

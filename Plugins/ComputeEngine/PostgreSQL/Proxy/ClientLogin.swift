@@ -10,6 +10,7 @@
     private enum Phase {
       case startup
       case lookingUp
+      case canceling
       case token
       case scramFirst(ProxyAccounts.Account)
       case scramLast(ProxyAccounts.Account, ScramServer)
@@ -20,10 +21,19 @@
     private var phase = Phase.startup
     private var key = ServerPool.Key()
     private var applicationName: [UInt8]?
+    /// Whether the client has begun with a TLS handshake instead of an SSLRequest.
+    private var isDirectTLS = false
 
     /// Processes the next message of a client, and returns whether there may be another one.
     func advance(_ client: PooledClient) -> Bool {
-      if case .lookingUp = phase { return false }
+      switch phase {
+      case .lookingUp, .canceling: return false
+      case .startup where !client.isEncrypted && client.input.readableBytesView.first == TLSStream.handshakeByte:
+        isDirectTLS = true
+        if let tls = client.pooler.policy.clientTLS { client.acceptDirectTLS(tls) } else { client.close() }
+        return true
+      default: break
+      }
       let typeBytes = if case .startup = phase { 0 } else { 1 }
       guard let length = client.input.getInteger(at: client.input.readerIndex + typeBytes, as: Int32.self) else {
         return false
@@ -37,7 +47,7 @@
       guard var body = client.input.readSlice(length: typeBytes + Int(length)) else { return false }
       body.moveReaderIndex(forwardBy: typeBytes + 4)
       switch phase {
-      case .lookingUp: break
+      case .lookingUp, .canceling: break
       case .startup: start(client, body)
       case .token: lookUp(client, token: String(decoding: body.readTerminated() ?? [], as: UTF8.self))
       case .scramFirst(let account): challenge(client, body, account)
@@ -53,9 +63,16 @@
     }
 
     private func start(_ client: PooledClient, _ message: ByteBuffer) {
+      // As in PostgreSQL, this keeps a client of another protocol from being redirected to the proxy.
+      guard !isDirectTLS || client.hasAgreedOnProtocol else {
+        return client.fail(
+          "08P01", "a direct TLS connection needs the ALPN protocol \"postgresql\"; set sslnegotiation=postgres")
+      }
       var body = message
       switch body.readInteger(as: UInt32.self) ?? 0 {
-      case StartupCode.cancel: client.pooler.cancel(body.readInteger() ?? 0) { client.close() }
+      case StartupCode.cancel:
+        phase = .canceling
+        client.pooler.cancel(body.readInteger() ?? 0, from: client.peerAddress) { client.close() }
       case StartupCode.gss where !client.isEncrypted: client.output.writeString("N")
       case StartupCode.tls where !client.isEncrypted:
         guard let tls = client.pooler.policy.clientTLS else { return _ = client.output.writeString("N") }

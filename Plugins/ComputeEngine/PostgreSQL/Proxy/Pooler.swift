@@ -7,12 +7,15 @@
   import NIOCore
   import NIOPosix
 
-  /// Decides which client gets which server connection, and when connections are opened and closed.
+  extension PooledServer: ScheduledConnection {
+    var isOpening: Bool { login != nil }
+    var isShared: Bool { owner == nil || !isPinned }
+    var hasOwner: Bool { owner != nil }
+  }
+
+  /// Admits the clients of one endpoint, and carries out the decisions of its `PoolScheduler`.
   ///
-  /// The connections are grouped in pools by role, database and startup parameters (`ServerPool`). Before a connection
-  /// is taken from a client, a probe (`SessionProbe`) may have to query whether the client has left session state on
-  /// it. Changed settings are saved, and are applied to the client's next connection. Other state, such as a temporary
-  /// table, pins the client.
+  /// The server connections are grouped in pools by role, database and startup parameters (`ServerPool`).
   final class Pooler: @unchecked Sendable {
     // @unchecked: all objects of a pooler are used only on its event loop.
     /// The settings that can change while the pooler runs.
@@ -25,34 +28,40 @@
     ///
     /// It exceeds the time for which an endpoint waits for an available instance, so the proxy does not give up first.
     private static let waitMilliseconds: UInt64 = 130_000
-    /// The idle time after which a connection is probed, and the one after which it is closed.
-    ///
-    /// The time until closing is shorter than the five seconds for which `DROP DATABASE` waits for other sessions, so
-    /// an idle connection does not make that statement fail, unless a client is pinned to it.
-    private static let (settleMilliseconds, idleMilliseconds): (UInt64, UInt64) = (50, 3000)
-    /// The number of connections that one pool opens at a time.
-    private static let openingMax = 4
+    /// The number of pools that can keep idle connections, each of which costs a lookup every second.
+    private static let idlePoolsMax = 32
 
     let loop: any EventLoop
     let saltKey = Crypto.random(32)
+    /// Whether the pooler is being stopped, after which the event loop may have shut down.
+    ///
+    /// The lock is held while work is submitted to the event loop, so that the shutdown cannot begin in between.
+    let isStopped = Guarded(false)
     var policy: Policy
     /// Whether server connections are lent to waiting clients.
     ///
     /// While this is false, those clients keep waiting, and each connection is closed as soon as its current client no
     /// longer needs it.
-    var isReusing = true { didSet { if isReusing != oldValue { tick() } } }
+    var isReusing = true {
+      didSet {
+        scheduler.isReusing = isReusing
+        if isReusing != oldValue { tick() }
+      }
+    }
+    var share = PoolShare() { didSet { scheduler.idleMax = share.idleConnections } }
     private let engine: PostgreSQLEngine
     private let start: ProxyStart
     private let accounts: ProxyAccounts
     private let thread: NIOThreadPool
+    private var scheduler: PoolScheduler<PooledServer, PooledClient>
+    /// The clients by their process IDs.
     private var clients: [UInt64: PooledClient] = [:]
     private var pools: [ServerPool.Key: ServerPool] = [:]
     private var secrets: [String: RoleSecret] = [:]
-    private var servers: [PooledServer] = []
+    private var forwarded = ForwardedCancels<(key: UInt64, completion: @Sendable () -> Void)>()
     private var openedCount = 0
-    /// The pools in which clients wait.
-    private var starved: [ServerPool] = []
-    private var (isDispatching, needsDispatch, isTicking) = (false, false, false)
+    private var nextTick: (task: Scheduled<Void>, isSoon: Bool)?
+    private var (isDispatching, isCheckingIdle) = (false, false)
 
     init(
       _ engine: PostgreSQLEngine, _ start: ProxyStart, _ policy: Policy, _ accounts: ProxyAccounts,
@@ -60,22 +69,34 @@
     ) {
       (self.engine, self.start, self.policy, self.accounts) = (engine, start, policy, accounts)
       (self.loop, self.thread) = (loop, thread)
+      // The age is low for the reader endpoint, so that a newly added reader soon gets its share of the connections.
+      scheduler = PoolScheduler(ageMillisecondsMax: start.endpoint == "reader" ? 30_000 : 600_000)
     }
 
+    private var servers: [PooledServer] { scheduler.pools.flatMap(\.connections) }
+    private var hasWaitingClients: Bool { !scheduler.queues.isEmpty }
     var statistics: ProxyStatistics {
       var statistics = ProxyStatistics()
       statistics.clients = pools.values.reduce(0) { $0 + $1.clientCount }
-      statistics.waitingClients = starved.reduce(0) { $0 + $1.waiting.count { !$0.isClosed } }
-      statistics.pinnedClients = servers.count { $0.pin != .none && $0.owner != nil }
-      statistics.activePools = pools.values.count { !$0.servers.isEmpty || !$0.waiting.isEmpty }
+      statistics.waitingClients = scheduler.queues.reduce(0) { $0 + $1.waiting.count }
+      for server in servers where !server.isShared {
+        statistics.pinnedClients += 1
+        for reason in server.pinReasons { statistics.pinReasons[reason, default: 0] += 1 }
+      }
+      statistics.activePools = scheduler.pools.count + scheduler.queues.count { $0.connections.isEmpty }
       statistics.connectingRoles = servers.filter { $0.login != nil }.map(\.pool.key.role)
       return statistics
+    }
+    /// Runs `body` on the event loop, or returns nil if the pooler has been stopped; any thread may call it.
+    func submit<T: Sendable>(_ body: @escaping @Sendable (Pooler) -> T) -> EventLoopFuture<T>? {
+      isStopped.withLock { $0 ? nil : loop.submit { body(self) } }
     }
     func stop() {
       isReusing = false
       for client in clients.values { client.close() }
       for server in servers { server.close() }
-      (pools, starved) = ([:], [])
+      pools = [:]
+      nextTick.take()?.task.cancel()
     }
 
     // MARK: Clients
@@ -84,8 +105,12 @@
 
     func newClient() throws(ProxyError) -> PooledClient {
       guard start.hasFreeFiles() else { throw ProxyError(.failed, "the process has too many open files") }
-      let client = PooledClient(self)
-      clients[client.cancelKey] = client
+      var (random, key) = (SystemRandomNumberGenerator(), UInt64(0))
+      repeat {
+        key = CancelKey.random(index: share.index, of: share.count, using: &random)
+      } while clients[key >> 32] != nil
+      let client = PooledClient(self, cancelKey: key)
+      clients[key >> 32] = client
       return client
     }
     /// Returns why a client's address or its lack of TLS is not allowed, or nil if the client may connect.
@@ -124,21 +149,51 @@
     func enqueue(_ client: PooledClient) {
       guard !client.isWaiting, !client.isClosed, let pool = client.pool else { return }
       (client.isWaiting, client.since) = (true, SystemClock.now)
-      pool.waiting.append(client)
-      if !starved.contains(where: { $0 === pool }) { starved.append(pool) }
-      scheduleTick()
+      scheduler.enqueue(client, in: pool.queue, now: client.since)
       dispatch()
     }
+    private func withdraw(_ client: PooledClient) {
+      guard client.isWaiting, let pool = client.pool else { return }
+      (client.isWaiting, client.since) = (false, SystemClock.now)
+      scheduler.withdraw(client, from: pool.queue)
+    }
     func remove(_ client: PooledClient) {
-      clients[client.cancelKey] = nil
+      clients[client.cancelKey >> 32] = nil
+      withdraw(client)
       client.pool?.clientCount -= 1
       guard let server = exchange(&client.server, with: nil) else { return }
       server.ownerLeft()
       server.process()
     }
-    /// Passes a request to cancel a statement to the server that runs it.
-    func cancel(_ key: UInt64, then completion: @escaping @Sendable () -> Void) {
-      guard let server = clients[key]?.server, server.isInUse else { return completion() }
+
+    // MARK: Cancel requests
+
+    /// Handles a CancelRequest from `address`, which is forwarded if its client is not connected to this pooler.
+    func cancel(_ key: UInt64, from address: String, then completion: @escaping @Sendable () -> Void) {
+      guard clients[key >> 32]?.cancelKey != key else { return cancelHere(key, then: completion) }
+      guard engine.access.current.admits(address), forwarded.add((key, completion)) else { return completion() }
+      forwardCancels()
+    }
+    private func forwardCancels() {
+      while let (key, completion) = forwarded.next() {
+        Task {
+          await self.start.forwardCancel(key)
+          _ = self.submit {
+            completion()
+            $0.forwarded.finish()
+            $0.forwardCancels()
+          }
+        }
+      }
+    }
+    /// Cancels the request of the client that has `key`, if it is connected to this pooler.
+    func cancelHere(_ key: UInt64, then completion: @escaping @Sendable () -> Void) {
+      guard let client = clients[key >> 32], client.cancelKey == key, client.isGreeted else { return completion() }
+      guard let server = client.server, client.isRunning else {
+        withdraw(client)
+        client.cancelWaitingRequest()
+        return completion()
+      }
       server.pendingCancels += 1
       var request = ByteBuffer()
       request.writeMessage(nil) {
@@ -160,8 +215,8 @@
     // MARK: Server connections
 
     func noteIdle(_ server: PooledServer) {
-      if !isReusing || isExpired(server) { retire(server) }
-      if !starved.isEmpty { dispatch() }
+      if scheduler.mustClose(server, now: server.idleSince) { retire(server) }
+      if hasWaitingClients { dispatch() }
     }
     /// Handles a server's refusal of a login.
     ///
@@ -170,92 +225,47 @@
     func refused(_ server: PooledServer, _ state: String, _ message: String) {
       let pool = server.pool
       server.close()
-      guard !state.hasPrefix("57") else { return }
-      guard pool.sharedCount == pool.openingCount else {
-        // The other connections of the pool can serve its clients.
-        return pool.retryAt = SystemClock.now.advanced(byMilliseconds: 1000)
-      }
+      guard !state.hasPrefix("57"), !scheduler.noteRefusal(in: pool.queue, now: SystemClock.now) else { return }
       pool.parameters = nil
-      while let client = pool.nextClient { client.fail(state, message) }
+      for client in pool.queue.waiting { client.fail(state, message) }
     }
-    func remove(_ server: PooledServer) {
-      let pool = server.pool
-      if server.login != nil { pool.retryAt = SystemClock.now.advanced(byMilliseconds: 100) }
-      if pool.surveyor === server { pool.surveyor = nil }
-      servers.removeAll { $0 === server }
-      pool.servers.removeAll { $0 === server }
-    }
-    /// Returns whether a connection has reached its maximum age.
-    ///
-    /// That age is low for the reader endpoint, so that a newly added reader soon gets its share of the connections.
-    private func isExpired(_ server: PooledServer) -> Bool {
-      server.idleSince >= server.openedAt.advanced(byMilliseconds: start.endpoint == "reader" ? 30_000 : 600_000)
-    }
-    /// Closes a connection unless its client needs it, after a probe if necessary.
+    func remove(_ server: PooledServer) { scheduler.remove(server, from: server.pool.queue, now: SystemClock.now) }
     private func retire(_ server: PooledServer) {
-      guard server.isAvailable else { return probeIfNecessary(server) }
-      server.output.writeMessage("X")
+      if !server.isOpening { server.output.writeMessage("X") }
       server.close()
     }
-    private func probeIfNecessary(_ server: PooledServer) {
-      if server.isIdle, server.needsProbe { server.startProbe() }
-    }
 
+    /// Carries out decisions until there is none; a nested call leaves them to the outer one.
     private func dispatch() {
-      needsDispatch = true
-      guard !isDispatching else { return }
-      isDispatching = true
-      while needsDispatch, isReusing {
-        needsDispatch = false
-        // Pools with few connections go first, because at the connection limit a pool can grow only at another's cost.
-        if starved.count > 1 { starved.sort { $0.sharedCount < $1.sharedCount } }
-        for pool in starved { while pool.nextClient != nil, serve(pool) {} }
-        starved.removeAll { $0.nextClient == nil }
+      guard !exchange(&isDispatching, with: true) else { return }
+      var isFull = false
+      let now = SystemClock.now
+      while let decision = scheduler.next(now: now, isFull: isFull) {
+        switch decision {
+        case .lend(let server, let client):
+          (client.isWaiting, client.since) = (false, now)
+          server.lend(to: client)
+        case .open(let client): isFull = !open(for: client)
+        case .close(let server):
+          retire(server)
+          isFull = false
+        }
       }
       isDispatching = false
+      scheduleTick()
     }
-    /// Takes one step for the clients that wait in a pool, and returns whether another step may help.
-    private func serve(_ pool: ServerPool) -> Bool {
-      if let unused = pool.servers.last(where: { $0.owner == nil && $0.isAvailable }) {
-        pool.lend(unused)
-        return true
-      }
-      let opening = pool.openingCount
-      guard opening < pool.waiting.count else { return false }
-      let mayOpen = opening < Self.openingMax && SystemClock.now >= pool.retryAt
-      if mayOpen, open(pool) { return true }
-      if let oldest = pool.servers.lazy.filter(\.isAvailable).min(by: { $0.idleSince < $1.idleSince }) {
-        pool.lend(oldest)
-        return true
-      }
-      for server in pool.servers { probeIfNecessary(server) }
-      guard mayOpen, pool.servers.count < servers.count else { return false }
-      // No connection could be opened, so close an idle one of another pool to get below the connection limit. It
-      // qualifies if that pool has no use for it, or if this pool has no unpinned connection or at least two fewer than
-      // that pool. A new connection for which clients are waiting must be lent once before it qualifies.
-      let own = pool.sharedCount
-      for other in servers where other.pool !== pool && other.isIdle {
-        let isWanted = other.pool.nextClient != nil
-        let isSpare = !isWanted && SystemClock.now >= other.idleSince.advanced(byMilliseconds: Self.settleMilliseconds)
-        guard isSpare || (other.wasLent || !isWanted) && (own == 0 || other.pool.sharedCount > own + 1) else {
-          continue
-        }
-        retire(other)
-        if other.isClosed { return open(pool) }
-      }
-      return false
-    }
-    private func open(_ pool: ServerPool) -> Bool {
+    private func open(for client: PooledClient) -> Bool {
       let number = openedCount
       let revoke: @Sendable () -> Void = { self.loop.execute { self.servers.first { $0.number == number }?.close() } }
-      guard let secret = secrets[pool.key.role], let lease = start.lease(revoke) else { return false }
+      guard let pool = client.pool, let secret = secrets[pool.key.role], let lease = start.lease(revoke) else {
+        return false
+      }
       openedCount += 1
-      let name = pool.nextClient?.parameters[PooledClient.applicationName]
+      let name = client.parameters[PooledClient.applicationName]
       let login = ServerLogin(
         pool.key, secret, applicationName: name?.isEmpty == true ? nil : name, tls: policy.serverTLS)
       let server = PooledServer(number, pool, lease, login)
-      servers.append(server)
-      pool.servers.append(server)
+      scheduler.add(server, to: pool.queue)
       connect(to: lease).flatMapThrowing { channel in
         guard !server.isClosed else { return channel.close(promise: nil) }
         try channel.pipeline.syncOperations.addHandler(server)
@@ -277,28 +287,49 @@
     // MARK: Time
 
     private func scheduleTick() {
-      guard !isTicking, !servers.isEmpty || !starved.isEmpty else { return }
-      isTicking = true
-      loop.scheduleTask(in: .milliseconds(20)) { [self] in
-        isTicking = false
+      let isSoon = hasWaitingClients || !isReusing
+      guard hasWaitingClients || !scheduler.pools.isEmpty, nextTick.map({ isSoon && !$0.isSoon }) ?? true else {
+        return
+      }
+      nextTick?.task.cancel()
+      let task = loop.scheduleTask(in: .milliseconds(isSoon ? 20 : 250)) { [self] in
+        nextTick = nil
         tick()
       }
+      nextTick = (task, isSoon)
     }
     private func tick() {
-      let now = SystemClock.now
       if !isReusing { closeLookups(idleFor: 0) }
-      for server in servers where server.isIdle {
-        let idle = now.nanoseconds(since: server.idleSince) / 1_000_000
-        if !isReusing || idle >= Self.idleMilliseconds {
-          retire(server)
-        } else if idle >= Self.settleMilliseconds, server.mayHaveState {
-          // Once a probe has saved an idle client's settings, that client can move to another connection if the server
-          // crashes.
-          probeIfNecessary(server)
+      // Closing a connection can enqueue its owner, which must not get one of those that are closed next.
+      isDispatching = true
+      for server in scheduler.expired(now: SystemClock.now) { retire(server) }
+      isDispatching = false
+      dispatch()
+    }
+    /// Asks the server whether the idle connections of connected clients may stay open.
+    ///
+    /// They close if their login would fail now, if a statement waits for the sessions of a database to end, or if the
+    /// server does not answer.
+    private func checkIdleConnections(now: Instant) {
+      guard isReusing, share.idleConnections > 0, !isCheckingIdle else { return }
+      let idle = scheduler.pools.compactMap { queue in
+        queue.connections.first { $0.isAvailable && now >= $0.idleSince.advanced(byMilliseconds: 500) }?.pool
+      }
+      let keys = idle.filter { $0.clientCount > 0 }.prefix(Self.idlePoolsMax).map(\.key)
+      guard !keys.isEmpty else { return }
+      isCheckingIdle = true
+      let deadline = now.advanced(byMilliseconds: 1000)
+      thread.runIfActive(eventLoop: loop) { [accounts] () -> [ProxyAccounts.Account] in
+        guard try !accounts.isDatabaseLocked(until: deadline) else { return [] }
+        return try keys.map { try accounts.account(of: $0.role, in: $0.database, until: deadline) }
+      }.whenComplete { [self] result in
+        isCheckingIdle = false
+        for (key, account) in zip(keys, (try? result.get()) ?? []) {
+          guard let pool = pools[key], secrets[key.role]?.isValid(for: account, acceptsTokens: acceptsTokens) == true
+          else { continue }
+          scheduler.keepIdle(pool.clientCount, in: pool.queue, checkedAt: now)
         }
       }
-      dispatch()
-      scheduleTick()
     }
     /// Enforces the timeouts, and forgets the pools that are no longer used; it is called about once a second.
     func sweep() {
@@ -313,12 +344,10 @@
           client.fail("57P05", "terminating connection due to the proxy's idle client timeout")
         }
       }
-      for server in servers where server.login != nil && now >= server.openedAt.advanced(byMilliseconds: 60_000) {
-        server.close()
-      }
-      pools = pools.filter { $0.value.clientCount > 0 || !$0.value.servers.isEmpty }
+      pools = pools.filter { $0.value.clientCount > 0 || !$0.value.queue.connections.isEmpty }
       let roles = Set(pools.keys.map(\.role))
       secrets = secrets.filter { roles.contains($0.key) }
+      checkIdleConnections(now: now)
       closeLookups(idleFor: 2000)
     }
   }

@@ -27,7 +27,7 @@
   }
 
   /// A pooler with its port, its event loop, and the thread on which it looks up accounts.
-  private final class ListeningPooler: ConnectionPool {
+  private final class ListeningPooler: CooperatingPool {
     let name = "Borealis"
     let address: EngineAddress
     private let certificates: ProxyCertificates
@@ -36,10 +36,6 @@
     private let listener: any Channel
     private let group: MultiThreadedEventLoopGroup
     private let thread: NIOThreadPool
-    /// Whether `stop` has been called, after which the event loop may have shut down.
-    ///
-    /// The lock is held while work is submitted to the event loop, so that the shutdown cannot begin in between.
-    private let isStopped = Guarded(false)
 
     init(_ engine: PostgreSQLEngine, _ start: ProxyStart) async throws(ProxyError) {
       let host = start.host ?? engine.options.host
@@ -89,9 +85,15 @@
     func limit(serverConnections: Int, reusing: Bool) async throws(ProxyError) {
       try await onLoop { $0.isReusing = reusing }
     }
+    func assign(_ share: PoolShare) { _ = pooler.submit { $0.share = share } }
+    func cancel(_ key: UInt64) async {
+      await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+        if pooler.submit({ $0.cancelHere(key) { continuation.resume() } }) == nil { continuation.resume() }
+      }
+    }
     func statistics() async throws(ProxyError) -> ProxyStatistics { try await onLoop { $0.statistics } }
     func stop() async {
-      guard !isStopped.withLock({ exchange(&$0, with: true) }) else { return }
+      guard !pooler.isStopped.withLock({ exchange(&$0, with: true) }) else { return }
       try? await listener.close()
       try? await pooler.loop.submit { [pooler] in pooler.stop() }.get()
       accounts.stop()
@@ -99,8 +101,9 @@
       try? await group.shutdownGracefully()
     }
     private func onLoop<T: Sendable>(_ body: @escaping @Sendable (Pooler) -> T) async throws(ProxyError) -> T {
-      let future = isStopped.withLock { [pooler] in $0 ? nil : pooler.loop.submit { body(pooler) } }
-      guard let result = try? await future?.get() else { throw ProxyError(.exited, "the pooler has been stopped") }
+      guard let result = try? await pooler.submit(body)?.get() else {
+        throw ProxyError(.exited, "the pooler has been stopped")
+      }
       return result
     }
   }
@@ -149,7 +152,7 @@
         try SystemFiles.makeOwnDirectory(directory)
         files = try engine.directories.certificates(of: start.cluster, names: names, in: directory + "/tls", owner: nil)
       } catch { throw ProxyError(.failed, "\(error)") }
-      guard let client = TLSStream.Context(certificate: files.certificate, key: files.key),
+      guard let client = TLSStream.Context(certificate: files.certificate, key: files.key, protocolName: "postgresql"),
         let server = TLSStream.Context(authority: files.authority)
       else { throw ProxyError(.failed, "the certificates in \(directory)/tls are not usable; delete that directory") }
       return (client, server)

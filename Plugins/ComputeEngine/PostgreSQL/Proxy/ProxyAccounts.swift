@@ -46,6 +46,19 @@ final class ProxyAccounts: @unchecked Sendable {
       }
     }
   }
+  /// Returns whether a statement drops, copies, renames or moves a database, which must then have no sessions.
+  ///
+  /// In that case, the connection for lookups is closed too.
+  func isDatabaseLocked(until deadline: Instant) throws(SQLError) -> Bool {
+    let query = """
+      SELECT 1 FROM pg_catalog.pg_locks WHERE locktype = 'object' AND classid = 'pg_catalog.pg_database'::regclass \
+      AND mode IN ('ShareLock', 'AccessExclusiveLock')
+      """
+    var isLocked = true
+    defer { if isLocked { session = nil } }
+    isLocked = try connected(until: deadline).query(query, parameters: []).first != nil
+    return isLocked
+  }
   /// Closes the connection for lookups if it has not been used for `milliseconds`.
   ///
   /// This connection counts as one of the proxy's server connections. Those must all be closed before an idle cluster

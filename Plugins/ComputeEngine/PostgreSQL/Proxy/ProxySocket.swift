@@ -26,6 +26,7 @@
     private final var needsAnotherPass = false
 
     final var isEncrypted: Bool { tls != nil }
+    final var hasAgreedOnProtocol: Bool { tls?.hasAgreedOnProtocol == true }
     final var peerAddress: String { context?.remoteAddress?.ipAddress ?? "" }
 
     /// Consumes as much of `input` as it can.
@@ -87,6 +88,12 @@
       guard input.readableBytes == 0, let stream = TLSStream(settings) else { return close() }
       tls = stream
       decrypt([], stream)
+    }
+    /// Treats `input` as the beginning of a TLS handshake, and uses TLS in both directions from then on.
+    final func acceptDirectTLS(_ settings: TLSStream.Context) {
+      let handshake = exchange(&input, with: ByteBuffer())
+      startTLS(settings)
+      if let tls { decrypt(Array(handshake.readableBytesView), tls) }
     }
     private func decrypt(_ bytes: [UInt8], _ tls: TLSStream) {
       let (plain, reply) = (tls.decrypt(bytes), tls.encrypt([]))

@@ -6,6 +6,13 @@
   enum RoleSecret {
     case password(clientKey: [UInt8], verifier: String)
     case token(String)
+
+    /// Returns whether a server would accept a new login with these credentials.
+    func isValid(for account: ProxyAccounts.Account, acceptsTokens: Bool) -> Bool {
+      let needsToken = account.usesTokens && acceptsTokens
+      guard case .password(_, let verifier) = self else { return account.isAdmitted && needsToken }
+      return account.isAdmitted && !needsToken && account.verifier == verifier
+    }
   }
 
   /// The state machine for the proxy's login to a server, up to the first ReadyForQuery.
@@ -27,7 +34,8 @@
         body.writeInteger(StartupCode.version)
         for text in ["user", key.role, "database", key.database] { body.writeTerminated(text.utf8) }
         let application = applicationName.map { [Array(PooledClient.applicationName.utf8), $0] } ?? []
-        for text in key.parameters.joined() + application + [[]] { body.writeTerminated(text) }
+        let parameters: [[UInt8]] = key.parameters.joined() + application + SessionState.startupParameter
+        for text in parameters + [[]] { body.writeTerminated(text) }
       }
     }
     /// Handles the one-byte reply to the SSLRequest, and returns true if no such reply was outstanding.

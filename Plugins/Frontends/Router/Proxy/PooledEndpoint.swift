@@ -46,7 +46,10 @@
     private let state: Guarded<State>
 
     /// Starts the route and the pooler, whose connection limit is first computed by `review`.
-    init(_ endpoint: ClusterEndpoint, of cluster: Cluster, _ proxy: any ConnectionProxy, _ settings: ProxySettings)
+    init(
+      _ endpoint: ClusterEndpoint, of cluster: Cluster, _ proxy: any ConnectionProxy, _ settings: ProxySettings,
+      forwardCancel: @escaping @Sendable (UInt64) async -> Void
+    )
       async throws(ProxyError)
     {
       let name = "\(endpoint.endpoint)"
@@ -61,6 +64,7 @@
         cluster: cluster.identifier, endpoint: name, settings: settings, host: host, port: port ?? 0,
         server: router.routes[0].address)
       (start.lease, start.hasFreeFiles) = ({ router.lease(revoke: $0) }, { OpenFiles.sufficeToAccept })
+      start.forwardCancel = forwardCancel
       do { pool = try await proxy.start(start) } catch {
         await router.stop()
         throw error
@@ -84,10 +88,21 @@
       status.clients += known.statistics.clients
       status.waitingClients += known.statistics.waitingClients
       status.pinnedClients = (status.pinnedClients ?? 0) + known.statistics.pinnedClients
+      let reasons = known.statistics.pinReasons.merging(status.pinReasons ?? [:], uniquingKeysWith: +)
+      status.pinReasons = reasons.isEmpty ? nil : reasons
       status.serverConnections += serverConnections
       status.serverConnectionsMax += known.connectionsMax
     }
 
+    /// Gives the pooler its position among those of all hosts, and its part of the connections that may stay idle.
+    ///
+    /// The reader endpoint keeps none, because its connections must follow the readers that are added and removed.
+    func assign(host: Int, of hosts: Int, idlePercent: Int) {
+      var share = PoolShare()
+      (share.index, share.count) = (2 * (host % hosts) + (isReader ? 1 : 0), 2 * hosts)
+      share.idleConnections = isReader ? 0 : state.withLock { $0.offered.connections } * idlePercent / 100 / hosts
+      (pool as? any CooperatingPool)?.assign(share)
+    }
     /// Reads the pooler's statistics, and divides the fraction `share` of the instances' connections among its pools.
     func review(share: Double) async throws(ProxyError) {
       let statistics = try await pool.statistics()

@@ -15,12 +15,17 @@
     package struct Peers: Sendable {
       /// Returns the number of hosts, whose poolers each get an equal share of a server's connection limit.
       package var count: @Sendable () -> Int = { 1 }
+      /// Returns the position of this host among them.
+      package var index: @Sendable () -> Int = { 0 }
+      /// Calls `cancelHere` on all other hosts.
+      package var cancel: @Sendable (_ key: UInt64) async -> Void = { _ in }
       /// Calls `holdHere` on all other hosts, or `releaseHere` if `readersOnly` is nil.
       package var send: @Sendable (_ hold: String, _ readersOnly: Bool?) async -> Void = { _, _ in }
       package init() {}
     }
     private struct State: Sendable {
       var settings: ProxySettings?
+      var idlePercent: Int?
       var endpoints: [PooledEndpoint] = []
       /// The holds by their identifiers.
       ///
@@ -173,6 +178,8 @@
     private func review(_ endpoint: ClusterEndpoint, _ settings: ProxySettings) async throws(ProxyError) {
       let pooled = try await running(endpoint, settings)
       await applyHolds()
+      let idlePercent = await cluster.mayPause ? 0 : state.withLock { $0.idlePercent } ?? 50
+      pooled.assign(host: peers.index(), of: max(1, peers.count()), idlePercent: idlePercent)
       // Without a reader, the poolers of both endpoints connect to the writer, so each gets half of this host's share.
       let isShared = settings.readerPort != nil && cluster.reader.targets.contains { $0.role == .writer }
       let share = Double(settings.maxConnectionsPercent) / 100 / Double(max(1, peers.count())) / (isShared ? 2 : 1)
@@ -195,7 +202,7 @@
     {
       let known = state.withLock { $0.endpoints }.first { $0.endpoint.endpoint == endpoint.endpoint }
       if let known { return known }
-      let pooled = try await PooledEndpoint(endpoint, of: cluster, proxy, settings)
+      let pooled = try await PooledEndpoint(endpoint, of: cluster, proxy, settings, forwardCancel: peers.cancel)
       state.withLock { $0.endpoints.append(pooled) }
       cluster.setAddress(pooled.pool.address, ofEndpoint: Cluster.proxyName(for: "\(endpoint.endpoint)"))
       cluster.post("proxyStarted", "\(pooled.pool.name) serves endpoint \(endpoint.endpoint) on \(pooled.pool.address)")
@@ -232,6 +239,12 @@
       for endpoint in state.withLock({ $0.endpoints })
       where (try? await endpoint.pool.statistics())?.connectingRoles.contains(role) == true { return true }
       return false
+    }
+    /// Sets the percentage of the writer's connections that may stay open without use, or the default for nil.
+    package func limitIdleConnections(percent: Int?) { state.withLock { $0.idlePercent = percent } }
+    /// Handles a cancel request that another host has received, without passing it on.
+    package func cancelHere(_ key: UInt64) async {
+      for endpoint in state.withLock({ $0.endpoints }) { await (endpoint.pool as? any CooperatingPool)?.cancel(key) }
     }
 
     // MARK: Holds
