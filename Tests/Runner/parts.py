@@ -39,7 +39,7 @@ PG_RARE_CASES = PG + (
     r"|FullDiskTests/roomThatWasGranted|ClusterTests/aTablespaceWithin)"
 )
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
-PG_CLUSTERS = PG + r"PostgreSQLTests/(Cluster|Up|UpKill|LongFork)Tests"
+PG_CLUSTERS = PG + r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|PoolScheduler|Refusal)Tests"
 MYSQL_USE = 'Tests/EndToEnd/Machines/mysql_engine.py "$BOREALIS"'
 MYSQL_BASICS = "clients privileges parameters dump readers kills repeated_ddl xa"
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
@@ -333,6 +333,8 @@ PARTS = [
          operations(connection_proxy="drivers failovers supervision tokens allow_list pause many_clients "
                     "revocations session_roles", proxy_answers="failover malformed",
                     api="proxies"), needs=(*WITH_PROXY, "pgjdbc"), needs_root=True),
+    Part("session-reports", PRODUCT, 5, 900,
+         'Tests/EndToEnd/Operations/session_reports.py "$BUILD/borealis_access.so"'),
     Part("engine-versions", LONG, 170, 1800,
          operations(engine_versions="patch refused_patch mysql_patch upgrade", blue_green="placement"),
          needs=(*WITH_PROXY, "mariadb")),
