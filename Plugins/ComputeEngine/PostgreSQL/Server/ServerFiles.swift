@@ -103,13 +103,17 @@ struct ServerFiles: Sendable {
       unlink(passwords)
     }
   }
-  /// Prepares what the server of a managed cluster needs, and returns its additional environment variables.
+  /// Prepares the `AccessLibrary` and a managed cluster's topology, and returns additional environment variables.
   ///
-  /// They preload `AccessLibrary`, a shared library that adds access checks to the server.
+  /// Every server preloads the library if it is installed, because a proxy can be added at any time. The version's
+  /// variable turns on the access checks of a managed cluster.
   func prepareManaged(version: Int) throws(PostgreSQLError) -> [String] {
     let link = "\(directory)/\(Self.topologyLink)"
     unlink(link)
-    guard let topology = configuration.access.topologyFile else { return [] }
+    guard let topology = configuration.access.topologyFile else {
+      // Only the proxy needs the library here, and it pins its clients without it.
+      return AccessLibrary.path.flatMap { try? preload($0) } ?? []
+    }
     guard symlink(topology, link) == 0 else {
       throw PostgreSQLError(.file, link, "could not create the symbolic link: \(SystemFiles.reason())")
     }
@@ -119,12 +123,15 @@ struct ServerFiles: Sendable {
           + "checks; build it with `make tool`, and keep it beside the program")
       return []
     }
+    return try preload(library) + ["BOREALIS_POSTGRESQL_VERSION=\(version)"]
+  }
+  private func preload(_ library: String) throws(PostgreSQLError) -> [String] {
     // The dynamic linker would ignore an empty library, and the server would run without its access checks.
     let contents = Files.bytes(of: library)
     guard !contents.isEmpty else { throw PostgreSQLError(.file, library, "the file is empty or cannot be read") }
     // The library is copied, because the server's OS user may have no access to the installed file.
     try SystemFiles.write(contents, to: "\(directory)/\(AccessLibrary.name)", mode: 0o755)
-    return ["LD_PRELOAD=./\(AccessLibrary.name)", "BOREALIS_POSTGRESQL_VERSION=\(version)"]
+    return ["LD_PRELOAD=./\(AccessLibrary.name)"]
   }
   /// Replaces the configuration file, which a running server may read at any time.
   func writeSettings(_ parameters: [ServerParameter]) throws(PostgreSQLError) {

@@ -1,0 +1,326 @@
+#!/usr/bin/env python3
+"""Tests the session reports of borealis_access.so on bare PostgreSQL servers, by acting as the proxy.
+
+Usage: session_reports.py LIBRARY [DIRECTORY_WITH_POSTGRES...]
+
+The default is the oldest server of Debian's packages. Layouts are also compared with the headers that are installed.
+"""
+
+import itertools
+import os
+import shutil
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+IDS = itertools.count(1 << 23)
+SCHEMA = """
+CREATE ROLE t1; CREATE ROLE app LOGIN IN ROLE t1; CREATE ROLE other LOGIN; GRANT ALL ON SCHEMA public TO app;
+CREATE EXTENSION dblink; CREATE EXTENSION pgcrypto; CREATE EXTENSION pg_trgm;
+CREATE SCHEMA a AUTHORIZATION app CREATE TABLE t (a int); CREATE SCHEMA b AUTHORIZATION app CREATE TABLE t (b int);
+SET ROLE app; CREATE SEQUENCE cached CACHE 1000; CREATE SEQUENCE plain; CREATE TABLE written (n int);
+SET check_function_bodies = off;
+CREATE FUNCTION run(t text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE t; END';
+CREATE FUNCTION tenant() RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT current_setting('app.tenant') $$;
+CREATE FUNCTION shape() RETURNS json LANGUAGE plpgsql AS 'DECLARE r t := ROW(1); BEGIN RETURN to_json(r); END';
+CREATE FUNCTION hour() RETURNS int LANGUAGE plpgsql AS
+$$ BEGIN RETURN extract(hour FROM '2026-01-01'::timestamptz AT TIME ZONE 'UTC'); END $$;
+CREATE FUNCTION eastern_hour() RETURNS int SET timezone = 9 LANGUAGE sql AS 'SELECT hour()';
+CREATE DOMAIN own AS text CHECK (VALUE = tenant()); RESET ROLE
+"""
+
+
+def equal(actual: object, expected: object) -> None:
+    if actual != expected:
+        raise AssertionError(f"expected {expected!r}, got {actual!r}")
+
+
+def wait_until(condition: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 300
+    while not condition():
+        equal(time.monotonic() < deadline, True)
+        time.sleep(0.02)
+
+
+def message(kind: str, *parts: str | bytes) -> bytes:
+    body = b"".join(part.encode() + b"\0" if isinstance(part, str) else part for part in parts)
+    return kind.encode() + struct.pack("!i", len(body) + 4) + body
+
+
+def parse(name: str, text: str) -> bytes:
+    return message("P", name, text, bytes(2)) + message("S")
+
+
+def execute(name: str) -> bytes:
+    return message("B", "", name, bytes(6)) + message("E", "", bytes(4)) + message("S")
+
+
+class Client:
+    """What the proxy keeps for a client."""
+
+    def __init__(self, name: str = "") -> None:
+        self.id, self.name, self.state = next(IDS), name, {b"i": b"", b"s": b"", b"q": b""}
+
+
+class Server:
+    """A connection to the server whose socket is in the current directory."""
+
+    def __init__(self, user: str = "app", is_proxy: bool = True) -> None:
+        self.socket = socket.socket(socket.AF_UNIX)
+        self.socket.settimeout(300)
+        self.socket.connect(".s.PGSQL.5432")
+        self.input, self.owner, self.pending = self.socket.makefile("rb"), None, 1
+        self.reports, self.senders = {}, []
+        options = ["borealis.proxy", "1"] if is_proxy else []
+        self.socket.sendall(message("", struct.pack("!i", 3 << 16), "user", user, "database", "postgres", *options, ""))
+        equal((self.receive(), b"i" in self.reports), ("", is_proxy))
+
+    @property
+    def pins(self) -> list[str]:
+        return self.reports[b"p"][1:].decode().split("\0")[:-1]
+
+    def send(self, client: Client | None, request: str | bytes) -> None:
+        data = message("Q", request) if isinstance(request, str) else request
+        if client is not self.owner:
+            lists = [struct.pack("!i", len(one)) + one for one in client.state.values()]
+            change = message("b", struct.pack("!ib", client.id, 0), client.name, *lists)
+            data = message("Q", "-- borealis: next client") + change + data
+            self.owner, self.pending = client, self.pending + 1
+        self.pending += 1
+        self.socket.sendall(data)
+
+    def receive(self) -> str:
+        """Returns the first value of the last row, or the SQLSTATE of an error."""
+        result = ""
+        while self.pending:
+            try:
+                kind, length = struct.unpack("!ci", self.input.read(5))
+            except (struct.error, ConnectionResetError):
+                return result + " closed"
+            body = self.input.read(length - 4)
+            self.pending -= kind == b"Z"
+            if kind == b"D":
+                size = struct.unpack("!i", body[2:6])[0]
+                result = "NULL" if size < 0 else body[6 : 6 + size].decode()
+            elif kind == b"E":
+                result = body.split(b"\0C")[1][:5].decode()
+            elif kind == b"A":
+                self.senders.append(struct.unpack("!i", body[:4])[0])
+            elif kind == b"b":
+                self.reports[body[:1]] = body[1:]
+                if self.owner and body[:1] in b"sq":
+                    self.owner.state[body[:1]] = body[1:]
+        return result
+
+    def __call__(self, client: Client | None, request: str | bytes) -> str:
+        self.send(client, request)
+        return self.receive()
+
+
+def administer(text: str) -> str:
+    return Server("postgres", is_proxy=False)(None, text)
+
+
+def settings(one: Server, two: Server, a: Client, b: Client) -> None:
+    one(a, "SELECT set_config('app.' || 'x', '7', false), set_config('app.y', '8', true), set_limit(0.5)")
+    one(a, "SELECT run('SET ROLE t1'); SET application_name = 'set'; SET borealis.proxy = 0")
+    read = """SELECT concat_ws(',', current_user, current_setting('app.x', true), current_setting('app.y', true),
+        show_limit(), current_setting('application_name'))"""
+    for server in one, two, one:
+        equal(server(b, read), "app,0.3,b")
+        equal((server(a, read), server.pins), ("t1,7,,0.5,set", []))
+    one(a, "DISCARD ALL")
+    equal(one(a, read), "app,,,0.3,a")
+
+
+def plans(one: Server, two: Server, a: Client, b: Client) -> None:
+    one(a, parse("tenant", "SELECT public.tenant()"))
+    for scope in "LOCAL", "SESSION":
+        for name, request, *cases in [
+            ("app.tenant", execute("tenant"), ("1", "1"), ("2", "2")),
+            ("app.tenant", "SELECT current_setting('app.tenant')::own", ("3", "3"), ("4", "4")),
+            ("timezone", "SELECT hour()", ("9", "15"), ("-5", "5")),
+            ("search_path", "SELECT public.shape()", ("a", '{"a":1}'), ("b", '{"b":1}')),
+        ]:
+            for client, (value, expected) in list(zip((a, b), cases, strict=True)) * 2:
+                one(client, f"BEGIN; SET {scope} {name} = {value}")
+                equal(one(client, request), expected)
+                one(client, "COMMIT")
+    equal(two(Client(), "SET timezone = 9; COMMIT; SELECT hour(); RESET timezone"), "15")
+    equal(two(Client(), "SELECT hour()"), "0")
+    # A client must not use inherited plans once it has changed a setting.
+    for change in "SET LOCAL timezone = 9", "SET timezone = 9", "SELECT set_config('timezone', '9', true)":
+        equal([two(Client(), change + "; SELECT hour()"), two(Client(), "SELECT hour()")], ["15", "0"])
+    equal(two(Client(), "SELECT eastern_hour()"), "15")
+    b.state = dict(a.state)
+    equal(one(a, execute("tenant")), "3")
+    one(b, "BEGIN; SET LOCAL app.tenant = 5")
+    equal(one(b, execute("tenant")), "5")
+
+
+def local_settings_keep_plans(one: Server, two: Server, a: Client, b: Client) -> None:
+    """The literal 'now' shows when the statement was analyzed."""
+    one(a, parse("s", "SELECT 'now'::timestamp, count(*) FROM a.t WHERE a = current_setting('app.tenant')::int"))
+    times = set()
+    for client in a, b, a, b:
+        one(client, f"BEGIN; SELECT set_config('app.tenant', '{client.id}', true)")
+        times.add(one(client, execute("s")))
+        one(client, "COMMIT")
+    equal([":" in time for time in times], [True])
+
+
+def pins(one: Server, two: Server, a: Client, b: Client) -> None:
+    server = Server("postgres")
+    for reason, create, remove in [
+        ("temporary objects", "CREATE TYPE pg_temp.e AS ENUM ()", "DISCARD TEMP"),
+        ("advisory locks", "SELECT pg_advisory_lock(1); SELECT 1 / 0", "SELECT pg_advisory_unlock_all()"),
+        ("held cursors", "DECLARE c CURSOR WITH HOLD FOR SELECT 1", "CLOSE c"),
+        ("LISTEN", "LISTEN x", "UNLISTEN x"),
+        ("PREPARE", "PREPARE p AS SELECT 1", "DEALLOCATE p"),
+        ("SET SESSION AUTHORIZATION", "SET SESSION AUTHORIZATION app", "DISCARD ALL"),
+        ("superuser settings", "SET session_replication_role = replica", "RESET ALL"),
+    ]:
+        server(a, f"SELECT run('{create}')")
+        equal(server.pins, [reason])
+        server(a, remove)
+        equal(server.pins, [])
+    for reason, create in [
+        ("a random seed", "SELECT setseed(0)"),
+        ("a random seed", "BEGIN; SET LOCAL seed = 0; ROLLBACK"),
+        ("LOAD", "LOAD 'plpgsql'"),
+        ("the module dblink", "SELECT dblink_connect('invalid')"),
+    ]:
+        server = Server("postgres")
+        server(Client(), create)
+        server(server.owner, "DISCARD ALL")
+        equal(server.pins, [reason])
+    equal(one(a, "CREATE TEMP TABLE t ON COMMIT DROP AS SELECT gen_random_bytes(1)"), "")
+    equal(one.reports[b"p"], b"\0")
+    equal((one(b, "SET temp_buffers = '64MB'"), one.reports[b"p"]), ("", b"\1"))
+
+
+def sequences(one: Server, two: Server, a: Client, b: Client) -> None:
+    one(a, "SELECT nextval('plain'), nextval('plain'), nextval('cached')")
+    outdated = dict(a.state)
+    reads = ["SELECT lastval()", "SELECT currval('plain')", "SELECT nextval('cached')"]
+    equal([one(b, text) for text in reads], ["55000", "55000", "1001"])
+    equal([two(a, text) for text in reads], ["1", "2", "2"])
+    a.state = outdated
+    equal([one(a, text) for text in reads], ["1", "2", "2001"])
+
+
+def statements(one: Server, two: Server, a: Client, b: Client) -> None:
+    one(a, parse("s", "SELECT 7"))
+    equal(one(a, "EXECUTE s"), "7")
+    equal(one(b, "SELECT count(*) FROM pg_prepared_statements"), "0")
+    for text in "EXECUTE s", "EXPLAIN EXECUTE s", "CREATE TABLE c AS EXECUTE s", "DEALLOCATE s":
+        equal([one(b, text), one(b, f"SELECT run('{text}')")], ["26000"] * 2)
+    equal(one(b, execute("s")), "7")
+    equal((one(b, "PREPARE s AS SELECT 8; EXECUTE s"), one.reports[b"d"]), ("8", b"s"))
+
+
+def process_ids(one: Server, two: Server, a: Client, b: Client) -> None:
+    def sleep(client: Client) -> None:
+        one.send(client, "SELECT pg_sleep(600)")
+        wait_until(lambda: administer("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1")
+
+    listener = Client()
+    two(listener, "LISTEN x; NOTIFY x")
+    one(b, "NOTIFY x, 'b'")
+    one(a, "SELECT pg_notify('x', 'a')")
+    wait_until(lambda: two(listener, "") == "" and len(two.senders) == 3)
+    equal(two.senders, [listener.id, b.id, a.id])
+    equal(administer(f"SELECT pg_terminate_backend({a.id}, 300000)"), "t")
+    sleep(b)
+    equal(administer(f"SELECT pg_terminate_backend({a.id})"), "t")
+    equal(Server("other")(Client(), f"SELECT pg_cancel_backend({b.id})"), "42501")
+    equal(two(listener, f"SET jit_above_cost = 0; SELECT pg_cancel_backend({b.id})"), "t")
+    equal(one.receive(), "57014")
+    equal(Server()(a, "SELECT 1"), "57P01 closed")
+    sleep(b)
+    equal((administer(f"SELECT pg_terminate_backend({b.id})"), one.receive()), ("t", "57P01 closed"))
+
+
+def defaults(one: Server, two: Server, a: Client, b: Client) -> None:
+    read = "RESET ALL; SELECT concat_ws(',', hour(), current_setting('app.x', true))"
+    a.state[b"i"] = one.reports[b"i"]
+    administer("ALTER ROLE app SET timezone = 9; ALTER ROLE app SET app.x = 1")
+    changed = Server()
+    b.state[b"i"] = changed.reports[b"i"]
+    administer("ALTER ROLE app RESET ALL")
+    equal([changed(a, read), two(b, read)], ["0", "15,1"])
+
+
+def failed_changes(one: Server, two: Server, a: Client, b: Client) -> None:
+    insert = "INSERT INTO written VALUES (1)"
+    for state, error in (b"srole\0postgres\0", "42501"), (b"slog_statement\0all\0", "42501"), (b"sx", "08P01"):
+        a.state[b"s"] = state
+        equal(Server()(a, insert), error + " closed")
+    for server, text in (one, "BEGIN"), (two, "LISTEN x"):
+        server(b, text)
+        equal(server(Client(), insert), "08P01 closed")
+    equal(administer("SELECT count(*) FROM written"), "0")
+
+
+TESTS = [
+    settings, plans, local_settings_keep_plans, pins, sequences, statements, process_ids, defaults, failed_changes
+]  # fmt: skip
+
+
+def check_layout(programs: Path) -> None:
+    debian = Path("/usr/include/postgresql") / programs.parent.name
+    for root in programs.parent / "include", debian:
+        if (root / "server/postgres.h").exists():
+            # A server that was built for an old C library includes this file.
+            Path("xlocale.h").touch()
+            includes = [f"-I{path}" for path in (root / "server", root, HERE.parents[2] / "Plugins/AccessLibrary", ".")]
+            compiler = shutil.which("cc") or "clang"
+            subprocess.run([compiler, *includes, HERE / "session_layout.c", "-o", "layout"], check=True)
+            subprocess.run(["./layout"], check=True)
+            print(f"ok the headers in {root}")
+
+
+def check_server(library: Path, programs: Path) -> None:
+    user = "nobody" if os.geteuid() == 0 else None
+    if user:
+        shutil.chown(".", user)
+    shutil.copy(library, "library.so")
+    initialize = [programs / "initdb", "--no-sync", "--no-locale", "-EUTF8", "-Atrust", "-Upostgres", "data"]
+    subprocess.run(initialize, user=user, check=True, stdout=subprocess.DEVNULL)
+    command = [programs / "postgres", "-Ddata", "-F", "-h", "", "-k", os.getcwd(), "--timezone=UTC", "--autovacuum=off"]
+    log = Path("log")
+    with log.open("w") as file:
+        server = subprocess.Popen(command, user=user, env={"LD_PRELOAD": "./library.so"}, stderr=file)
+    try:
+        wait_until(lambda: "ready to accept" in log.read_text() or server.poll() is not None)
+        equal(administer(SCHEMA), "")
+        for test in TESTS:
+            test(Server(), Server(), Client("a"), Client("b"))
+            print(f"ok {test.__name__} on {programs}")
+        equal("terminated by signal" in log.read_text(), False)
+    except BaseException:
+        print(log.read_text()[-2000:])
+        raise
+    finally:
+        server.send_signal(signal.SIGQUIT)
+        server.wait()
+
+
+def main() -> None:
+    library, *directories = [Path(argument).resolve() for argument in sys.argv[1:]]
+    for programs in directories or [min(Path("/usr/lib/postgresql").glob("*/bin/postgres")).parent]:
+        with tempfile.TemporaryDirectory() as directory:
+            os.chdir(directory)
+            check_layout(programs)
+            check_server(library, programs)
+
+
+if __name__ == "__main__":
+    main()
