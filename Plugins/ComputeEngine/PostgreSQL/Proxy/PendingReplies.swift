@@ -7,10 +7,14 @@
   /// on this connection. The queue determines which replies are passed on to the client.
   struct PendingReplies {
     /// Why the proxy has sent a query of its own.
-    ///
-    /// In the order of the cases, the query reads the session's state, restores a client's settings, runs
-    /// `DISCARD ALL`, or runs `DISCARD SEQUENCES`.
-    enum Purpose { case probing, restoring, discarding, forgetting }
+    enum Purpose {
+      /// The server replaces the session's state. The client need not wait, because a failure ends the session.
+      case changingClient
+      /// SQL applies a client's settings on a server that sends no reports.
+      case restoring
+      /// `DISCARD ALL` removes what has pinned a client that has disconnected.
+      case discarding
+    }
     enum Reply {
       /// The ReadyForQuery that answers a client's Sync (`sync`), or its Query or FunctionCall (`query`).
       case sync, query
@@ -25,14 +29,13 @@
       /// With `isCheck`, the proxy has prepared a client's statement again, and compares its result columns with those
       /// that the statement had when the client prepared it.
       case description(name: [UInt8], isCheck: Bool)
-      /// The error that the proxy causes deliberately if the result columns of a statement have changed (see
-      /// `isCheck`), so that the transaction is aborted.
-      case changedResult
+      /// An error that the proxy causes deliberately to abort the transaction, and the error that the client gets.
+      case failure(state: String, message: String, routine: String?)
 
       fileprivate var isReadyForQuery: Bool {
         switch self {
         case .sync, .query, .own: true
-        case .parse, .close, .description, .changedResult: false
+        case .parse, .close, .description, .failure: false
         }
       }
     }
@@ -50,18 +53,15 @@
     var isAligning = false
     /// Whether all messages of the client have been answered.
     var isCurrent = true
-    /// The error of the proxy's current query.
-    var ownError: ByteBuffer?
-    /// The names in the `DEALLOCATE` statements that have not been answered.
-    var deallocations: [[UInt8]] = []
     /// The named statements for which the client has sent Parse, and which the server may not have confirmed yet.
     var proposed: [[UInt8]: PreparedStatement] = [:]
 
     var first: Reply? { queue.first }
     var isEmpty: Bool { queue.isEmpty }
-    var isAtRest: Bool { !isUnsynced && !isSkipping && !isCopying && !isInTransaction }
+    var isBetweenRequests: Bool { !isUnsynced && !isSkipping && !isCopying }
+    var isAtRest: Bool { isBetweenRequests && !isInTransaction }
     var blocksClient: Bool {
-      if case .own(let purpose) = queue.last { purpose != .forgetting } else { isAligning }
+      if case .own(let purpose) = queue.last { purpose != .changingClient } else { isAligning }
     }
 
     mutating func append(_ reply: Reply) { if !isSkipping { queue.append(reply) } }
@@ -81,7 +81,6 @@
     mutating func finishBatch() {
       while queue.first?.isReadyForQuery == false { removeFirst() }
       removeFirst()
-      if queue.isEmpty, !isUnsynced, !deallocations.isEmpty { deallocations = [] }
     }
     mutating func beginCopy() {
       // A `COPY` that a simple Query began changes no expected reply. After an Execute, the server ignores a Sync that

@@ -8,13 +8,6 @@
   // the proxy *aligns* the statement: it closes or prepares the statement on the server, so that the server has the
   // client's definition.
   extension PooledServer {
-    /// The beginnings of the command tags of statements that leave no session state, unless they call a function that
-    /// does.
-    private static let statelessTags = [
-      "SELECT", "INSERT", "UPDATE", "DELETE", "BEGIN", "COMMIT", "ROLLBACK", "START", "SAVEPOINT", "RELEASE", "MERGE",
-      "SHOW", "FETCH", "MOVE", "COPY", "LOCK", "NOTIFY",
-    ].map { Array($0.utf8) }
-
     // MARK: To the server
 
     /// Whether the server waits for a Sync that the client will not send, because the message that failed was one that
@@ -32,7 +25,7 @@
       case "Q", "F":
         // If an earlier message without a Sync fails, the server skips this query without a reply. The proxy could then
         // no longer match replies to requests, so the connection is never shared again.
-        if replies.isUnsynced { pinPermanently() }
+        if replies.isUnsynced { pinPermanently("a query before a Sync") }
         replies.isUnsynced = replies.isSkipping
         replies.append(.query)
       case "c", "f": replies.isCopying = false
@@ -87,12 +80,35 @@
     func alignNew(_ name: [UInt8]) -> Bool {
       (replies.proposed[name] == nil && owner?.statements[name] == nil || catchUp()) && alignExistence(of: name)
     }
-    /// Aligns the statements that `PREPARE`, `EXECUTE` or `DEALLOCATE` name, and returns false if the client must wait.
-    func align(for scan: StatementScan) -> Bool {
-      // The command tag of `DEALLOCATE` does not name the statement, so the proxy must remember the names. It does so
-      // for only one query at a time, so a further query with `DEALLOCATE` waits for the replies to the first.
-      (scan.deallocated.isEmpty || replies.deallocations.isEmpty || catchUp())
-        && scan.namedStatements.allSatisfy(align) && scan.deallocated.allSatisfy(alignExistence)
+    /// Aligns the statements that SQL refers to, and returns false if the client must wait.
+    func align(for names: StatementNames) -> Bool {
+      guard !names.isEmpty, let owner else { return true }
+      var (pending, seen) = ([names], Set<[UInt8]>([[]]))
+      while let next = pending.popLast() {
+        let listed = next.listsAll ? owner.statements.keys.sorted { $0.lexicographicallyPrecedes($1) } : []
+        for name in next.executed + listed where seen.insert(name).inserted {
+          guard closeIfHidden(name), align(name) else { return false }
+          if let inner = statement(named: name) { pending.append(inner.names) }
+        }
+        guard next.tested.allSatisfy({ $0.isEmpty || closeIfHidden($0) && alignExistence(of: $0) }) else {
+          return false
+        }
+      }
+      return true
+    }
+    /// Returns the owner's statement, which the server may not have confirmed yet.
+    func statement(named name: [UInt8]) -> PreparedStatement? { replies.proposed[name] ?? owner?.statements[name] }
+    private func closeIfHidden(_ name: [UInt8]) -> Bool {
+      guard statements[name] != nil, !visibleStatements.contains(name), !replies.isSkipping else { return true }
+      replace(name, with: nil)
+      return awaitReplies()
+    }
+    /// Gives the client an error, and makes the server abort the transaction and skip the client's next request.
+    func failRequest(_ state: String, _ message: String, routine: String? = nil) {
+      // No portal has this name.
+      output.writeMessage("D") { $0.writeTerminated("Pborealis: \(message)".utf8) }
+      replies.append(.failure(state: state, message: message, routine: routine))
+      _ = awaitReplies()
     }
     /// Makes the name exist on the server exactly if the client has it, and returns false if the client must wait.
     ///
@@ -138,7 +154,9 @@
       guard hasReceived(length) else { return false }
       let (message, body, wasAligning) = (input, input.messageBody(length: length), replies.isAligning)
       input.moveReaderIndex(forwardBy: length)
-      if login != nil {
+      if type == SessionState.messageType {
+        noteReport(body)
+      } else if login != nil {
         receiveLogin(type, body)
       } else if let purpose {
         receiveOwn(type, body, for: purpose)
@@ -159,7 +177,7 @@
       case "E": pool.pooler.refused(self, body.errorField("C"), body.errorField("M"))
       case "S": _ = noteParameter(body)
       case "K": cancelKey = ByteBuffer(bytes: body.readableBytesView)
-      case "Z": (login, pool.parameters, user) = (nil, parameters, parameters["session_authorization"])
+      case "Z": (login, pool.parameters, initialParameters) = (nil, parameters, parameters)
       default: break
       }
     }
@@ -169,19 +187,19 @@
       parameters[name] = body.readTerminated()
       return name
     }
-    private func receiveOwn(_ type: MessageType, _ message: ByteBuffer, for purpose: PendingReplies.Purpose) {
-      var body = message
+    private func receiveOwn(_ type: MessageType, _ body: ByteBuffer, for purpose: PendingReplies.Purpose) {
       switch type {
-      case "S":
-        _ = noteParameter(body)
-        if purpose == .forgetting { owner?.report(parameters) }
-      case "E": replies.ownError = body
-      case "D" where purpose == .probing:
-        let count = body.readInteger(as: UInt16.self) ?? 0
-        probe.add((0..<count).map { _ in body.readInteger(as: Int32.self).flatMap { body.readBytes(length: Int($0)) } })
+      case "S": _ = noteParameter(body)
+      case "E":
+        // The class 57 means that the server or the client's session was ended deliberately.
+        let state = body.errorField("C")
+        let prefix = state.hasPrefix("57") ? "" : "the proxy could not restore the session: "
+        owner?.fail(state, prefix + body.errorField("M"))
+        close()
       case "Z":
         replies.removeFirst()
-        finish(purpose, error: exchange(&replies.ownError, with: nil))
+        owner?.report(parameters)
+        if purpose == .restoring { owner?.process() }
       default: break
       }
     }
@@ -191,14 +209,15 @@
       case ("Z", _):
         replies.isInTransaction = body.readableBytesView.first != UInt8(ascii: "I")
         replies.finishBatch()
-      case ("C", _): noteCommand(body)
       case ("S", _):
         let name = noteParameter(body)
         owner?.parameters[name] = parameters[name]
+        if Self.syntaxParameters.contains(name) { hasChangedSyntax = true }
       case ("E", _): return noteError(body)
       case ("G", _): replies.beginCopy()
       case ("1", .parse(let name, let statement, let isOwn)):
         if isOwn || !name.isEmpty { statements[name] = statement }
+        if !name.isEmpty { visibleStatements.insert(name) }
         if !isOwn, !name.isEmpty { owner?.statements[name] = statement }
         replies.removeFirst()
         return !isOwn
@@ -207,6 +226,7 @@
         // recorded a newer unnamed statement.
         if let name, isOwn || !name.isEmpty {
           statements[name] = nil
+          visibleStatements.remove(name)
           if !isOwn { owner?.statements[name] = nil }
         }
         replies.removeFirst()
@@ -229,50 +249,26 @@
         owner?.statements[name] = statements[name]
       } else if statements[name] != owner?.statements[name] {
         // The result columns have changed since the client prepared the statement, so the client must get the error
-        // that it would get without a proxy. Describing a nonexistent portal makes the server fail too, so that it
-        // aborts the transaction and skips the client's messages.
-        output.writeMessage("D") { $0.writeTerminated("Pborealis: cached plan must not change result type".utf8) }
-        output.writeMessage("H")
-        replies.append(.changedResult)
+        // that it would get without a proxy.
+        failRequest("0A000", "cached plan must not change result type", routine: "RevalidateCachedQuery")
       }
       replies.removeFirst()
     }
-    private func noteCommand(_ body: ByteBuffer) {
-      let tag = body.readableBytesView.dropLast()
-      guard !Self.statelessTags.contains(where: tag.starts(with:)) else { return }
-      switch String(decoding: tag, as: UTF8.self) {
-      case "DEALLOCATE ALL", "DISCARD ALL":
-        statements = statements.filter { $0.key.isEmpty }
-        if let owner { owner.statements = owner.statements.filter { $0.key.isEmpty } }
-        if pin == .none, tag.count == "DEALLOCATE ALL".utf8.count { return }
-      case "DEALLOCATE":
-        guard !replies.deallocations.isEmpty else { return pinPermanently() }
-        let name = replies.deallocations.removeFirst()
-        statements[name] = nil
-        owner?.statements[name] = nil
-        if pin == .none { return }
-      case "LOAD": pinPermanently()
-      case let text: if text.hasPrefix("CREATE") || text == "DO" { pool.expireSurvey() }
-      }
-      suspect()
-    }
     /// Tracks an ErrorResponse, and returns whether the client gets it.
     private func noteError(_ body: ByteBuffer) -> Bool {
-      // An error on an idle connection means that the server is closing it. A client without session state does not get
+      // An error on an idle connection means that the server is closing it. A client that is not pinned does not get
       // the error, because it can continue on another connection.
-      guard isInUse else { return mayHaveState }
+      guard isInUse else { return isPinned }
       // The server ignores a Sync during COPY, but answers it if COPY fails before reading it. The proxy cannot know
       // which has happened, so the connection is never shared again.
-      if replies.isCopying { pinPermanently() }
-      // An error with a CONTEXT field can come from a function or a DO block. That code may have taken a session-level
-      // advisory lock, which survives the rollback. `suspect` notes that the connection may have such session state.
-      if body.errorField("W") != "" { suspect() }
-      let isChangedResult = if case .changedResult = replies.first { true } else { false }
+      if replies.isCopying { pinPermanently("a failed COPY") }
+      let expected = replies.first
       replies.isCopying = false
       replies.fail()
-      guard isChangedResult, !body.errorField("V").hasPrefix("FATAL") else { return true }
-      owner?.output.writeError(
-        "ERROR", "0A000", "cached plan must not change result type", routine: "RevalidateCachedQuery")
+      guard case .failure(let state, let message, let routine) = expected, body.errorField("V") != "FATAL" else {
+        return true
+      }
+      owner?.output.writeError("ERROR", state, message, routine: routine)
       return false
     }
   }

@@ -6,14 +6,14 @@
     /// An empty statement that the proxy prepares on a server connection when only the name has to exist there.
     ///
     /// For example, a client's `DEALLOCATE` would fail on a connection that has no statement with that name.
-    static let empty = PreparedStatement(text: [], parameterTypes: [0, 0], scan: StatementScan())
+    static let empty = PreparedStatement(text: [], parameterTypes: [0, 0], names: StatementNames())
 
     let text: [UInt8]
     /// The number of the parameters and their types, as in a Parse message.
     var parameterTypes: [UInt8]
     /// The names and the types of the result's columns, which the client may have cached.
     private(set) var columns: [UInt8] = []
-    let scan: StatementScan
+    let names: StatementNames
 
     static func == (one: Self, other: Self) -> Bool {
       one.text == other.text && one.parameterTypes == other.parameterTypes && one.columns == other.columns

@@ -24,6 +24,10 @@
       defer { moveReaderIndex(to: end + 1) }
       return getBytes(at: readerIndex, length: end - readerIndex)
     }
+    /// Reads the name of a prepared statement, and returns the part of it that the server compares.
+    mutating func readStatementName() -> [UInt8]? {
+      readTerminated().map { $0.count > StatementNames.lengthMax ? Array($0[..<StatementNames.lengthMax]) : $0 }
+    }
     mutating func writeTerminated(_ bytes: some Sequence<UInt8>) {
       writeBytes(bytes)
       writeInteger(UInt8(0))
