@@ -76,6 +76,7 @@ image: setup-image package
 # Builds every example, and runs those that need no arguments. Each one fails if what it shows is not true.
 examples: setup-server
 	$(call release_build,$(EXAMPLES))
+	$(call server_plugin,.build/release)
 	@set -e; for name in $(filter-out CustomCommand SemanticSearch,$(EXAMPLES)); do \
 	  echo "== $$name"; .build/release/$$name; done
 
@@ -123,6 +124,7 @@ test-only: export AWS_EC2_METADATA_DISABLED := true
 test-only: setup-server setup-rados $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3) \
   $(if $(findstring RADOSTests,$(SUITES)),setup-ceph) $(if $(findstring EtcdTests,$(SUITES)),setup-etcd)
 	@targets=$(SUITES) && $(call test_build,.build-quick)
+	@$(call server_plugin,.build-quick/debug)
 	$(if $(findstring RADOSTests,$(SUITES)),Tests/EndToEnd/Ceph/cluster.sh run) \
 	  .build-quick/debug/borealisPackageTests.xctest --testing-library swift-testing \
 	  $(if $(findstring RADOSTests,$(SUITES)),--no-parallel) $(if $(FILTER),--filter '$(FILTER)')
