@@ -3,6 +3,7 @@
   import BorealisComputeEngine
   import BorealisConnectionProxy
   import BorealisCrypto
+  import BorealisKeepalive
   import BorealisSystem
   import NIOCore
   import NIOPosix
@@ -51,9 +52,9 @@
           .serverChannelOption(.backlog, value: 4096)
           .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
           .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-          .childChannelOption(.socketOption(.so_keepalive), value: 1)
           .childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
+              channel.closeWhenPeerVanishes { engine.keepalive }
               try channel.pipeline.syncOperations.addHandler(try pooler.newClient())
             }
           }
