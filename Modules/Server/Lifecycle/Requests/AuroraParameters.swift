@@ -6,7 +6,10 @@ enum AuroraParameters {
   /// These values describe what a cluster does anyway, except for `rds.logical_replication`, which is mapped to
   /// `wal_level`.
   private static let inEffect: [String: [String: Set<String>]] = [
-    "aurora-postgresql": ["ssl": on, "rds.logical_replication": on.union(off)],
+    "aurora-postgresql": [
+      "ssl": on, "rds.logical_replication": on.union(off), "cron.use_background_workers": on,
+      "cron.enable_superuser_jobs": off,
+    ],
     "aurora-mysql": [
       "binlog_format": ["row"], "log_output": ["file"], "general_log": off, "aurora_parallel_query": off,
       "lower_case_table_names": ["0"], "character_set_client": ["utf8mb4"], "character_set_connection": ["utf8mb4"],

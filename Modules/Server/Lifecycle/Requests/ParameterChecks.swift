@@ -13,7 +13,12 @@ extension InstalledEngine {
   static let harmlessTexts =
     libraryLists + ["log_timezone", "ssl_ciphers", "ssl_ecdh_curve", "ssl_groups", "ssl_tls13_ciphers"]
   /// The PostgreSQL modules whose parameters may be set in a parameter group.
-  private static let modules = ["auto_explain", "hnsw", "ivfflat", "pg_stat_statements", "pg_trgm", "pgaudit"]
+  ///
+  /// The access library keeps the jobs of pg_cron and pg_partman from running as a superuser, whatever these say.
+  private static let modules = [
+    "auto_explain", "cron", "hnsw", "ivfflat", "pg_partman_bgw", "pg_stat_statements", "pg_trgm", "pgaudit",
+  ]
+  private static let fixedCronParameters = ["cron.enable_superuser_jobs", "cron.host", "cron.use_background_workers"]
   private static let managedPostgreSQLPrefixes = [
     "archive_", "bonjour", "db_user_namespace", "krb_", "log_file_mode", "log_rotation_", "log_truncate_",
     "recovery_min",
@@ -79,7 +84,13 @@ extension InstalledEngine {
     guard value.utf8.count <= 4096 else { throw refusal("the value is longer than 4096 bytes; shorten it") }
     guard let definition else {
       let isOfModule = name == "rds.force_ssl" || Self.modules.contains { name.hasPrefix($0 + ".") }
+      if engine == "postgresql", Self.fixedCronParameters.contains(name) {
+        throw refusal("jobs always run in background workers, and never as a superuser; remove this parameter")
+      }
       if engine == "postgresql", isOfModule { return }
+      if engine == "postgresql", name.contains("."), !name.hasPrefix("rds.") {
+        throw refusal("only the modules \(Self.modules.joined(separator: ", ")) can be configured; remove it")
+      }
       throw refusal("the installed server has no parameter of this name, so it would have no effect; remove it")
     }
     guard definition.isModifiable else {

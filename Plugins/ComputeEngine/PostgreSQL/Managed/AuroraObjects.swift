@@ -10,9 +10,11 @@ extension AdminClient {
   /// The functions are in `pg_catalog`, so `pg_dump` omits them, and they have to be created again after a major
   /// upgrade. New databases get them from their templates.
   package func installAuroraObjects() throws(SQLError) {
-    let isInstalled = "SELECT to_regprocedure('pg_catalog.aurora_version()')::text"
-    guard try texts(isInstalled).isEmpty else { return }
-    try run(Self.roles)
+    guard try lacks("borealis_record_grants") else { return }
+    // A cluster of an earlier release lacks only the corrections.
+    let isNew = try lacks("aurora_version")
+    let statements = isNew ? "\(Self.functions);\n\(Self.corrections)" : Self.corrections
+    if isNew { try run(Self.roles) }
     let hasTemplate = try !texts("SELECT datname::text FROM pg_database WHERE datname = 'template0'").isEmpty
     if hasTemplate { try run("ALTER DATABASE template0 ALLOW_CONNECTIONS true") }
     // A database whose removal was interrupted has the connection limit -2, and is skipped because it accepts no
@@ -22,10 +24,13 @@ extension AdminClient {
     )
     for database in others {
       defer { close(database) }
-      try run(Self.functions, in: database)
+      try run(statements, in: database)
     }
     if hasTemplate { try run("ALTER DATABASE template0 ALLOW_CONNECTIONS false") }
-    try run(Self.functions)
+    try run(statements)
+  }
+  private func lacks(_ function: String) throws(SQLError) -> Bool {
+    try texts("SELECT to_regprocedure('pg_catalog.\(function)()')::text").isEmpty
   }
 
   /// The SQL that creates the roles, grants `masterGroup` its privileges, and denies the master user the roles that
@@ -108,5 +113,32 @@ extension AdminClient {
           WHERE p.oid = one AND (classoid, objoid) = (p.tableoid, p.oid);
       END LOOP;
     END $$
+    """
+  /// The SQL that removes password verifiers from the statistics, and keeps the grants on extensions out of dumps.
+  ///
+  /// The access library grants `masterGroup` privileges on the objects of an extension, and then calls the function,
+  /// which records them as initial privileges. The function fails unless a superuser calls it.
+  private static let corrections = """
+    DELETE FROM pg_statistic WHERE starelid = 'pg_authid'::regclass;
+    CREATE OR REPLACE FUNCTION pg_catalog.borealis_record_grants() RETURNS void
+    LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+      WITH objects (catalog, id, owner, kind, privileges) AS (
+        SELECT tableoid, oid, proowner, 'f', proacl FROM pg_proc WHERE NOT prosecdef
+        UNION ALL SELECT tableoid, oid, fdwowner, 'F', fdwacl FROM pg_foreign_data_wrapper
+        UNION ALL SELECT tableoid, oid, nspowner, 'n', nspacl FROM pg_namespace WHERE nspname = 'cron'
+        UNION ALL SELECT tableoid, oid, relowner, CASE relkind WHEN 'S' THEN 's' ELSE 'r' END, relacl FROM pg_class
+          WHERE relnamespace = to_regnamespace('cron')
+      ), missing AS (
+        SELECT catalog, id, initprivs IS NULL AS is_new, coalesce(initprivs, acldefault(kind::"char", owner)) || item AS list
+        FROM objects JOIN pg_depend ON (classid, objid, deptype) = (catalog, id, 'e')
+          LEFT JOIN pg_init_privs i ON (classoid, objoid, i.objsubid) = (catalog, id, 0), unnest(privileges) item
+        WHERE owner = 10 AND NOT EXISTS (SELECT FROM unnest(initprivs) known WHERE known::text ~ '^\(masterGroup)=')
+          AND EXISTS (SELECT FROM aclexplode(ARRAY[item]) WHERE grantee = to_regrole('\(masterGroup)') AND grantor = owner)
+      ), updated AS (
+        UPDATE pg_init_privs SET initprivs = list FROM missing WHERE (classoid, objoid, objsubid) = (catalog, id, 0)
+      )
+      INSERT INTO pg_init_privs SELECT id, catalog, 0, 'e', list FROM missing WHERE is_new
+    $$;
+    SELECT pg_catalog.borealis_record_grants()::text
     """
 }
