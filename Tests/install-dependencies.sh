@@ -19,6 +19,7 @@
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
 #   pgjdbc     the JDBC driver of PostgreSQL
 #   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
+#   extensions  pg_cron, pg_partman and wal2json for PostgreSQL 15
 #   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
 #   image     mmdebstrap and Podman       compose    Docker Compose
 #   helm      Helm and the schemas of Kubernetes
@@ -285,6 +286,11 @@ for group in "$@"; do
       library=plpython3 package=postgresql-plpython3-$version
       if [ "$group" = pgaudit ]; then library=pgaudit package=postgresql-$version-pgaudit; fi
       [ ! -x "$server" ] || [ -e "/usr/lib/postgresql/$version/lib/$library.so" ] || packages+=("$package")
+    done
+    ;;
+  extensions)
+    for pair in pg_cron:cron pg_partman_bgw:partman wal2json:wal2json; do
+      [ -e "/usr/lib/postgresql/15/lib/${pair%:*}.so" ] || packages+=("postgresql-15-${pair#*:}")
     done
     ;;
   mariadb-audit) [ -e /usr/lib/mysql/plugin/server_audit.so ] || packages+=(mariadb-server) ;;

@@ -306,6 +306,7 @@ PARTS = [
          needs=("aws",)),
     Part("aws-configurations", LONG, 90, 1500, aws("configurations.py"), needs=AWS_MYSQL),
     Part("aws-engines", LONG, 70, 1500, aws("engines.py"), needs=AWS_MYSQL),
+    Part("aws-master-user", LONG, 200, 1800, operations(master_user=""), needs=(*WITH_PROXY, "pgaudit", "extensions")),
     Part("aws-blue-green", LONG, 110, 1800, operations(api_blue_green=""), needs=WITH_PROXY),
     Part("aws-mysql", LONG, 190, 1800, aws("lifecycle.py", "commands mysql storage_limit"), needs=AWS_MYSQL),
     Part("aws-recovery", LONG, 110, 1800, aws("recovery.py", "times headless lost_disk lost_files"), needs=("aws",)),
