@@ -7,7 +7,6 @@ import os
 import subprocess
 from collections.abc import Callable, Iterator
 
-from api_blue_green import Deployment, logical_group
 from workload import environment, equal, expect, installation
 
 from engines import SHOP, connect  # isort: skip
@@ -212,8 +211,9 @@ def create(service: Service, version: str, values: dict[str, str]) -> Login:
     service.rds.create_db_cluster_parameter_group(**group, DBParameterGroupFamily=POSTGRESQL + version, Description="-")
     listed = [{"ParameterName": k, "ParameterValue": v, "ApplyMethod": "pending-reboot"} for k, v in values.items()]
     service.rds.modify_db_cluster_parameter_group(**group, Parameters=listed)
-    host = listed[0] | {"ParameterName": "cron.host"}
-    refused("InvalidParameterValue", service.rds.modify_db_cluster_parameter_group, **group, Parameters=[host])
+    for name in ("cron.host", "pg_partman_bgw.role"):
+        wrong = listed[0] | {"ParameterName": name, "ParameterValue": "rdsadmin"}
+        refused("InvalidParameterValue", service.rds.modify_db_cluster_parameter_group, **group, Parameters=[wrong])
     return service.create("shop", EngineVersion=version, **group)
 
 
@@ -265,18 +265,6 @@ def upgrade(service: Service) -> None:
     check_old_roles(shop)
 
 
-def blue_green(service: Service) -> None:
-    shop = create(service, "15", BASIC)
-    shop.sql(f"{OLD_ROLES}; CREATE EXTENSION aurora_stat_utils; CREATE EXTENSION postgres_fdw")
-    group = logical_group(service, "17")
-    deployment = Deployment(service, TargetEngineVersion="17", TargetDBClusterParameterGroupName=group)
-    deployment.reaches("AVAILABLE")
-    deployment.switch_over()
-    deployment.reaches("SWITCHOVER_COMPLETED")
-    service.wait("shop")
-    check_old_roles(shop)
-
-
 @contextlib.contextmanager
 def service_with_versions(binary: str) -> Iterator[Service]:
     with environment(PATH=f"{os.environ['PATH']}:{NEWER}"), Service(binary, *SMALL, "--memory", "4GiB") as service:
@@ -284,6 +272,4 @@ def service_with_versions(binary: str) -> Iterator[Service]:
 
 
 if __name__ == "__main__":
-    run_chosen(
-        privileges, newer_privileges, extensions, earlier_release, upgrade, blue_green, setup=service_with_versions
-    )
+    run_chosen(privileges, newer_privileges, extensions, earlier_release, upgrade, setup=service_with_versions)

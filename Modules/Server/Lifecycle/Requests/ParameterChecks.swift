@@ -87,6 +87,10 @@ extension InstalledEngine {
       if engine == "postgresql", Self.fixedCronParameters.contains(name) {
         throw refusal("jobs always run in background workers, and never as a superuser; remove this parameter")
       }
+      // The access library of an earlier release, on another machine of the service, would admit these roles.
+      if name == "pg_partman_bgw.role", ["rdsadmin", "borealisadmin"].contains(value) {
+        throw refusal("the maintenance cannot run as a superuser; name the role that owns the partitioned tables")
+      }
       if engine == "postgresql", isOfModule { return }
       if engine == "postgresql", name.contains("."), !name.hasPrefix("rds.") {
         throw refusal("only the modules \(Self.modules.joined(separator: ", ")) can be configured; remove it")
