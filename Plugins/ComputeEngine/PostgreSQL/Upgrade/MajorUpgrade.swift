@@ -18,7 +18,8 @@ struct MajorUpgrade {
   ///
   /// Their values are meant for a running cluster. A statement timeout, for example, could make the upgrade fail.
   private static let omitted = [
-    "archive_", "max_slot_wal_keep_size", "idle_replication_slot_timeout", "shared_buffers", "default_transaction_",
+    "pg_partman_bgw.", "archive_", "max_slot_wal_keep_size", "idle_replication_slot_timeout", "shared_buffers",
+    "default_transaction_",
     "statement_timeout", "synchronous_standby_names",
   ]
 
