@@ -110,6 +110,19 @@ install_packages() {
   packages=()
 }
 
+# The PostgreSQL clusters of the RDS API use this locale. The build does not need it, so other users only get a note.
+install_locale() {
+  if [ "$(LC_ALL=en_US.UTF-8 locale charmap)" = UTF-8 ]; then return; fi 2>/dev/null
+  if [ "$(id -u)" != 0 ]; then
+    echo "The RDS API needs a locale. Add 'en_US.UTF-8 UTF-8' to /etc/locale.gen, and run 'sudo locale-gen'." >&2
+    return
+  fi
+  [ -e /usr/share/i18n/locales/en_US ] || packages+=(locales)
+  install_packages
+  grep -qs '^en_US.UTF-8 UTF-8' /etc/locale.gen || printf '\nen_US.UTF-8 UTF-8\n' >>/etc/locale.gen
+  localedef -i en_US -f UTF-8 en_US.UTF-8
+}
+
 # Debian has no S3 server, so MinIO comes from conda-forge.
 install_minio() {
   if [ -x "$root/.build-s3/bin/minio" ] || has minio; then return; fi
@@ -264,6 +277,7 @@ for group in "$@"; do
     program python3 python3
     program ss iproute2
     program zstd zstd
+    install_locale
     # udev lets every user open /dev/fuse. A container has no udev.
     if [ "$(id -u)" = 0 ] && [ -c /dev/fuse ]; then chmod 666 /dev/fuse; fi
     ;;
