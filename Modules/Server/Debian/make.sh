@@ -50,7 +50,7 @@ Version: $version
 Architecture: $architecture
 Maintainer: Borealis <borealis@localhost>
 Installed-Size: $(du -sk "$root" | cut -f1)
-Depends: $libraries, ca-certificates, fuse3, iproute2, libzstd1, tzdata
+Depends: $libraries, ca-certificates, fuse3, iproute2, libzstd1, locales | locales-all, tzdata
 Recommends: postgresql, postgresql-client
 Suggests: etcd-server, mariadb-server-core, mariadb-client
 Section: database

@@ -73,6 +73,7 @@ for script in postinst prerm postrm; do
   dpkg-query --control-show borealis $script | grep systemd >/dev/null || fail "the package has no $script"
 done
 dpkg-query -W -f '${Depends}' borealis | grep -q ca-certificates || fail "the package does not depend on ca-certificates"
+[ "$(LC_ALL=en_US.UTF-8 locale charmap)" = UTF-8 ] || fail "the package has not generated the locale en_US.UTF-8"
 
 start orders --readers 1
 lite() { borealis sql --cluster "$dir" --mode list "$1"; }
