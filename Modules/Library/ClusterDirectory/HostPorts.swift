@@ -11,6 +11,8 @@ package struct HostPorts: Codable, Equatable, Sendable {
   package var ports: [Int: UInt16] = [:]
   /// The last byte of the writer instance's address, if the writer runs on this host.
   package var writer: Int?
+  /// The version of glibc that has sorted the database's indexes, if their order depends on it.
+  package var collation: String?
 
   package init() {}
 

@@ -48,9 +48,12 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
     package var machines: [String]
     /// The names of the cluster's hosts.
     package var hosts: [String]
+    /// Whether all machines run a release that checks collation versions; nil means false.
+    package var checksCollations: Bool?
 
-    package init(machines: [String], hosts: [String]) {
+    package init(machines: [String], hosts: [String], checksCollations: Bool? = nil) {
       self.machines = machines
+      self.checksCollations = checksCollations
       self.hosts = hosts
     }
   }
@@ -86,6 +89,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package func identifier(of instance: String) -> String? { host(of: instance).flatMap { identifiers?["\($0)"] } }
   /// The names and the addresses that the servers' certificates include.
   package var certificateNames: [String] { addresses + (dnsNames ?? []) }
+  /// Whether a new PostgreSQL database gets Aurora's locale, which a machine of release 0.4.0 cannot serve safely.
+  package var sortsAsAurora: Bool { service.map { $0.checksCollations == true } ?? true }
   /// Whether only this machine can reach the endpoints.
   package var isLoopback: Bool { prefix.hasPrefix("127.") }
   /// All addresses that endpoints can have.

@@ -54,6 +54,7 @@ final class AuroraService: Sendable {
   /// Writes the local ports to `ports.json`, from which the API service learns where to forward clients; blocks.
   private func publish(ports open: [String: UInt16], of status: ClusterStatus, in network: ManagedNetwork) {
     var new = HostPorts()
+    new.collation = (engine.engine as? PostgreSQLEngine)?.collationVersion(of: engine.cluster)
     let available = status.instances.filter { $0.state == "available" }
     for name in ["cluster", "reader"] + available.map(\.identifier) {
       if let host = network.host(of: name) { new.ports[host] = open[name] }

@@ -21,6 +21,7 @@ struct PostgreSQLAdapter: ServerAdapter {
     options.parameters = settings.file.engineParameters
     options.freeSpace = settings.freeSpace
     options.majorVersion = settings.file.initialVersion
+    options.sortsAsAurora = settings.network?.sortsAsAurora == true
     options.onLog = settings.onLog
     options.isInDeployment = { [directory = Files.parent(of: settings.folder)] in BlueGreen.Record.exists(in: directory)
     }
@@ -92,6 +93,8 @@ struct PostgreSQLAdapter: ServerAdapter {
     }
   #endif
 }
+
+extension PostgreSQLEngine: RestrictedEngine {}
 
 // The connection strings and commands for a PostgreSQL cluster.
 extension ServerEngine {

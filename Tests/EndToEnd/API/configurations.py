@@ -93,6 +93,34 @@ def answers(service: Service) -> None:
     )
 
 
+def collation(service: Service) -> None:
+    """A cluster keeps the locale with which it was created, and so does a clone with another parameter group."""
+    rds = service.rds
+    family = rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"][0]["DBParameterGroupFamily"]
+    set_group(service, "binary", family, {"borealis.locale": "C.UTF-8"})
+    for name in ("borealis.locale", "borealis.collation_version"):
+        wrong = [{"ParameterName": name, "ParameterValue": "de_DE", "ApplyMethod": "pending-reboot"}]
+        change = {"DBClusterParameterGroupName": "binary", "Parameters": wrong}
+        refused("InvalidParameterValue", rds.modify_db_cluster_parameter_group, **change)
+    sorting, usual = "SELECT string_agg(x, '' ORDER BY x) FROM unnest('{a,B,Z}'::text[]) x", f"default.{family}"
+    for name, group, other, order in (("shop", usual, "binary", "aBZ"), ("bytes", "binary", usual, "BZa")):
+        login = service.create(name, DBClusterParameterGroupName=group)
+        equal(login.sql(sorting), order)
+        login.sql("CREATE DATABASE restored TEMPLATE template0 LOCALE 'en_US.UTF-8'")
+        rds.restore_db_cluster_to_point_in_time(
+            SourceDBClusterIdentifier=name,
+            DBClusterIdentifier="clone",
+            RestoreType="copy-on-write",
+            UseLatestRestorableTime=True,
+            DBClusterParameterGroupName=other,
+            Port=service.database_port,
+        )
+        service.add_instance("clone", "clone-1")
+        service.wait("clone")
+        equal(service.login("clone").sql(sorting), order)
+        service.delete("clone")
+
+
 def related(service: Service) -> None:
     """The groups, roles, keys and log groups that modules create survive a crash, and serve their cluster."""
     refused("UnsupportedOperationException", service.client("kms").create_key)
@@ -209,4 +237,4 @@ def mysql_root(service: Service) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(deferred, answers, related, deleted, mysql_root, options=(*SMALL, "--memory", "4GiB"))
+    run_scenarios(deferred, answers, collation, related, deleted, mysql_root, options=(*SMALL, "--memory", "4GiB"))

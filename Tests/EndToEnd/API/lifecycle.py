@@ -117,6 +117,7 @@ def smoke(service: Service) -> None:
     login.sql("INSERT INTO t VALUES (2)")
     service.start()
     service.aws("rds", "wait", "db-instance-available", "--db-instance-identifier", "shop-1")
+    equal(login.sql("""SELECT 'a' < 'B', 'a' < 'B' COLLATE "en_US" """), "t|t")
     equal(service.login("shop", "ReaderEndpoint").sql(ROWS), "2")
     service.delete("shop")
     service.expect_nothing_is_stored()

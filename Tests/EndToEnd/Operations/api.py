@@ -81,6 +81,7 @@ def engine_versions(binary: str) -> None:
         wait_until("the window has applied the upgrade", lambda: service.wait("shop")["EngineVersion"] == "17.9")
         login.sees("SHOW transaction_timeout", "1h")
         equal(login.sql("SELECT n, current_setting('server_version') FROM t"), "7|17.9")
+        equal(login.sql("SELECT DISTINCT datcollate, 'a' < 'B' FROM pg_database"), "en_US.UTF-8|t")
         snapshots = rds.describe_db_cluster_snapshots(DBClusterIdentifier="shop")["DBClusterSnapshots"]
         expect(oldest in [one["EngineVersion"] for one in snapshots], snapshots)
         package.unlink()

@@ -113,6 +113,7 @@ extension ClusterHost {
         \.name))
     guard let target else {
       return watch.hosts.filter { $0.report.state.name != name && able.contains($0.report.state.name) }
+        .filter { $0.report.writerObstacle == nil }
         .min {
           ($0.report.state.tier, $0.report.state.name > name ? 0 : 1) < (
             $1.report.state.tier, $1.report.state.name > name ? 0 : 1
@@ -120,6 +121,9 @@ extension ClusterHost {
         }
     }
     guard let other = host(of: target) else { return nil }
+    if let obstacle = other.report.writerObstacle {
+      throw ManagementError(.refused, "the host of '\(target)' cannot run the writer: \(obstacle)")
+    }
     guard able.contains(other.report.state.name) else {
       throw ManagementError(
         .refused,

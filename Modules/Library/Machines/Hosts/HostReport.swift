@@ -65,6 +65,8 @@ struct HostReport: Hashable, Sendable, Codable {
   ///
   /// The host that serves a session closes it when its ID is no longer in this list.
   @Defaulted var sessions: [UInt64] = []
+  /// Why the engine would refuse to start a writer on this host.
+  var writerObstacle: String?
   var process: ProcessReport?
 }
 

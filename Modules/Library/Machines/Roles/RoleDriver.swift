@@ -200,9 +200,14 @@ actor RoleDriver {
     let (duty, instances) = (controller.duty, cluster.offered.map(HostReport.Instance.init))
     let (engineFailed, replica) = (controller.hasEngineFailed, routing.replica)
     let history = controller.state == .following ? nil : routing.history
+    let configuration = cluster.configuration
+    let obstacle = (configuration.engine as? any RestrictedEngine)?.writerObstacle(of: configuration.identifier)
+    // With a tier beyond the valid ones, the failover controllers of every release prefer all other hosts.
+    let tier = obstacle == nil ? tier : PromotionTier.range.upperBound + 1
     let hasChanged = host.state.withLock { state in
       let before = state.report
       (state.report.state.duty, state.report.state.tier) = (duty, tier)
+      state.report.writerObstacle = obstacle
       state.report.state.engineFailed = engineFailed ? true : nil
       (state.report.instances, state.report.writer) = (instances, writer.map(HostReport.Writer.init))
       (state.report.replica, state.report.history) = (replica.map(HostReport.Writer.init), history)

@@ -24,6 +24,8 @@ package struct MachineRecord: Codable, Equatable, Sendable {
   package internal(set) var hasEtcd = false
   /// The volumes that the machine is to delete.
   var garbage: [String] = []
+  /// The last reported `MachineReport.collation`.
+  var collation: String?
 }
 
 /// Where a cluster runs in a service on several machines.
@@ -67,6 +69,8 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
   var hosts: [Host] = []
   /// The instance that was the writer last.
   var writer: String?
+  /// The version of glibc that has sorted the database's indexes, as the hosts have last reported it.
+  var collation: String?
   var activity = Activity.stopped
   var isPaused = false
   var maintenance: Maintenance?

@@ -95,6 +95,8 @@ struct MachineReport: Codable, Equatable, Sendable {
   var totalBytes: UInt64?
   var isStopping = false
   var runsEtcd = false
+  /// The version of glibc, which is empty if the machine lacks the locale en_US.UTF-8, and nil in release 0.4.0.
+  var collation: String?
   /// The addresses of the machines that the reporting machine knows.
   var peers: [String] = []
   /// The highest leader term that the machine has seen; this number increases with each new leader of the service.

@@ -23,11 +23,14 @@ extension PlacementPlan {
     if wanted.isEmpty {
       wanted = [(writer?.instance ?? placement.hosts.first?.instance ?? ClusterPlacement.storageInstance, "a")]
     }
-    let candidates = catalog.machines.filter(view.accepts)
+    noteCollation(writer: writer, &placement)
+    let collation = requiredCollation(of: cluster, placement, hasWriter: writer != nil)
+    let candidates = catalog.machines.filter { view.accepts($0) && (collation == nil || $0.collation == collation) }
     guard !candidates.isEmpty else { return }
     let staying = placement.hosts.filter { host in
-      guard let instance = wanted.first(where: { $0.id == host.instance }) else { return false }
-      return mayStay(host, inZone: instance.zone, isWriter: host == writer || writer == nil, placement)
+      guard wanted.contains(where: { $0.id == host.instance }) else { return false }
+      guard collation == nil || catalog.machine(host.machine)?.collation == collation else { return false }
+      return mayStay(host, isWriter: host == writer || writer == nil, placement, candidates: candidates)
     }
     // The writer keeps running until another instance can take over from it.
     let hasSuccessor = staying.contains { view.report(of: $0)?.ports?.hasInstance == true }
@@ -53,7 +56,7 @@ extension PlacementPlan {
   }
 
   private func mayStay(
-    _ host: ClusterPlacement.Host, inZone zone: String, isWriter: Bool, _ placement: ClusterPlacement
+    _ host: ClusterPlacement.Host, isWriter: Bool, _ placement: ClusterPlacement, candidates: [MachineRecord]
   )
     -> Bool
   {
@@ -70,8 +73,8 @@ extension PlacementPlan {
     let zones = placement.hosts.compactMap { catalog.machine($0.machine)?.zone }
     let home = cluster(of: host).map { $0.instances.count { $0.zone == machine.zone } } ?? 0
     return home >= zones.count { $0 == machine.zone }
-      || !catalog.machines.contains { other in
-        view.accepts(other) && !zones.contains(other.zone) && view.machines[other.name]?.uptime ?? .zero >= .seconds(60)
+      || !candidates.contains { other in
+        !zones.contains(other.zone) && view.machines[other.name]?.uptime ?? .zero >= .seconds(60)
       }
   }
   private func cluster(of host: ClusterPlacement.Host) -> ClusterRecord? {

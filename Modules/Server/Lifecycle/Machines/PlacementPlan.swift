@@ -106,13 +106,16 @@ struct PlacementPlan {
       guard let known, known.state != .removed || known.disk == report.disk else {
         catalog.machines.removeAll { $0.name == own.name }
         catalog.machines.append(
-          MachineRecord(name: own.name, address: own.address, zone: own.zone, disk: report.disk, memory: report.memory))
+          MachineRecord(
+            name: own.name, address: own.address, zone: own.zone, disk: report.disk, memory: report.memory,
+            collation: report.collation))
         post("Machine \(own.name) has joined zone \(own.zone)", "notification")
         continue
       }
       catalog.update(machine: own.name) { machine in
         machine.disk = report.disk
         machine.memory = report.memory
+        machine.collation = report.collation
         machine.garbage.removeAll(where: report.collected.contains)
       }
       guard known.disk != report.disk else { continue }

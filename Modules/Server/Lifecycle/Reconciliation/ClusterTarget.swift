@@ -41,7 +41,8 @@ struct ClusterTarget: Equatable, Sendable {
     service = catalog.storedMachines.map { machines in
       .init(
         machines: machines.filter { $0.state != .removed }.map(\.address),
-        hosts: record.placement?.hosts.map(\.name) ?? [])
+        hosts: record.placement?.hosts.map(\.name) ?? [],
+        checksCollations: machines.allSatisfy { $0.state == .removed || $0.collation != nil } ? true : nil)
     }
     // On several machines, the gateways enforce the security groups, so `allow` is empty. A host then admits only the
     // service's machines, which need no entry.

@@ -1,4 +1,6 @@
 import Borealis
+import BorealisClusterDirectory
+import BorealisPostgreSQL
 import BorealisSystem
 
 extension LifecycleService {
@@ -52,6 +54,13 @@ extension LifecycleService {
     post(
       "DB cluster created. Engine version \(cluster.engineVersion) is served by \(installed.server).\(isOther ? warning : "")",
       category: "creation", sourceType: "db-cluster", source: cluster.identifier, region: region)
+    if installed.engine == "postgresql", case let target = ClusterTarget(cluster, in: catalog),
+      !target.network.sortsAsAurora, target.parameters?[Collation.localeParameter] == nil
+    {
+      post(
+        "The DB cluster gets the locale C.UTF-8 instead of en_US.UTF-8 if it starts before all machines are upgraded.",
+        category: "creation", sourceType: "db-cluster", source: cluster.identifier, region: region)
+    }
     return cluster
   }
 

@@ -1,6 +1,7 @@
 public import BorealisComputeEngine
 public import BorealisFileSystem
 import BorealisClusterModel
+import BorealisSystem
 
 /// A compute engine that runs the installed, unmodified PostgreSQL server on mounts of the volume.
 ///
@@ -15,6 +16,8 @@ public struct PostgreSQLEngine: ComputeEngine {
   package let mounter: any FileSystemMounter
   package let directories: ServerDirectories
   let hints: ConnectionHints
+  /// The collation versions of the volume and of this machine at the last start of a server, by cluster.
+  let collations = Guarded<[String: (recorded: String?, installed: String?)]>([:])
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
   package let liveNames = LiveNames()

@@ -112,6 +112,10 @@ public struct PostgreSQLOptions: Sendable {
   ///
   /// If it is not, a new writer drops any replication slots and other objects that a deployment has left in its data.
   package var isInDeployment: @Sendable () -> Bool = { false }
+  /// Whether a new database gets the locale en_US.UTF-8 instead of C.UTF-8, unless a parameter names its locale.
+  package var sortsAsAurora = false
+  /// Returns this machine's version of en_US.UTF-8, or nil if it lacks that locale; blocks.
+  var collationVersion: @Sendable () throws -> String? = { try Collation.installedVersion() }
   /// The time without progress after which a writer that is shutting down is killed.
   ///
   /// A shutdown that makes progress may take any time. If the shutdown is for the pause of an idle serverless cluster,

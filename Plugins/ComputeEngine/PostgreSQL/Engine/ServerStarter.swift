@@ -68,19 +68,23 @@ struct ServerStarter: Sendable {
     let places = try options.majorVersion.map {
       [try PostgreSQLInstallation.find(version: $0, in: options.places).directory]
     }
+    let locale = try chooseLocale(files)
     onWait("initdb to create the database")
     try withInitializerMount(files, in: directory, account, limit) { mount in
       try initialize(
         at: "\(mount)/\(ServedDatabase.folder)", password: password.text, in: directory, account,
-        places: places ?? options.places)
+        places: places ?? options.places, locale: locale)
     }
   }
-  func initialize(at path: String, password: String, in directory: String, _ account: ServerAccount?, places: [String])
+  func initialize(
+    at path: String, password: String, in directory: String, _ account: ServerAccount?, places: [String], locale: String
+  )
     throws(PostgreSQLError)
   {
     try PostgreSQLServer.initialize(
       at: path, superuser: engine.options.superuser, password: password, workDirectory: directory + "/initdb",
-      serviceUser: account?.named.name ?? engine.options.serviceUser, group: account?.user.group, places: places)
+      serviceUser: account?.named.name ?? engine.options.serviceUser, group: account?.user.group, places: places,
+      locale: locale)
   }
   /// Calls `body` with the path of a mount for `initdb` and `pg_upgrade`.
   ///
@@ -128,6 +132,7 @@ struct ServerStarter: Sendable {
     let options = engine.options
     let data = "\(mount.path)/\(ServedDatabase.folder)"
     let password = try engine.directories.password(of: cluster)
+    let newVersion = try checkCollation(files, isWriter: storage.role == .writer)
     if let warning = account?.warning { onLog("[\(getpid())] borealis WARNING:  \(warning)") }
     return try engine.withAddress(of: cluster, instance) { error in
       error.detail.contains("could not bind") && error.detail.contains("Address already in use")
@@ -139,6 +144,7 @@ struct ServerStarter: Sendable {
       }
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
+      if let newVersion { try rebuildIndexes(for: newVersion, configuration, files, on: storage) }
       // A writer whose database may still have an outdated password refuses clients until `setPasswords` has run.
       configuration.access.isClosed = password.isNew && storage.role == .writer
       let server = try launch(configuration, on: storage)
@@ -157,7 +163,7 @@ struct ServerStarter: Sendable {
   ///
   /// Transactions that were prepared after the last checkpoint are only in the WAL, so the required value is not known
   /// in advance. The retry uses the value in the control file, with which the WAL was written.
-  private func launch(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(PostgreSQLError)
+  func launch(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(PostgreSQLError)
     -> PostgreSQLServer
   {
     let timeout = engine.options.startMilliseconds

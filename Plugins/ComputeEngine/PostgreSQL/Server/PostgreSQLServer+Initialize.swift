@@ -10,9 +10,8 @@ extension PostgreSQLServer {
   /// Data checksums are off. The volume already protects every page and message with a CRC32C, and checksums would
   /// require a page image in the WAL for hint bit changes.
   ///
-  /// The encoding is UTF8 and the locale is C.UTF-8, which sorts the same on every machine. With a locale whose order
-  /// depends on the C library, an index that was built with one C library could be corrupt under another. From version
-  /// 17 on, PostgreSQL's built-in implementation of C.UTF-8 is used instead of the C library's.
+  /// The encoding is UTF8 and the default locale is C.UTF-8, which sorts the same on every machine. From version 17 on,
+  /// PostgreSQL's built-in implementation of C.UTF-8 is used instead of the C library's.
   ///
   /// - Parameters:
   ///   - path: The data directory, which must not exist yet, in an existing parent directory.
@@ -22,10 +21,12 @@ extension PostgreSQLServer {
   ///   - serviceUser: The owner of the files if this process runs as root.
   ///   - group: The group with which `initdb` runs, or nil for that of the user.
   ///   - places: The directories that are searched for installations, of which the newest is used.
+  ///   - locale: The locale, whose version the caller must record unless it is C.UTF-8 (see `Collation`).
   /// - Throws: `.notInstalled`, `.file`, `.timedOut`, or `.program` with the last lines of `initdb`.
   package static func initialize(
     at path: String, superuser: String = "postgres", password: String, workDirectory: String,
-    serviceUser: String = "postgres", group: gid_t? = nil, places: [String] = PostgreSQLInstallation.places
+    serviceUser: String = "postgres", group: gid_t? = nil, places: [String] = PostgreSQLInstallation.places,
+    locale: String = "C.UTF-8"
   ) throws(PostgreSQLError) {
     let owner = try ServiceUser.needed(serviceUser).map {
       ServiceUser(name: $0.name, user: $0.user, group: group ?? $0.group)
@@ -45,9 +46,9 @@ extension PostgreSQLServer {
     try SystemFiles.write(password + "\n", to: secret, mode: 0o600, owner: owner)
     defer { SystemFiles.removeAll(secret) }
     var arguments = [
-      "-D", new, "-U", superuser, "--auth=scram-sha-256", "--pwfile=\(secret)", "-E", "UTF8", "--locale=C.UTF-8",
+      "-D", new, "-U", superuser, "--auth=scram-sha-256", "--pwfile=\(secret)", "-E", "UTF8", "--locale=\(locale)",
     ]
-    if installation.version >= 17 { arguments += ["--locale-provider=builtin"] }
+    if installation.version >= 17, locale == Collation.binary { arguments += ["--locale-provider=builtin"] }
     // Version 18 enables data checksums by default.
     if installation.version >= 18 { arguments += ["--no-data-checksums"] }
     _ = try ChildProcess.run(

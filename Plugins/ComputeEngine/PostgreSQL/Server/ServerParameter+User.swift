@@ -120,6 +120,7 @@ extension ServerParameter {
     guard !value.utf8.contains(where: { $0 < 32 || $0 == 127 }) else {
       throw PostgreSQLError(.refusedParameter, name, "the value contains a control character; remove it")
     }
+    try Collation.check(name, value)
     if let reason = managed[name] {
       throw PostgreSQLError(
         .refusedParameter, name, "this parameter is managed by the cluster (\(reason)); remove it from the parameters")

@@ -52,6 +52,8 @@ struct MajorUpgrade {
     // A failure to unmount loses nothing, because a successful upgrade ends with `syncAll` and a failed one is undone.
     defer { try? files.unmount() }
     try Self.cleanUp(files)
+    _ = try starter.checkCollation(files, isWriter: true, mayRebuild: false)
+    let locale = try Collation.recordedVersion(on: files) == nil ? Collation.binary : Collation.linguistic
     // The upgrade runs in the writer's working directory, so that the writer's next start removes what is left there if
     // this process is killed.
     let path = engine.directories.claim(starter.cluster, starter.instance, engine.mounter)
@@ -62,14 +64,14 @@ struct MajorUpgrade {
         ProcessTree.killOrphans(below: mount)
         ServerFiles.removeLeftovers(notedIn: path + "/server")
       }
-      try build(on: mount, in: path, account)
+      try build(on: mount, in: path, account, locale: locale)
     }
     // The volume keeps the order of changes, so the exchange is durable only together with all that precedes it.
     try files.rename(Self.otherFolder, in: .root, to: ServedDatabase.folder, in: .root, .exchange)
     try files.syncAll()
   }
 
-  private func build(on mount: String, in directory: String, _ account: ServerAccount?) throws {
+  private func build(on mount: String, in directory: String, _ account: ServerAccount?, locale: String) throws {
     let (old, new) = ("\(mount)/\(ServedDatabase.folder)", "\(mount)/\(Self.otherFolder)")
     guard !mount.contains(where: "\"$`\\\n".contains) else {
       throw PostgreSQLError(.file, mount, "pg_upgrade passes this path to a shell; move the cluster to a plainer path")
@@ -81,7 +83,8 @@ struct MajorUpgrade {
     let source = try PostgreSQLInstallation.find(version: version, in: starter.engine.options.places)
     onProgress("creating the catalogs of PostgreSQL \(target.version)")
     try starter.initialize(
-      at: new, password: ServerDirectories.randomPassword(), in: directory, account, places: [target.directory])
+      at: new, password: ServerDirectories.randomPassword(), in: directory, account, places: [target.directory],
+      locale: locale)
     let work = try prepareWork(in: directory, for: [source, target], owner: account?.initializer)
     var program = Program(
       path: target.program("pg_upgrade"),

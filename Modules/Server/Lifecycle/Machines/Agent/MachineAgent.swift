@@ -2,6 +2,7 @@
   import Borealis
   import BorealisClusterDirectory
   import BorealisMachines
+  import BorealisPostgreSQL
   import BorealisSystem
   import Foundation
 
@@ -110,6 +111,7 @@
       while !hasStopped {
         var report = MachineReport(machine: own, disk: disk)
         report.memory = options.memory.value
+        report.collation = Collation.reportedVersion
         (report.freeBytes, report.totalBytes) = files.space
         state.withLock { state in
           report.isStopping = state.isStopping
