@@ -92,6 +92,7 @@ extension InstalledEngine {
         throw refusal("the maintenance cannot run as a superuser; name the role that owns the partitioned tables")
       }
       if engine == "postgresql", isOfModule { return }
+      if engine == "postgresql", [Collation.localeParameter, Collation.versionParameter].contains(name) { return }
       if engine == "postgresql", name.contains("."), !name.hasPrefix("rds.") {
         throw refusal("only the modules \(Self.modules.joined(separator: ", ")) can be configured; remove it")
       }
