@@ -18,6 +18,7 @@
 #   mariadb-audit  the audit plugin of MariaDB, which is part of its full server package
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
 #   pgjdbc     the JDBC driver of PostgreSQL
+#   driver-suites  the test suites of psycopg and asyncpg
 #   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
 #   extensions  pg_cron, pg_partman and wal2json for PostgreSQL 15
 #   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
@@ -202,6 +203,30 @@ install_aws() {
   echo "${aws_clients[*]}" >"$prefix/installed"
 }
 
+# The source distribution of psycopg on PyPI has no tests, so they come from the source package of Debian 13. APT gets
+# lists of its own for that, and the machine's sources remain as they are.
+install_driver_suites() (
+  local prefix=$root/.build-drivers psycopg=3.2.6 asyncpg=0.31.0
+  local wanted=("psycopg[binary]==$psycopg" "asyncpg==$asyncpg")
+  wanted+=(pytest==8.3.5 pytest-timeout==2.3.1 anyio==4.8.0 distro==1.9.0)
+  if [ "$(cat "$prefix/installed" 2>/dev/null)" = "${wanted[*]}" ]; then return; fi
+  python3 -m venv --clear "$prefix"
+  cd "$prefix"
+  mkdir -p psycopg asyncpg apt/partial
+  bin/pip install -q --disable-pip-version-check "${wanted[@]}"
+  bin/pip download -q --disable-pip-version-check --no-deps --no-binary asyncpg "asyncpg==$asyncpg"
+  tar -xf "asyncpg-$asyncpg.tar.gz" -C asyncpg --strip-components 1 "asyncpg-$asyncpg/tests"
+  keys=/usr/share/keyrings/debian-archive-keyring.gpg
+  echo "deb-src [signed-by=$keys] http://deb.debian.org/debian trixie main" >sources.list
+  apt=(apt-get -qq -o "Dir::Etc::SourceList=$prefix/sources.list" -o Dir::Etc::SourceParts=-)
+  apt+=(-o "Dir::State::Lists=$prefix/apt" -o "Dir::Cache=$prefix/apt")
+  "${apt[@]}" update
+  "${apt[@]}" source --download-only psycopg3
+  tar -xf "psycopg3_$psycopg.orig.tar.xz" -C psycopg --strip-components 1
+  rm -r apt psycopg/psycopg*
+  echo "${wanted[*]}" >installed
+)
+
 install_key_services() {
   local conda
   if [ ! -x "$root/.build-moto/bin/moto_server" ]; then
@@ -311,6 +336,10 @@ for group in "$@"; do
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;
   postgresql17) install_postgresql 16.14; install_postgresql 17.9; install_postgresql 17.10 ;;
+  driver-suites)
+    python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
+    program xz xz-utils; install_packages; install_driver_suites
+    ;;
   pgjdbc)
     [ -e /usr/share/java/postgresql.jar ] || packages+=(libpostgresql-jdbc-java)
     program javac default-jdk-headless
