@@ -2,11 +2,7 @@
 """The connection proxy, with real drivers. Usage: connection_proxy.py BINARY [SCENARIO...]"""
 
 import asyncio
-import base64
-import hashlib
-import hmac
 import itertools
-import os
 import re
 import resource
 import statistics
@@ -16,6 +12,7 @@ from pathlib import Path
 
 import asyncpg
 import psycopg
+from proxy_wire import speed_up_logins
 from workload import (
     IS_FULL_SIZE,
     PASSWORD,
@@ -43,15 +40,6 @@ from workload import (
 def memory(place: Place) -> int:
     (process,) = place.running.values()
     return int(re.findall(r"RssAnon:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0]) * 1024
-
-
-def speed_up_logins(place: Place) -> None:
-    """Stores the password with one round of hashing, because asyncpg takes 50 ms for the usual 4,096 rounds."""
-    salt = os.urandom(16)
-    key = hashlib.pbkdf2_hmac("sha256", PASSWORD.encode(), salt, 1)
-    stored = hashlib.sha256(hmac.digest(key, b"Client Key", "sha256")).digest()
-    parts = [base64.b64encode(part).decode() for part in (salt, stored, hmac.digest(key, b"Server Key", "sha256"))]
-    sql(place, f"ALTER USER {USER} PASSWORD 'SCRAM-SHA-256$1:{parts[0]}${parts[1]}:{parts[2]}'")
 
 
 async def open_clients(address: str, count: int) -> list[asyncpg.Connection]:

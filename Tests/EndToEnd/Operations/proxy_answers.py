@@ -1,216 +1,43 @@
 #!/usr/bin/env python3
-"""Compares the proxy's answers with a server's, message by message. Usage: proxy_answers.py BINARY [SCENARIO...]"""
+"""Cases in which the proxy must answer as a server does. Usage: proxy_answers.py BINARY [SCENARIO...]"""
 
+import contextlib
 import os
 import random
+import signal
 import socket
 import struct
 import subprocess
 import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
-from workload import (
-    PASSWORD,
-    SINGLE,
-    USER,
-    Fleet,
-    Place,
-    add_proxy,
-    connect,
-    equal,
-    expect,
-    shop,
-    sites,
-    sql,
-    value,
-)
+from proxy_grammar import Grammar, Script
+from proxy_wire import SYNC, Request, Session, message, occupied, outcome, parse, query, run, small_proxy
+from workload import PASSWORD, SINGLE, USER, Fleet, Place, add_proxy, connect, equal, expect, shop, sites, sql, value
 
 SEED = int(os.environ.get("BOREALIS_PROXY_SEED", 12))
-STEPS = int(os.environ.get("BOREALIS_PROXY_STEPS", 3000))
-SCHEMA = """
-CREATE TABLE notes (n int); INSERT INTO notes VALUES (1); CREATE TABLE shape (a int); INSERT INTO shape VALUES (1);
-CREATE SCHEMA hidden; CREATE TABLE hidden.notes (n text); GRANT USAGE ON SCHEMA hidden TO other
-"""
-ROUTINES = """
-CREATE FUNCTION enter(tenant text) RETURNS text LANGUAGE sql AS $$ SELECT set_config('app.inner', tenant, false) $$;
-CREATE FUNCTION keep() RETURNS void LANGUAGE plpgsql AS $$ BEGIN CREATE TEMP TABLE scratch (kept bool); END $$
-"""
-SETTINGS = ["search_path", "work_mem", "TimeZone", "application_name", "role", "default_transaction_read_only"]
-# A custom setting that any session of a server process has ever had is an empty text instead of NULL.
-CUSTOM = [f"coalesce(current_setting('app.{name}', true), '')" for name in ("tenant", "inner", "bound")]
-READS = [
-    "SELECT " + ", ".join([f"current_setting('{name}')" for name in SETTINGS] + CUSTOM),
-    "SELECT * FROM notes ORDER BY 1",
-    "SELECT * FROM public.shape",
-    "SELECT * FROM scratch",
-    "SELECT pg_listening_channels()",
-    "SELECT name FROM pg_cursors WHERE is_holdable",
-    "SELECT 1 / 0",
-    "syntax error",
-    "",
-]
-MOVABLE = [
-    "SET search_path = hidden, public",
-    "SET work_mem = '{n}MB'",
-    "SET TIME ZONE 'Etc/GMT+{n}'",
-    "SET application_name = 'name {n}'",
-    "SET app.tenant = 'it''s {n} ä'",
-    "SET LOCAL app.tenant = 'local'",
-    "SELECT set_config('app.tenant', '{n}', false)",
-    "DO $$ BEGIN SET work_mem = '{n}0MB'; END $$",
-    "SET ROLE other",
-    "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY",
-    "SET SESSION CHARACTERISTICS AS TRANSACTION READ WRITE",
-    "RESET ROLE",
-    "RESET search_path",
-    "DEALLOCATE a",
-    "DEALLOCATE ALL",
-]
-PINNING = [
-    "SELECT pg_try_advisory_lock(42)",
-    "SELECT pg_advisory_unlock_all()",
-    "CREATE TEMP TABLE scratch AS SELECT {n} AS temporary",
-    "SELECT {n} AS selected INTO TEMP scratch",
-    "DISCARD TEMP",
-    "LISTEN news",
-    "UNLISTEN *",
-    "PREPARE mine AS SELECT {n}",
-    "DEALLOCATE mine",
-    "DECLARE kept CURSOR WITH HOLD FOR SELECT 1",
-    "CLOSE ALL",
-    "BEGIN",
-    "COMMIT",
-    "ROLLBACK",
-    "ROLLBACK; CLOSE ALL; UNLISTEN *; DISCARD TEMP; SELECT pg_advisory_unlock_all(); DEALLOCATE ALL",
-]
 
 
-def message(kind: str, *parts: str | bytes) -> bytes:
-    body = b"".join(part.encode() + b"\0" if isinstance(part, str) else part for part in parts)
-    return kind.encode() + struct.pack("!i", len(body) + 4) + body
-
-
-def parse(name: str, text: str) -> bytes:
-    return message("P", name, text, b"\0\0")
-
-
-def run(name: str, *values: bytes) -> bytes:
-    arguments = b"".join(struct.pack("!i", len(one)) + one for one in values)
-    bind = message("B", "", name, struct.pack("!hh", 0, len(values)), arguments, b"\0\0")
-    return bind + message("E", "", b"\0\0\0\0")
-
-
-SYNC = message("S")
-
-
-class Session:
-    """A connection that libpq has opened, and that the test then uses without a driver."""
-
-    def __init__(self, address: str, database: str, name: str) -> None:
-        self.connection = connect(address, dbname=database, sslmode="disable", application_name=name)
-        self.socket = socket.socket(fileno=os.dup(self.connection.fileno()))
-        self.socket.settimeout(120)
-        self.stream = self.socket.makefile("rb")
-
-    def close(self) -> None:
-        for one in (self.stream, self.socket, self.connection):
-            one.close()
-
-    def ask(self, request: bytes, batches: int) -> list[tuple[str, object]]:
-        self.socket.sendall(request)
-        replies: list[tuple[str, object]] = []
-        while batches > 0:
-            kind, length = struct.unpack("!ci", self.stream.read(5))
-            body = self.stream.read(length - 4)
-            batches -= kind == b"Z"
-            if kind in b"EN":
-                body = next(field for field in body.split(b"\0") if field.startswith(b"C"))
-            # A server describes the parameters of a statement before it notices that the result has changed.
-            if kind == b"E" and replies and replies[-1][0] == "t":
-                replies.pop()
-            # The numbers of tables differ between the two databases.
-            replies.append((kind.decode(), len(body) if kind == b"T" else body))
-        return replies
-
-
-def random_request(choice: random.Random, may_pin: bool, has_routines: bool) -> tuple[bytes, int]:
-    """Returns messages and the number of their batches."""
-
-    def statement(*others: str) -> str:
-        routines = ["SELECT public.enter('{n}')"] + ["SELECT public.keep()"] * may_pin
-        kinds = [READS, [*READS, *others], MOVABLE] + [PINNING] * may_pin + [routines] * has_routines
-        return choice.choice(choice.choice(kinds)).replace("{n}", str(choice.randint(1, 9)))
-
-    def step() -> bytes:
-        name = choice.choice(["a", "b", "c"])
-        setting = parse("", "SELECT set_config($1, $2, false)") + run("", b"app.bound", name.encode())
-        # In an aborted transaction, the proxy cannot prepare a statement in order to describe it.
-        described = run(name) if may_pin else message("D", b"S", name)
-        closed = message("C", b"S", name)
-        unnamed = parse("", statement()) + run("")
-        return choice.choice([parse(name, statement()), run(name), run(name), described, closed, unnamed, setting])
-
-    kind = choice.randrange(10)
-    if kind < 4:
-        return message("Q", statement("EXECUTE mine", "EXECUTE a", "EXECUTE b")), 1
-    if kind == 4:
-        return parse("", "COPY public.notes FROM STDIN WHERE false") + run("") + SYNC, 0
-    batches = choice.randint(1, 3)
-    return b"".join(b"".join(step() for _ in range(choice.randint(1, 3))) + SYNC for _ in range(batches)), batches
-
-
-def copy(session: Session, request: bytes) -> list[tuple[str, object]]:
-    """Sends the data of a COPY after the server has asked for it, as libpq does."""
-    session.socket.sendall(request)
-    while True:
-        kind, length = struct.unpack("!ci", session.stream.read(5))
-        session.stream.read(length - 4)
-        if kind in b"EG":
-            return session.ask(message("d", b"7\n") + message("c") + SYNC if kind == b"G" else b"", 1)
-
-
-def small_proxy(place: Place, connections: int) -> str:
-    """Adds a proxy that has so many server connections for its clients."""
-    offered = int(sql(place, "SELECT current_setting('max_connections')::int - 5"))
-    return add_proxy(place, "--max-connections-percent", str(-(-100 * (connections + 1) // offered)))
-
-
-def sessions(binary: str) -> None:
-    """Six clients share three server connections; two of them may have transactions and state that pins them."""
-    choice = random.Random(SEED)
+@contextlib.contextmanager
+def pool(binary: str, connections: int, readers: int = 0) -> Iterator[tuple[Place, str]]:
+    """A cluster, and the address of its proxy."""
     with Fleet(binary, "postgresql") as fleet:
-        place = shop(fleet, *SINGLE, "--readers", "0")
-        sql(place, "CREATE ROLE other", f"GRANT other TO {USER}")
-        places = {"direct": sites.address(place), "pooled": small_proxy(place, 3)}
-        for name in places:
-            sql(place, f"CREATE DATABASE {name} OWNER {USER}")
+        place = shop(fleet, *SINGLE, "--readers", str(readers))
+        sql(place, f"GRANT ALL ON SCHEMA public TO {USER}")
+        yield place, small_proxy(place, connections)
 
-        def change(statements: str) -> None:
-            for name, address in places.items():
-                with connect(address, dbname=name) as connection:
-                    connection.execute(statements)
 
-        def open_pair(number: int) -> list[Session]:
-            return [Session(address, name, f"client {number % 2}") for name, address in places.items()]
+def take_turn(address: str, connections: int = 1) -> None:
+    """Other clients use all server connections, which they cannot do while a client is pinned."""
+    with occupied(address, connections):
+        pass
 
-        change(SCHEMA)
-        pairs = [open_pair(number) for number in range(6)]
-        for step in range(STEPS):
-            if step % 300 == 299:
-                for pair in pairs[:2]:
-                    equal(*(one.ask(message("Q", "ROLLBACK; CLOSE ALL"), 1) for one in pair))
-                change(ROUTINES if step // 300 == STEPS // 600 else f"ALTER TABLE shape ADD c{step} int")
-            number = choice.randrange(len(pairs))
-            if choice.random() < 0.02:
-                # A server releases the locks of a client some time after it has disconnected.
-                for one in pairs[number]:
-                    one.ask(message("Q", "ROLLBACK") + message("Q", "SELECT pg_advisory_unlock_all()"), 2)
-                    one.close()
-                pairs[number] = open_pair(number)
-            request, batches = random_request(choice, number < 2, step // 300 > STEPS // 600)
-            direct, pooled = (one.ask(request, batches) if batches else copy(one, request) for one in pairs[number])
-            expect(direct == pooled, f"seed {SEED}, step {step}, client {number}: {request!r}\n{direct}\n{pooled}")
-        print(f"{STEPS} requests had the same answers; seed {SEED}")
+
+def close_server_connections(place: Place) -> None:
+    """Ends the application's server processes, so that idle clients need new ones."""
+    sql(place, f"SELECT count(pg_terminate_backend(pid, 60000)) FROM pg_stat_activity WHERE usename = '{USER}'")
 
 
 def clients(binary: str) -> None:
@@ -276,7 +103,7 @@ def failover(binary: str) -> None:
 
 def malformed(binary: str) -> None:
     """Damaged messages end at most their own connection, before and after the login."""
-    choice = random.Random(SEED)
+    choice, script = random.Random(SEED), Script(Grammar(), str(SEED), 0, may_pin=True)
     with Fleet(binary, "postgresql") as fleet:
         address = small_proxy(shop(fleet, *SINGLE, "--readers", "0"), 3)
         host, port = address.rsplit(":", 1)
@@ -294,11 +121,236 @@ def malformed(binary: str) -> None:
                 with socket.create_connection((host, int(port))) as stranger:
                     stranger.sendall(damaged(login))
                     session = Session(address, "postgres", "damaged")
-                    session.socket.sendall(damaged(random_request(choice, True, False)[0]))
+                    session.socket.sendall(damaged(script.request().data))
                     time.sleep(0.002)
                     session.close()
                 expect(value(bystander, "SELECT 7") == 7, f"seed {SEED}")
 
 
+def idle_in_crash(binary: str) -> None:
+    """Clients keep their settings through a crash that follows their last answer at once."""
+    with pool(binary, 6, readers=1) as (place, address), connect(sites.address(place)) as witness:
+        witness.execute("CREATE FUNCTION unused() RETURNS void LANGUAGE sql AS 'SET LOCAL work_mem = 100'")
+        cases = {
+            "SELECT 1": "",
+            "SELECT set_config('app.tenant', '7', true)": "",
+            "SELECT set_config('app.' || 'tenant', '8', false)": "8",
+        }
+        connections = [connect(address) for _ in cases]
+        processes = sites.family(place.running["up"].pid)
+        writer = [tree for tree in map(sites.family, processes) if witness.info.backend_pid in tree[1:]][-1][0]
+        for connection, statement in [*zip(connections, cases, strict=True)] * 2:
+            connection.execute(statement)
+        # `borealis chaos` takes so long to start that a proxy could ask for the settings in the meantime.
+        for process in sites.family(writer):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(process, signal.SIGKILL)
+        endpoint = sites.address(place)
+        place.fleet.until("there is a new writer", lambda: not sites.client("postgresql", endpoint, USER, PASSWORD))
+        tenant = "SELECT coalesce(current_setting('app.tenant', true), '')"
+        equal([value(one, tenant) for one in connections], list(cases.values()))
+
+
+def pipelined_failover(binary: str) -> None:
+    """A client that always has transactions in flight gets no error, and each of them commits once."""
+    with pool(binary, 2, readers=1) as (place, address), ThreadPoolExecutor() as threads:
+        session, sent = Session(address), 0
+        insert = "INSERT INTO ledger SELECT $1::int FROM pg_sleep(0.03) RETURNING n"
+        equal(outcome(session.ask(Request(parse("insert", insert) + SYNC))), [])
+        failover = threads.submit(place.ask, "failover")
+        while sent < 3 or not failover.done():
+            sent += 1
+            session.send(Request(run("insert", str(sent)) + SYNC))
+            if sent > 2:
+                equal(outcome(session.receive()), [str(sent - 2)])
+        failover.result()
+        equal(outcome(session.receive(2)), [str(sent - 1), str(sent)])
+        equal(outcome(session.ask(query("SELECT count(*) FROM ledger"))), [str(sent)])
+
+
+def cached_sequences(binary: str) -> None:
+    """Clients that take turns use no more values of a sequence than they would with connections of their own."""
+    with pool(binary, 2) as (_, address):
+        connections = [connect(address) for _ in range(5)]
+        connections[0].execute("CREATE TABLE events (id int GENERATED ALWAYS AS IDENTITY (CACHE 1000) PRIMARY KEY)")
+        highest = max(value(one, "INSERT INTO events DEFAULT VALUES RETURNING id") for one in connections * 20)
+        expect(highest <= 1000 * len(connections), f"100 rows have reached the ID {highest}")
+
+
+def current_values(binary: str) -> None:
+    """`currval` and `lastval` work in a later transaction, although another client has advanced the sequence."""
+    with pool(binary, 1) as (place, address), connect(address) as other:
+        current = "currval('orders_id_seq')"
+        other.execute("CREATE TABLE orders (id serial); CREATE TABLE lines (id int)")
+        other.execute(f"CREATE FUNCTION latest() RETURNS bigint RETURN {current}")
+        insert = "INSERT INTO orders DEFAULT VALUES RETURNING id"
+        reads = [f"SELECT {one}" for one in (current, "lastval()", "latest()")]
+        for read in [*reads, f"INSERT INTO lines VALUES ({current}) RETURNING id"]:
+            with contextlib.closing(Session(address)) as session:
+                equal(outcome(session.ask(query(read))), ["55000"])
+                own = outcome(session.ask(query(insert)))
+                session.ask(query("DEALLOCATE ALL"))
+                other.execute(insert)
+                equal(outcome(session.ask(query(read))), own)
+                take_turn(address)
+                close_server_connections(place)
+                equal(outcome(session.ask(query(read))), own)
+
+
+def same_password(binary: str) -> None:
+    """A client gets new server connections after its password was set again, although no other client has logged in."""
+    with pool(binary, 2, readers=1) as (place, address), connect(address) as client:
+        for execute in (client.execute, lambda statement: sql(place, statement)):
+            execute(f"ALTER ROLE {USER} PASSWORD '{PASSWORD}'")
+            place.ask("failover")
+            sites.settle(place)
+            equal(value(client, "SELECT 7"), 7)
+
+
+def temp_buffers(binary: str) -> None:
+    """The setting can be changed and restored after another client has used a temporary table."""
+    with pool(binary, 2) as (_, address), connect(address) as earlier:
+
+        def use_tables() -> None:
+            with connect(address, autocommit=False) as first, connect(address, autocommit=False) as second:
+                for one in (first, second):
+                    one.execute("CREATE TEMP TABLE scratch ON COMMIT DROP AS SELECT 1")
+
+        earlier.execute("SET temp_buffers = '32MB'")
+        use_tables()
+        equal(value(earlier, "SHOW temp_buffers"), "32MB")
+        use_tables()
+        with connect(address) as later:
+            later.execute("SET temp_buffers = '64MB'")
+            equal(value(later, "SHOW temp_buffers"), "64MB")
+
+
+def harmless_texts(binary: str) -> None:
+    """Texts that only look like settings or like calls pin no client."""
+    with pool(binary, 1) as (_, address), connect(address) as client:
+        client.execute("CREATE FUNCTION unused() RETURNS void LANGUAGE sql AS 'SET LOCAL work_mem = 100'")
+        client.execute("VALUES " + ", ".join(f"('first.last{n}@example.org')" for n in range(1200)))
+        client.execute("SELECT 1 AS setseed, 'dblink_connect' -- LOAD, LISTEN and lastval()")
+        take_turn(address)
+
+
+def application_names(binary: str) -> None:
+    """A reset returns to the name of the client's own login."""
+    with pool(binary, 1) as (_, address):
+        connections = {name: connect(address, application_name=name) for name in ("first", "second", "")}
+        for reset in ("DISCARD ALL", "RESET ALL", "RESET application_name"):
+            for name, connection in connections.items():
+                connection.execute("SET application_name = 'changed'")
+                connection.execute(reset)
+                equal(connection.info.parameter_status("application_name"), name)
+                equal(value(connection, "SHOW application_name"), name)
+
+
+def role_defaults(binary: str) -> None:
+    """A role's new defaults apply only to later logins."""
+    with pool(binary, 2) as (place, address):
+        sql(place, f"ALTER ROLE {USER} SET work_mem = '7MB'")
+        settings = "SELECT ARRAY[current_setting('TimeZone'), current_setting('work_mem')]"
+        with connect(address) as earlier:
+            before = value(earlier, settings)
+            sql(place, f"ALTER ROLE {USER} SET timezone = 'Pacific/Chatham'", f"ALTER ROLE {USER} SET work_mem = '9MB'")
+            take_turn(address, 2)
+            close_server_connections(place)
+            equal(value(earlier, settings), before)
+            earlier.execute("RESET ALL")
+            equal(value(earlier, settings), before)
+            with connect(address) as later:
+                equal(value(later, settings), ["Pacific/Chatham", "9MB"])
+
+
+def idle_connections(binary: str) -> None:
+    """An idle client needs no new server process, but the pool does not keep a database from being dropped."""
+    with pool(binary, 3) as (place, address), connect(address) as client:
+        port = value(client, "SELECT inet_client_port()")
+        time.sleep(5)
+        equal(value(client, "SELECT inet_client_port()"), port)
+        sql(place, "CREATE DATABASE brief")
+        with connect(address, dbname="brief") as visitor:
+            value(visitor, "SELECT 1")
+        sql(place, "DROP DATABASE brief")
+
+
+def unset_settings(binary: str) -> None:
+    """A custom setting is NULL for a client that has never set it."""
+    with pool(binary, 1) as (_, address), connect(address) as first, connect(address) as second:
+        for is_local in ("true", "false"):
+            first.execute(f"SELECT set_config('app.user', gen_random_uuid()::text, {is_local})")
+            equal(value(second, "SELECT current_setting('app.user', true)::uuid"), None)
+
+
+def string_syntax(binary: str) -> None:
+    """A prepared statement is parsed with its own client's settings, which discarding the plans does not achieve."""
+    with pool(binary, 1) as (_, address):
+        sessions = {"2": Session(address), "1": Session(address)}
+        sessions["1"].ask(query("SET standard_conforming_strings = off"))
+        for session in sessions.values():
+            session.ask(Request(parse("same", r"SELECT length('\n')") + SYNC))
+        for length, session in [*sessions.items()] * 2:
+            equal(outcome(session.ask(Request(run("same") + SYNC))), [length])
+
+
+def domain_checks(binary: str) -> None:
+    """A domain's constraint is planned with the client's own settings, although it is not in the cache of plans."""
+    with pool(binary, 1) as (_, address), connect(address) as first, connect(address) as second:
+        first.execute("CREATE FUNCTION tenant() RETURNS text IMMUTABLE RETURN current_setting('app.tenant', true)")
+        first.execute("CREATE DOMAIN own AS text CHECK (VALUE = tenant())")
+        for tenant, connection in [("t1", first), ("t2", second)]:
+            connection.execute(f"SET app.tenant = {tenant}")
+            equal(value(connection, f"SELECT '{tenant}'::own"), tenant)
+
+
+def extension_variables(binary: str) -> None:
+    """State that an extension keeps in its own memory reaches no other client."""
+    with pool(binary, 1) as (_, address):
+        with connect(address) as first:
+            first.execute("CREATE EXTENSION isn")
+            equal(value(first, "SELECT isn_weak(true)"), True)
+        with connect(address) as second:
+            equal(value(second, "SELECT isn_weak()"), False)
+
+
+def direct_tls(binary: str) -> None:
+    """A client can begin with the TLS handshake, as libpq 17 does on request."""
+    with pool(binary, 1) as (_, address):
+        for negotiation in ("postgres", "direct"):
+            with connect(address, sslmode="require", sslnegotiation=negotiation) as client:
+                equal((client.pgconn.ssl_in_use, value(client, "SELECT 7")), (True, 7))
+
+
+def pin_reasons(binary: str) -> None:
+    """`borealis proxy` names the state that pins a client, for as long as that state exists."""
+    with pool(binary, 1) as (place, address):
+
+        def reasons() -> dict[str, int]:
+            return place.status()["proxy"].get("pinReasons", {})
+
+        for word, statement, release in [
+            ("temporary", "CREATE TEMP TABLE scratch ()", "DROP TABLE scratch"),
+            ("lock", "SELECT pg_advisory_lock(1)", "SELECT pg_advisory_unlock(1)"),
+            ("listen", "LISTEN news", "UNLISTEN news"),
+            ("prepare", "PREPARE mine AS SELECT 1", "DEALLOCATE mine"),
+            ("cursor", "DECLARE kept CURSOR WITH HOLD FOR SELECT 1", "CLOSE kept"),
+            ("seed", "SELECT setseed(0.5)", None),
+        ]:
+            with connect(address) as client:
+                client.execute(f"DO $$ BEGIN EXECUTE reverse('{statement[::-1]}'); END $$")
+                ((reason, count),) = place.fleet.until(f"{statement} has pinned its client", reasons).items()
+                expect(word in reason.lower() and count == 1, f"{statement} has pinned {count} clients by {reason}")
+                expect(f"1 pinned by {reason}" in (shown := place.ask("proxy")), shown)
+                if release:
+                    client.execute(release)
+                    take_turn(address)
+            place.fleet.until(f"no client is pinned by {reason}", lambda: not reasons())
+
+
 if __name__ == "__main__":
-    sites.run_scenarios(sessions, clients, failover, malformed)
+    sites.run_scenarios(
+        clients, failover, malformed, idle_in_crash, pipelined_failover, cached_sequences, current_values,
+        same_password, temp_buffers, harmless_texts, application_names, role_defaults, idle_connections,
+        unset_settings, string_syntax, domain_checks, extension_variables, direct_tls, pin_reasons,
+    )  # fmt: skip
