@@ -326,14 +326,30 @@ PARTS = [
     Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu")),
 
     # The proxy, patches, upgrades and instance sizes.
-    Part("proxy-smoke", PRODUCT, 15, 900, operations(proxy_answers="sessions clients"), needs=("aws",)),
-    Part("proxy-long", SOAK, 300, 3600,
+    Part("proxy-smoke", PRODUCT, 25, 900, operations(proxy_sessions="sessions", proxy_answers="clients"),
+         needs=("aws",)),
+    Part("proxy-sessions", LONG, 600, 3600,
+         f'export BOREALIS_PROXY_SEED="$SEED" BOREALIS_PROXY_STEPS=500000; {operations(proxy_sessions="failovers")}',
+         alone=True, needs=("aws",)),
+    Part("proxy-servers", LONG, 150, 1800,
+         f'export BOREALIS_PROXY_STEPS=20000; {operations(proxy_sessions="without_library")}; '
+         "for version in 16.14 17.10; do export BOREALIS_PROXY_POSTGRESQL=$version; "
+         + operations(proxy_sessions="failovers") + "; done", alone=True, needs=WITH_PROXY),
+    Part("proxy-known-faults", LONG, 700, 3600,
+         'old=$(Tests/EndToEnd/Upgrade/build-release.sh 6bff8be8); export BOREALIS_PROXY_RELEASE="$old"; '
+         + operations(proxy_sessions="endpoints known_faults"), needs=("aws",)),
+    Part("proxy-long", SOAK, 500, 3600,
          "for n in $(seq 30); do export BOREALIS_PROXY_SEED=$((SEED + n)); "
-         + operations(proxy_answers="sessions") + "; done", needs=("aws",)),
-    Part("proxy", LONG, 90, 1500,
+         + operations(proxy_sessions="sessions") + "; done", needs=("aws",)),
+    Part("proxy", LONG, 80, 1500,
          operations(connection_proxy="drivers failovers supervision tokens allow_list pause many_clients "
-                    "revocations session_roles", proxy_answers="failover malformed",
-                    api="proxies"), needs=(*WITH_PROXY, "pgjdbc"), needs_root=True),
+                    "revocations session_roles", api="proxies"), needs=(*WITH_PROXY, "pgjdbc"), needs_root=True),
+    Part("proxy-answers", LONG, 130, 1800,
+         operations(proxy_answers="", proxy_cancels="waiting process_ids notifications"), needs=("aws",)),
+    Part("proxy-machines", LONG, 90, 1800, operations(proxy_cancels="hosts machines"), alone=True,
+         needs=("aws", "etcd"), needs_root=True),
+    Part("proxy-suites", LONG, 500, 3600, operations(proxy_suites=""), alone=True, needs=("aws", "driver-suites")),
+    Part("proxy-costs", BENCH, 150, 1800, operations(proxy_costs=""), alone=True, needs=("aws",)),
     Part("session-reports", PRODUCT, 5, 900,
          'Tests/EndToEnd/Operations/session_reports.py "$BUILD/borealis_access.so"'),
     Part("engine-versions", LONG, 170, 1800,
