@@ -8,6 +8,7 @@ import contextlib
 import dataclasses
 import sys
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import psycopg
@@ -26,11 +27,11 @@ SLEEPERS = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
 
 def interrupt(client: Connection, observer: Connection, cancel: Callable[[], object]) -> None:
     """Expects that `cancel` ends a running statement, and leaves its session usable."""
-    client.pgconn.send_query(b"SELECT pg_sleep(90)")
-    service.wait_until("the statement runs", lambda: value(observer, SLEEPERS))
-    cancel()
-    results = iter(client.pgconn.get_result, None)
-    equal([one.error_field(psycopg.pq.DiagnosticField.SQLSTATE) for one in results], [CANCELED.encode()])
+    with ThreadPoolExecutor() as threads:
+        statement = threads.submit(client.execute, "SELECT pg_sleep(60)")
+        service.wait_until("the statement runs", lambda: value(observer, SLEEPERS))
+        cancel()
+        equal(type(statement.exception()), psycopg.errors.QueryCanceled)
     equal(value(client, "SELECT 7"), 7)
 
 
