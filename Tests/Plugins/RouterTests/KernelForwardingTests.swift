@@ -2,6 +2,7 @@
   import BorealisTestSupport
   import Borealis
   import BorealisSystem
+  import CNIOLinux
   import Foundation
   import Synchronization
   import Testing

@@ -1,6 +1,7 @@
 #if Router
   import Borealis
   import BorealisSystem
+  import CNIOLinux
   import Testing
 
   /// A client with a plain socket; its calls block, for ten seconds at most.

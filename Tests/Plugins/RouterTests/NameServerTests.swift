@@ -1,6 +1,7 @@
 #if Router
   import Borealis
   import BorealisSystem
+  import CNIOLinux
   import NIOCore
   import Testing
 

@@ -1,6 +1,7 @@
 #if Router
   import Borealis
   import BorealisSystem
+  import CNIOLinux
   import Synchronization
 
   /// SQLite behind the address of a server that does what a test wants.
