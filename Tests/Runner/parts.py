@@ -305,6 +305,7 @@ PARTS = [
     Part("aws-postgresql", LONG, 170, 1800, aws("lifecycle.py", "postgresql history scaling regions isolation"),
          needs=("aws",)),
     Part("aws-configurations", LONG, 90, 1500, aws("configurations.py"), needs=AWS_MYSQL),
+    Part("aws-collation", LONG, 60, 1500, aws("collation_version.py"), alone=True, needs=("aws",), needs_root=True),
     Part("aws-engines", LONG, 70, 1500, aws("engines.py"), needs=AWS_MYSQL),
     Part("aws-master-user", LONG, 200, 1800, operations(master_user=""), needs=(*WITH_PROXY, "pgaudit", "extensions")),
     Part("aws-blue-green", LONG, 110, 1800, operations(api_blue_green=""), needs=WITH_PROXY),

@@ -2,6 +2,7 @@
 
 import datetime
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -14,7 +15,7 @@ import sql_operations
 from botocore.exceptions import ClientError
 from deployment import CLIENT_ADDRESS, Deployment, Operation, Refused, registering
 from history import Point, require
-from sessions import DATABASE, Target, create_schema, read_state
+from sessions import DATABASE, Target, create_schema, query, read_state
 
 from fleet import family, send  # isort: skip
 from service import MYSQL, POSTGRESQL, REGION, Service  # isort: skip
@@ -49,6 +50,7 @@ class API(Deployment):
     def __init__(self, binary: str, layout: str, engine: str, variant: int) -> None:
         super().__init__(binary, layout, engine, variant)
         self.rds_engine = POSTGRESQL if self.is_postgresql else MYSQL
+        self.locale = "C.UTF-8" if self.has_features else "en_US.UTF-8"
         self.production = Cluster("orders")
         self.secondary: Cluster | None = None
         self.was_global, self.has_group, self.is_outsider_allowed = False, False, False
@@ -129,8 +131,16 @@ class API(Deployment):
                 "create_db_cluster_parameter_group", region, **group, DBParameterGroupFamily=family, Description="-"
             )
             if self.is_postgresql:
-                value = {"ParameterName": "max_prepared_transactions", "ParameterValue": "8"}
-                parameters = [value | {"ApplyMethod": "pending-reboot"}]
+                values = {"max_prepared_transactions": "8"}
+                if self.has_features:
+                    values["borealis.locale"] = self.locale
+                if self.is_encrypted:
+                    # The installed version stays in a group after a rebuild of the indexes, and must have no effect.
+                    values["borealis.collation_version"] = os.confstr("CS_GNU_LIBC_VERSION").split()[1]
+                parameters = [
+                    {"ParameterName": key, "ParameterValue": value, "ApplyMethod": "pending-reboot"}
+                    for key, value in values.items()
+                ]
                 self.rds("modify_db_cluster_parameter_group", region, **group, Parameters=parameters)
 
     def groups(self, region: str) -> list[Description]:
@@ -252,6 +262,9 @@ class API(Deployment):
         found = (status.get("redundancy", {}).get("requiredCopies"), status.get("backup", {}).get("windowSeconds"))
         wanted = (6 if self.has_six_copies else 1, self.production.settings["BackupRetentionPeriod"] * 86400)
         require(found == wanted, "settings are those chosen", f"the copies and the retention are {found}")
+        if self.is_postgresql:
+            locale = query(self.writer(), "SELECT datcollate FROM pg_database WHERE datname = current_database()")
+            require(locale == [[self.locale]], "settings are those chosen", f"the locale is {locale}")
 
     def check_access(self) -> None:
         super().check_access()
