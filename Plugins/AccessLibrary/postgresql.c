@@ -99,7 +99,10 @@ struct option *find_option(const struct list *options, const char *name) {
 
 void run_call(const struct call *call, int flags) {
   void *const *rest = call->rest;
-  if (flags & ELEVATED) SetUserIdAndSecContext(SUPERUSER, call->context | LOCAL_USER_CHANGE | flags);
+  // The flag keeps a user's code from changing the role. ALTER ROLE SET runs no such code, and with the flag, the server
+  // would refuse to store the setting `role`.
+  if (*(int *)call->statement != master_layout->set_for_role) flags |= LOCAL_USER_CHANGE;
+  if (flags & ELEVATED) SetUserIdAndSecContext(SUPERUSER, call->context | flags);
   next_utility(call->plan, call->text, call->is_read_only, call->kind, rest[0], rest[1], rest[2], rest[3]);
   if (flags & ELEVATED) SetUserIdAndSecContext(call->user, call->context);
 }

@@ -59,7 +59,10 @@ def check_old_roles(shop: Login) -> None:
     """The master user manages `OLD_ROLES`, on which it has no ADMIN OPTION after an upgrade."""
     shop.sql("ALTER ROLE app PASSWORD 'new'; ALTER ROLE leaver NOLOGIN; COMMENT ON ROLE app IS '-'")
     shop.sql("GRANT readers TO app, CURRENT_USER; ALTER ROLE app SET work_mem = '7MB'; CREATE ROLE c IN ROLE readers")
-    equal(dataclasses.replace(shop, user="app", password="new").sql("SET ROLE readers; SHOW work_mem"), "7MB")
+    app = dataclasses.replace(shop, user="app", password="new")
+    for stored, effective in (("readers", "readers"), ("rdsadmin", "app"), ("DEFAULT", "app")):
+        equal(shop.sql(f"ALTER ROLE app SET role = {stored}; SELECT user"), USER)
+        equal(app.sql("RESET ROLE; SELECT user, current_setting('work_mem')"), f"{effective}|7MB")
     equal(shop.sql("SELECT pg_has_role('readers', 'USAGE'), pg_has_role('c', 'readers', 'USAGE')"), "t|t")
     shop.sql("REVOKE readers, rds_iam, pg_monitor FROM leaver")
     equal(shop.sql("SELECT count(*) FROM pg_auth_members WHERE member = 'leaver'::regrole"), "0")
@@ -149,6 +152,7 @@ def check_dump(home: Login) -> None:
     extensions = ("pg_stat_statements", "postgres_fdw", "aurora_stat_utils")
     home.sql(";".join(f"CREATE EXTENSION IF NOT EXISTS {name}" for name in extensions))
     home.sql("GRANT USAGE ON FOREIGN DATA WRAPPER postgres_fdw TO app")
+    expect(b"CREATE ROLE app;" in client(home, "pg_dumpall", "--globals-only", "--no-role-passwords"), "no role")
     dump = client(home, "pg_dump", "-Fc")
     home.sql(f"DROP EXTENSION {', '.join(extensions)}")
     client(home, "pg_restore", "--single-transaction", data=dump)
