@@ -14,7 +14,7 @@ SERVER executor_function standard_ExecutorStart, *ExecutorStart_hook;
 SERVER analysis_function *post_parse_analyze_hook;
 SERVER access_function *object_access_hook;
 SERVER void (*shmem_startup_hook)(void), (*fmgr_hook)(int event, void *, void *);
-SERVER bool (*needs_fmgr_hook)(uint32_t function), am_walsender, IsTransactionOrTransactionBlock(void);
+SERVER bool (*needs_fmgr_hook)(uint32_t function), am_walsender;
 SERVER const struct output *PqCommMethods;
 SERVER const char *volatile debug_query_string;
 SERVER volatile sig_atomic_t ProcDiePending;
@@ -32,6 +32,7 @@ SERVER void *systable_beginscan(void *, uint32_t index, bool uses_index, void *s
 SERVER void systable_endscan(void *), ScanKeyInit(struct scan_key *, int16_t, uint16_t, uint32_t, uintptr_t);
 SERVER void *CreateStandaloneExprContext(void), FreeExprContext(void *, bool), fmgr_info(uint32_t, struct call_target *);
 SERVER sql_function pg_listening_channels;
+SERVER sql_function *load_external_function(const char *library, const char *name, bool is_required, void **handle);
 
 enum { PRIVATE_MESSAGE = 'b', MESSAGE_BYTES_MAX = (1 << 30) - 2 };
 static const char change_query[] = "-- borealis: next client";
@@ -147,7 +148,7 @@ static bool is_model_function(uint32_t function) {
   return extension != 0 && extension == get_extension_oid("aws_ml", true);
 }
 
-// Pins the client if a function can keep state in its own memory.
+// Pins the client if a function can keep state in its own memory, and notes the use of a PL/pgSQL function.
 static void examine_code(uint32_t function) {
   void *row = SearchSysCache1(session_layout->function_cache, function);
   if (row == NULL) return;
@@ -157,14 +158,16 @@ static void examine_code(uint32_t function) {
     char *library = strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
     library[strcspn(library, ".")] = 0;
     bool is_unknown = (char)column(row, COLUMN_VOLATILITY) == 'v' && !is_among(library, stateless_libraries);
-    if (is_unknown || is_among(symbol, stateful_symbols)) {
+    if (*permanent_reason == 0 && (is_unknown || is_among(symbol, stateful_symbols))) {
       snprintf(permanent_reason, sizeof permanent_reason, "the module %s", library);
     }
     pfree(path);
     pfree(symbol);
   } else if (language != LANGUAGE_INTERNAL && language != LANGUAGE_SQL) {
     char *name = get_language_name(language, false);
-    if (strcmp(name, "plpgsql") != 0 && !is_model_function(function)) {
+    if (strcmp(name, "plpgsql") == 0) {
+      note_function(function);
+    } else if (*permanent_reason == 0 && !is_model_function(function)) {
       snprintf(permanent_reason, sizeof permanent_reason, "the language %s", name);
     }
     pfree(name);
@@ -175,7 +178,7 @@ static void examine_code(uint32_t function) {
 // MARK: The hooks
 
 static bool will_look_up(uint32_t function) {
-  if (is_reporting && function >= FIRST_USER_OBJECT && *permanent_reason == 0) examine_code(function);
+  if (is_reporting && function >= FIRST_USER_OBJECT) examine_code(function);
   // Without the result true, the JIT compiler would call the original of a replaced function by its name.
   return (next.function && next.function(function)) || is_replaced(function);
 }
@@ -279,6 +282,16 @@ static struct bytes read_list(struct bytes *message) {
   return (struct bytes){pq_getmsgbytes(message, length), length};
 }
 
+// A remote view or trigger can leave any state in a session of postgres_fdw.
+static void close_remote_sessions(void) {
+  static sql_function *disconnect;
+  if (!disconnect && !find_table("postgres_fdw connections", sizeof(uint32_t))) return;
+  StartTransactionCommand();
+  if (!disconnect) disconnect = load_external_function("$libdir/postgres_fdw", "postgres_fdw_disconnect_all", true, NULL);
+  disconnect(&(struct call){0});
+  CommitTransactionCommand();
+}
+
 // Reads the private message that follows `change_query`. If that query has failed, the server itself reads the message
 // and ends the session, because it does not know the type.
 static void change_client(void) {
@@ -297,6 +310,7 @@ static void change_client(void) {
   if (update(&settings, &new_settings) || defaults.length > 0) restore_settings(new_settings);
   update(&sequences, &new_sequences);
   restore_sequences(new_sequences, are_latest_sequences(&new_sequences));
+  close_remote_sessions();
   inherit_caches();
   pfree(message.data);
 }
@@ -353,7 +367,7 @@ static int put(char type, const char *body, size_t length) {
   if (type == 'Z' && !is_reporting && !(is_reporting = begin_reports())) PqCommMethods = next.output;
   if (!is_reporting) return next.output->put(type, body, length);
   if (type == 'A') return put_notification(body, length);
-  if (type == '1') note_parse();
+  if (type == '1') note_parse(), report_syntax();
   if (type == 'I' && is_changing_client()) {
     run_critical(change_client);
     has_changed_client = true;

@@ -14,12 +14,14 @@ SERVER struct memory *TopMemoryContext, *CurrentMemoryContext;
 SERVER int MyProcPid;
 SERVER void pfree(void *), StartTransactionCommand(void), CommitTransactionCommand(void);
 SERVER void initStringInfo(struct bytes *), appendBinaryStringInfo(struct bytes *, const void *, int);
+SERVER uint64_t hash_bytes_extended(const void *, int length, uint64_t seed);
+SERVER struct table *hash_create(const char *name, long count, const struct table_options *, int flags);
 SERVER void *hash_search(struct table *, const void *key, int action, bool *is_found);
 SERVER void hash_seq_init(struct table_scan *, struct table *), *hash_seq_search(struct table_scan *);
 SERVER long hash_get_num_entries(struct table *);
 SERVER const char *GetConfigOption(const char *, bool is_optional, bool is_restricted);
 SERVER char *text_to_cstring(uintptr_t);
-SERVER bool superuser(void);
+SERVER bool superuser(void), IsTransactionOrTransactionBlock(void);
 
 #define FOR_EACH_ENTRY(type, entry, table) \
   struct table_scan entry##_scan; \
@@ -62,6 +64,10 @@ void restore_settings(struct bytes), restore_application(const char *name);
 void note_analysis(void), note_immutable_call(bool is_planning), distrust_caches(void), inherit_caches(void);
 // Drops what earlier clients have cached, if it depends on a setting that has just changed.
 void note_setting(void);
+// Drops a PL/pgSQL function that an earlier client may have compiled with other schemas in its search path.
+void note_function(uint32_t function);
+// Sends a pending change of the settings that decide how the text of a statement is read.
+void report_syntax(void);
 
 // session_sequences.c
 bool begin_sequences(void);

@@ -15,7 +15,6 @@
 SERVER sql_function pg_cancel_backend, pg_terminate_backend, pg_notify;
 SERVER uint32_t GetUserId(void), GetAuthenticatedUserId(void), MyDatabaseId;
 SERVER bool superuser_arg(uint32_t), has_privs_of_role(uint32_t, uint32_t);
-SERVER uint64_t hash_bytes_extended(const void *, int length, uint64_t seed);
 SERVER void on_proc_exit(void (*)(int, uintptr_t), uintptr_t), ProcessInterrupts(void);
 SERVER volatile sig_atomic_t InterruptPending;
 
@@ -57,7 +56,7 @@ static void handle_request(int signal) {
     // The proxy may already have sent the statement of another client to an unoccupied connection.
     if (is_occupied()) raise(SIGTERM);
     else release(client);
-  } else if (is_occupied() && atomic_exchange(&client->canceled, 0) == own_id) {
+  } else if (atomic_exchange(&client->canceled, 0) == own_id && is_occupied()) {
     raise(SIGINT);
   }
   errno = error;

@@ -10,18 +10,18 @@ static const struct session_layout {
   int statement_offset, function_cache, result_tag;
   // GUC_CUSTOM_PLACEHOLDER, and the offsets of config_int.check_hook and config_real.assign_hook.
   int placeholder_flag, check_offset, assign_offset;
-  // The table of compiled functions, the size of its keys, and the offsets of a function's fn_hashkey and fn_xmin.
+  // The table of compiled functions, the size of its keys, and the offsets of fn_hashkey, fn_xmin and use_count.
   const char *functions;
-  int function_key_size, function_key_offset, function_xmin_offset;
+  int function_key_size, function_key_offset, function_xmin_offset, function_use_offset;
 } session_layouts[] = {
-  {15, 112, 45, 422, 128, 136, 152, "PLpgSQL function hash", 416, 32, 12},
-  {16, 120, 45, 362, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12},
-  {17, 120, 45, 379, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12},
-  {18, 144, 47, 383, 512, 168, 184, "Cached function hash", 440, 0, 8},
+  {15, 112, 45, 422, 128, 136, 152, "PLpgSQL function hash", 416, 32, 12, 544},
+  {16, 120, 45, 362, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12, 544},
+  {17, 120, 45, 379, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12, 544},
+  {18, 144, 47, 383, 512, 168, 184, "Cached function hash", 440, 0, 8, 32},
 };
 
 enum { SOURCE_DEFAULT = 0, SOURCE_ALL_ROLES = 5, SOURCE_STARTUP = 9, SOURCE_SESSION = 13 };
-enum { BY_SUPERUSER = 5, BY_USER = 6, SAVED_BY_FUNCTION = 0 };
+enum { BY_SUPERUSER = 5, BY_USER = 6, SAVED_BY_FUNCTION = 0, NEEDS_REPORT = 4 };
 enum { LEVEL_SILENT = 10, LEVEL_ERROR = 21, LEVEL_FATAL = 22 };
 enum { TABLE_ENTER = 1, TABLE_REMOVE = 2, TABLE_WITH_BINARY_KEYS = 0x28 };
 enum { ACCESS_SEARCH = 3, ACCESS_EXECUTE = 4, CONSTRAINT_CACHE = 19 };

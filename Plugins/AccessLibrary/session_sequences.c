@@ -4,7 +4,6 @@
 #include <dlfcn.h>
 
 SERVER sql_function currval_oid;
-SERVER struct table *hash_create(const char *name, long count, const struct table_options *, int flags);
 SERVER void ResetSequenceCaches(void), FlushErrorState(void);
 SERVER void BeginInternalSubTransaction(const char *), RollbackAndReleaseCurrentSubTransaction(void);
 

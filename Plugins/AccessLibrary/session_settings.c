@@ -11,6 +11,8 @@ SERVER void ResetAllOptions(void), ResetPlanCache(void), build_guc_variables(voi
 SERVER void CallSyscacheCallbacks(int cache, uint32_t hash), RegisterXactCallback(void (*)(int, void *), void *);
 SERVER sql_function set_config_by_name;
 SERVER uint32_t GetOuterUserId(void);
+SERVER int fetch_search_path_array(uint32_t *schemas, int capacity);
+SERVER void ReportChangedGUCOptions(void);
 
 // A custom setting that no module has defined is a placeholder. It can exist without a value.
 enum { DEFINED = 's', PLACEHOLDER = 'c', EMPTY_PLACEHOLDER = 'e', ROLE_OID = 'r' };
@@ -108,6 +110,8 @@ static int inherited;
 static int with_results;
 // Whether a transaction has ended since the settings were collected.
 static bool has_ended_transaction;
+// The number of times that the connection has changed its client.
+static uint64_t client_count;
 
 static void note_transaction(int event, void *unused) { has_ended_transaction = true; }
 
@@ -143,24 +147,52 @@ void note_immutable_call(bool is_planning) {
   if (caches & ~distrusted && has_changed_any()) distrusted |= caches;
 }
 
-static void drop(int caches) {
-  inherited &= ~caches;
-  if (caches & PLANS) ResetPlanCache();
-  if (caches & DOMAINS) CallSyscacheCallbacks(CONSTRAINT_CACHE, 0);
+// Drops the compiled forms of one function, or of all functions if `oid` is 0.
+static void drop_functions(uint32_t oid) {
   const struct session_layout *layout = session_layout;
-  struct table *functions = caches & FUNCTIONS ? find_table(layout->functions, layout->function_key_size) : NULL;
+  struct table *functions = find_table(layout->functions, layout->function_key_size);
   FOR_EACH_ENTRY(char, entry, functions) {
     char *function = *(char **)(entry + layout->function_key_size);
-    if (function == NULL) continue;
+    if (function == NULL || (oid != 0 && *(uint32_t *)entry != oid)) continue;
     if (*(char **)(function + layout->function_key_offset) != entry) {
       raise_error(LEVEL_FATAL, "XX000", "the server's compiled functions have an unknown layout");
     }
+    // A running function has begun before the change. If a recursive call replaced it, it would never be freed.
+    if (IsTransactionOrTransactionBlock() && *(uint64_t *)(function + layout->function_use_offset) != 0) continue;
     // The server compiles a function again if this field differs from that of the function's row.
     *(uint32_t *)(function + layout->function_xmin_offset) = 0;
   }
 }
 
+static void drop(int caches) {
+  inherited &= ~caches;
+  if (caches & PLANS) ResetPlanCache();
+  if (caches & DOMAINS) CallSyscacheCallbacks(CONSTRAINT_CACHE, 0);
+  if (caches & FUNCTIONS) drop_functions(0);
+}
+
+// The schemas also depend on the role, and on the SET clauses of the calling functions.
+void note_function(uint32_t function) {
+  enum { SCHEMAS_MAX = 64, UNKNOWN = 0 };
+  struct use { uint32_t function; uint64_t client, path; };
+  static const struct table_options options = {.key_size = sizeof function, .entry_size = sizeof(struct use)};
+  static struct table *uses;
+  if (uses == NULL) uses = hash_create("Search paths of functions", 16, &options, TABLE_WITH_BINARY_KEYS);
+  uint32_t schemas[SCHEMAS_MAX];
+  int count = fetch_search_path_array(schemas, SCHEMAS_MAX);
+  uint64_t path = count > SCHEMAS_MAX ? UNKNOWN : hash_bytes_extended(schemas, count * sizeof *schemas, 0);
+  bool is_known;
+  struct use *last = hash_search(uses, &function, TABLE_ENTER, &is_known);
+  if (!is_known || last->path != path || path == UNKNOWN) {
+    // As in a direct connection, a client keeps the types of its own first use.
+    if (is_known && last->client == client_count) path = UNKNOWN;
+    else drop_functions(function);
+  }
+  *last = (struct use){function, client_count, path};
+}
+
 void inherit_caches(void) {
+  client_count++;
   inherited = ALL_CACHES;
   drop(distrusted);
   with_results &= inherited;
@@ -183,6 +215,13 @@ bool install_settings(void) { return replace_builtin("set_config_by_name", set_a
 // MARK: The settings of a client
 
 bool has_privileged_settings;
+static struct variable *encoding, *string_syntax;
+
+// The server reports nothing if a change is undone before the next ReadyForQuery. The proxy would then let other
+// clients use a statement that was prepared in between.
+void report_syntax(void) {
+  if ((encoding->status | string_syntax->status) & NEEDS_REPORT) ReportChangedGUCOptions();
+}
 
 const struct bytes *collect_settings(void) {
   static struct bytes list, relevant, known_list, known_relevant;
@@ -351,7 +390,8 @@ bool is_proxy_connection(void) {
 
 bool begin_settings(void) {
   char *seed = (char *)find_variable("seed"), *buffers = (char *)find_variable("temp_buffers");
-  if (seed == NULL || buffers == NULL) return false;
+  encoding = find_variable("client_encoding"), string_syntax = find_variable("standard_conforming_strings");
+  if (seed == NULL || buffers == NULL || encoding == NULL || string_syntax == NULL) return false;
   void **assign = (void **)(seed + session_layout->assign_offset);
   void **check = (void **)(buffers + session_layout->check_offset);
   if (*assign != (void *)assign_random_seed || *check == NULL) return false;

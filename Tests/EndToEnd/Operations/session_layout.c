@@ -40,6 +40,7 @@ int main(void) {
   SAME(layout->function_key_size, sizeof(CachedFunctionHashKey));
   SAME(layout->function_key_offset, offsetof(CachedFunction, fn_hashkey));
   SAME(layout->function_xmin_offset, offsetof(CachedFunction, fn_xmin));
+  SAME(layout->function_use_offset, offsetof(CachedFunction, use_count));
   SAME(SOURCE_DEFAULT, PGC_S_DEFAULT);
   SAME(SOURCE_ALL_ROLES, PGC_S_GLOBAL);
   SAME(SOURCE_STARTUP, PGC_S_CLIENT);
@@ -47,6 +48,8 @@ int main(void) {
   SAME(BY_SUPERUSER, PGC_SUSET);
   SAME(BY_USER, PGC_USERSET);
   SAME(SAVED_BY_FUNCTION, GUC_SAVE);
+  SAME(NEEDS_REPORT, GUC_NEEDS_REPORT);
+  SAME(0, offsetof(CachedFunctionHashKey, funcOid));
   SAME(LEVEL_SILENT, DEBUG5);
   SAME(LEVEL_ERROR, ERROR);
   SAME(LEVEL_FATAL, FATAL);
@@ -78,6 +81,7 @@ int main(void) {
   SAME(sizeof(struct call_result) >= sizeof(ReturnSetInfo), true);
   FIELD(variable, context, struct config_generic, context);
   FIELD(variable, flags, struct config_generic, flags);
+  FIELD(variable, status, struct config_generic, status);
   FIELD(variable, source, struct config_generic, source);
   FIELD(variable, reset_source, struct config_generic, reset_source);
   FIELD(variable, stack, struct config_generic, stack);

@@ -3,7 +3,8 @@
 
 Usage: session_reports.py LIBRARY [DIRECTORY_WITH_POSTGRES...]
 
-The default is the oldest server of Debian's packages. Layouts are also compared with the headers that are installed.
+The default is the oldest server of Debian's packages. A server that is named must have its headers, with which the
+library's layouts are also compared.
 """
 
 import itertools
@@ -77,7 +78,7 @@ class Server:
         self.socket.settimeout(300)
         self.socket.connect(".s.PGSQL.5432")
         self.input, self.owner, self.pending = self.socket.makefile("rb"), None, 1
-        self.reports, self.senders = {}, []
+        self.reports, self.senders, self.parameters = {}, [], []
         options = ["borealis.proxy", "1"] if is_proxy else []
         self.socket.sendall(message("", struct.pack("!i", 3 << 16), "user", user, "database", "postgres", *options, ""))
         equal((self.receive(), b"i" in self.reports), ("", is_proxy))
@@ -111,6 +112,8 @@ class Server:
                 result = "NULL" if size < 0 else body[6 : 6 + size].decode()
             elif kind == b"E":
                 result = body.split(b"\0C")[1][:5].decode()
+            elif kind == b"S":
+                self.parameters.append(body.decode().split("\0")[:2])
             elif kind == b"A":
                 self.senders.append(struct.unpack("!i", body[:4])[0])
             elif kind == b"b":
@@ -176,6 +179,55 @@ def local_settings_keep_plans(one: Server, two: Server, a: Client, b: Client) ->
     equal([":" in time for time in times], [True])
 
 
+def variable_types(one: Server, two: Server, a: Client, b: Client) -> None:
+    schema = """CREATE SCHEMA AUTHORIZATION t1 CREATE TABLE t (t1 int);
+        CREATE FUNCTION a.shape() RETURNS json SET search_path = a LANGUAGE sql AS 'SELECT public.shape()';
+        CREATE FUNCTION b.shape() RETURNS json SET search_path = b LANGUAGE sql AS 'SELECT public.shape()'"""
+    equal(administer(schema), "")
+    cases = [("SELECT a.shape()", "a"), ("SELECT b.shape()", "b"), ("SET LOCAL ROLE t1; SELECT shape()", "t1")]
+    for request, column in cases * 2:
+        equal(one(Client(), request), f'{{"{column}":1}}')
+    equal(one(Client(), "SELECT setseed(0); SELECT a.shape()"), '{"a":1}')
+
+
+def recursion(one: Server, two: Server, a: Client, b: Client) -> None:
+    server = Server("postgres")
+    body = "BEGIN SET LOCAL timezone = 3; RETURN CASE n WHEN 0 THEN 0 ELSE recur(n - 1) END; END"
+    equal(administer(f"CREATE FUNCTION recur(n int) RETURNS int LANGUAGE plpgsql AS '{body}'"), "")
+    copies = "SELECT count(*) FROM pg_backend_memory_contexts WHERE ident = 'recur(integer)'"
+    for _ in range(3):
+        equal([server(a, "SELECT recur(1)"), server(b, copies)], ["0", "1"])
+
+
+def remote_sessions(one: Server, two: Server, a: Client, b: Client) -> None:
+    schema = f"""CREATE EXTENSION postgres_fdw;
+        CREATE SERVER own FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '{Path.cwd()}', dbname 'postgres');
+        CREATE USER MAPPING FOR app SERVER own OPTIONS (user 'postgres', password_required 'false');
+        CREATE VIEW visits AS SELECT set_config('app.n', concat(current_setting('app.n', true), 'x'), false) AS n;
+        CREATE FOREIGN TABLE remote (n text) SERVER own OPTIONS (table_name 'visits'); GRANT ALL ON remote TO app"""
+    equal(administer(schema), "")
+    equal(([one(client, "TABLE remote") for client in (a, a, b)], one.pins), (["x", "xx", "x"], []))
+
+
+def local_syntax(one: Server, two: Server, a: Client, b: Client) -> None:
+    """The proxy must learn that a statement was read under a setting that has ended before the Sync."""
+    for name, value in ("standard_conforming_strings", "off"), ("client_encoding", "LATIN1"):
+        change = message("P", "", f"SELECT set_config('{name}', '{value}', true)", bytes(2)) + execute("")
+        one(a, change.removesuffix(message("S")) + parse(name, "SELECT 1"))
+        equal(one.parameters[-2], [name, value])
+
+
+def late_signal(one: Server, two: Server, a: Client, b: Client) -> None:
+    """A signal for an earlier client must not revive a cancel request that has found this client idle."""
+    process = int(one(a, "SELECT pg_backend_pid()"))
+    equal(two(b, f"SELECT pg_cancel_backend({a.id}), pg_advisory_lock(2)"), "t")
+    one.send(a, "SELECT 1 FROM pg_advisory_xact_lock(2)")
+    wait_until(lambda: two(b, "SELECT count(*) FROM pg_locks WHERE NOT granted") == "1")
+    os.kill(process, signal.SIGWINCH)
+    two(b, "SELECT pg_advisory_unlock(2)")
+    equal(one.receive(), "1")
+
+
 def pins(one: Server, two: Server, a: Client, b: Client) -> None:
     server = Server("postgres")
     for reason, create, remove in [
@@ -234,6 +286,8 @@ def process_ids(one: Server, two: Server, a: Client, b: Client) -> None:
     listener = Client()
     two(listener, "LISTEN x; NOTIFY x")
     one(b, "NOTIFY x, 'b'")
+    # The next notification can replace this one's entry in the table of senders.
+    wait_until(lambda: two(listener, "") == "" and len(two.senders) == 2)
     one(a, "SELECT pg_notify('x', 'a')")
     wait_until(lambda: two(listener, "") == "" and len(two.senders) == 3)
     equal(two.senders, [listener.id, b.id, a.id])
@@ -270,7 +324,8 @@ def failed_changes(one: Server, two: Server, a: Client, b: Client) -> None:
 
 
 TESTS = [
-    settings, plans, local_settings_keep_plans, pins, sequences, statements, process_ids, defaults, failed_changes
+    settings, plans, local_settings_keep_plans, variable_types, recursion, remote_sessions, local_syntax, late_signal,
+    pins, sequences, statements, process_ids, defaults, failed_changes
 ]  # fmt: skip
 
 
@@ -285,6 +340,8 @@ def check_layout(programs: Path) -> None:
             subprocess.run([compiler, *includes, HERE / "session_layout.c", "-o", "layout"], check=True)
             subprocess.run(["./layout"], check=True)
             print(f"ok the headers in {root}")
+            return
+    sys.exit(f"The server in {programs} has no headers. Install them, so that the layouts can be compared.")
 
 
 def check_server(library: Path, programs: Path) -> None:
@@ -292,6 +349,7 @@ def check_server(library: Path, programs: Path) -> None:
     if user:
         shutil.chown(".", user)
     shutil.copy(library, "library.so")
+    Path("library.so").chmod(0o755)
     initialize = [programs / "initdb", "--no-sync", "--no-locale", "-EUTF8", "-Atrust", "-Upostgres", "data"]
     subprocess.run(initialize, user=user, check=True, stdout=subprocess.DEVNULL)
     command = [programs / "postgres", "-Ddata", "-F", "-h", "", "-k", os.getcwd(), "--timezone=UTC", "--autovacuum=off"]
@@ -315,10 +373,15 @@ def check_server(library: Path, programs: Path) -> None:
 
 def main() -> None:
     library, *directories = [Path(argument).resolve() for argument in sys.argv[1:]]
-    for programs in directories or [min(Path("/usr/lib/postgresql").glob("*/bin/postgres")).parent]:
-        with tempfile.TemporaryDirectory() as directory:
+    installed = sorted(path.parent for path in Path("/usr/lib/postgresql").glob("*/bin/postgres"))
+    if not directories and not installed:
+        sys.exit("PostgreSQL is not installed. Run Tests/install-dependencies.sh.")
+    for programs in directories or installed[:1]:
+        # TMPDIR may be too long for a socket's path, or inaccessible to the server's user.
+        with tempfile.TemporaryDirectory(dir="/tmp") as directory:
             os.chdir(directory)
-            check_layout(programs)
+            if directories:
+                check_layout(programs)
             check_server(library, programs)
 
 
