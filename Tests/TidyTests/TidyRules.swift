@@ -167,6 +167,8 @@ enum TidyRules {
         return broken("a machine must not import BorealisSystem: its host has the threads, clocks and files")
       }
       if target.dependencies.contains(module) { return nil }
+      // The compiler can attribute the C library's socket types to this module of NIOCore.
+      if module == "CNIOLinux", target.dependencies.contains("NIOCore") { return nil }
       return broken("\(target.name) does not depend on \(module): add it to Package.swift if the arrow points down")
     }
   }
