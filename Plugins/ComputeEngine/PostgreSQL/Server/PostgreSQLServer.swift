@@ -84,10 +84,8 @@ package final class PostgreSQLServer: Sendable {
     try files.write(parameters, hasLDAP: configuration.access.loginPort != nil && installation.hasLDAP)
     if hasModels { try ModelExtension.write(for: installation, in: files.directory) }
     models = hasModels ? try ModelSocket(configuration.features.models, in: files.directory, owner: owner) : nil
-    let log = LastLines(Self.linesKept)
-    self.log = log
-    let leftovers = LeftoversOnEnd()
-    self.leftovers = leftovers
+    let (log, leftovers) = (LastLines(Self.linesKept), LeftoversOnEnd())
+    (self.log, self.leftovers) = (log, leftovers)
     let (onLog, files) = (configuration.onLog, files)
     var program = Program(
       path: installation.program("postgres"), arguments: files.arguments(parameters), user: owner,
