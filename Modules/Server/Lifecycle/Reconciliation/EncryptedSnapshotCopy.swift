@@ -16,6 +16,8 @@ struct EncryptedSnapshotCopy {
 
   /// Copies the snapshot with the resource ID `original`, and returns the identifier of the new history.
   func write(_ original: String, of source: BackupSource) throws -> String {
+    // After the recovery of an older catalog, an earlier attempt may be complete and the only remaining copy.
+    _ = try source.resolve(.snapshot(original))
     try removeAttempts()
     let name = snapshot.source.keyName ?? ""
     guard let key = supervisor.store.current.keys?[name] else {
