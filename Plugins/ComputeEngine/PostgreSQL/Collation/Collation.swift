@@ -39,6 +39,9 @@ package enum Collation {
           + "the parameter")
     }
     if isWriter, requested == installed { return .rebuild(installed) }
+    if requested == installed {
+      return .refuse("the writer has not rebuilt the indexes for glibc \(installed) yet; wait for it, or restart it")
+    }
     let remedy = "set the parameter \(versionParameter) to \(installed) and start the cluster again"
     return .refuse(
       recorded == incomplete

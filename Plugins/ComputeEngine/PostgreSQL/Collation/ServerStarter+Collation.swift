@@ -51,6 +51,9 @@ extension ServerStarter {
     }
     do {
       let client = AdminClient(server.ownTarget(for: .role))
+      guard try client.texts("SHOW max_worker_processes") == ["0"] else {
+        throw failure("ALTER SYSTEM has set max_worker_processes, which must be reset first")
+      }
       if let name = try client.texts("SELECT gid FROM pg_prepared_xacts").first {
         throw failure("the prepared transaction '\(name)' must be committed or rolled back first")
       }
