@@ -155,7 +155,12 @@ struct MajorUpgrade {
         case $f in *.txt) head -n 20 "$f" ;; *) grep -E 'FATAL|ERROR|error:' "$f" | head -n 5 ;; esac
       done
       """, folders[0], folders[1])
-    let cause = idleRounds >= 60 ? "made no progress for ten minutes" : "\(ending)"
+    var cause = idleRounds >= 60 ? "made no progress for ten minutes" : "\(ending)"
+    if reports?.contains(where: { $0.split(separator: "\"").contains("pg_attver") }) == true {
+      cause =
+        "PostgreSQL \(target.fullVersion) does not know a column option that the current server writes; install a minor "
+        + "version of PostgreSQL \(target.version) that was released no earlier than the current server, and try again"
+    }
     throw PostgreSQLError(
       .program, "pg_upgrade", cause + ":" + (failureLines + (reports ?? [])).map { "\n  " + $0 }.joined())
   }
