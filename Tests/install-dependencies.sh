@@ -217,7 +217,8 @@ install_driver_suites() (
   bin/pip download -q --disable-pip-version-check --no-deps --no-binary asyncpg "asyncpg==$asyncpg"
   tar -xf "asyncpg-$asyncpg.tar.gz" -C asyncpg --strip-components 1 "asyncpg-$asyncpg/tests"
   keys=/usr/share/keyrings/debian-archive-keyring.gpg
-  echo "deb-src [signed-by=$keys] http://deb.debian.org/debian trixie main" >sources.list
+  mirror=$(apt-get indextargets --format "\$(REPO_URI)" "Label: Debian" | sed -n 1p)
+  echo "deb-src [signed-by=$keys] ${mirror:?APT has no Debian mirror} trixie main" >sources.list
   apt=(apt-get -qq -o "Dir::Etc::SourceList=$prefix/sources.list" -o Dir::Etc::SourceParts=-)
   apt+=(-o "Dir::State::Lists=$prefix/apt" -o "Dir::Cache=$prefix/apt")
   "${apt[@]}" update
