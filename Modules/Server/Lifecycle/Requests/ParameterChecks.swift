@@ -128,7 +128,10 @@ extension InstalledEngine {
   private func start(_ values: [String: String], in folder: String) throws(ServerError) {
     let checker: any DatabaseServerEngine
     switch installation {
-    case .postgreSQL: checker = try PostgreSQLEngine(at: folder, mounter: FUSEMounter())
+    case .postgreSQL(let found):
+      var options = PostgreSQLOptions()
+      options.majorVersion = found.version
+      checker = try PostgreSQLEngine(at: folder, mounter: FUSEMounter(), options: options)
     #if MySQL
       case .mySQL(let found):
         checker = try MySQLEngine(at: folder, mounter: FUSEMounter(), options: MySQLOptions(flavor: found.flavor))
