@@ -272,7 +272,8 @@ def idle_connections(binary: str) -> None:
         sql(place, "CREATE DATABASE brief")
         with connect(address, dbname="brief") as visitor:
             value(visitor, "SELECT 1")
-        sql(place, "DROP DATABASE brief")
+            time.sleep(4)
+            sql(place, "DROP DATABASE brief")
 
 
 def unset_settings(binary: str) -> None:
@@ -306,9 +307,9 @@ def domain_checks(binary: str) -> None:
 
 def extension_variables(binary: str) -> None:
     """State that an extension keeps in its own memory reaches no other client."""
-    with pool(binary, 1) as (_, address):
+    with pool(binary, 1) as (place, address):
+        sql(place, "CREATE EXTENSION isn")
         with connect(address) as first:
-            first.execute("CREATE EXTENSION isn")
             equal(value(first, "SELECT isn_weak(true)"), True)
         with connect(address) as second:
             equal(value(second, "SELECT isn_weak()"), False)
