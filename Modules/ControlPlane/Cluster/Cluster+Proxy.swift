@@ -1,6 +1,7 @@
 import BorealisCapacityScaler
 import BorealisClusterModel
 public import BorealisComputeEngine
+import BorealisCore
 import BorealisSystem
 
 /// The connection proxy of a running cluster.
@@ -81,7 +82,7 @@ extension Cluster {
   /// The name contains spaces, so no endpoint can have it.
   package static func proxyName(for endpoint: String) -> String { "proxy of " + endpoint }
   /// Whether no instance of this process rules out a pause, which idle server connections would delay.
-  package var mayPause: Bool { members.allSatisfy { $0.scaler.bounds.lowerBound < .leastRunning } }
+  package var mayPause: Bool { members.allSatisfy { $0.scaler.bounds.lowerBound.memory.value == 0 } }
   package nonisolated var computeEngine: any ComputeEngine { engine }
   package nonisolated func setProxy(_ new: (any ProxyFrontend)?) { proxy.withLock { $0 = new } }
 
