@@ -7,6 +7,7 @@ import os
 import subprocess
 from collections.abc import Callable, Iterator
 
+from api_blue_green import Deployment
 from workload import environment, equal, expect, installation
 
 from engines import SHOP, connect  # isort: skip
@@ -243,6 +244,7 @@ def extensions(service: Service) -> None:
     shop.sees(f"SELECT pg_postmaster_start_time() > '{start}'", "t")
     service.wait("shop")
     check_extensions(shop)
+    Deployment(service).reaches("INVALID_CONFIGURATION", "jobs of pg_cron")
 
 
 def earlier_release(service: Service) -> None:

@@ -30,6 +30,12 @@ extension BlueGreenServer {
           datname) FROM pg_database WHERE NOT datallowconn AND datname !~ '^template[01]$'
       """)
     for database in databases {
+      // The copy accepts writes between its first start and the beginning of the replication.
+      if !isSetUp, try hasActiveJobs(in: database) {
+        found.append(
+          "in database \(database), the jobs of pg_cron would run on both clusters; deactivate them with cron.alter_job "
+            + "until the switchover")
+      }
       if isSetUp, try !Self.isPublished(database, client) {
         found.append(
           "the database \(database) is not replicated, because it was not part of the deployment at its creation; drop "
@@ -46,6 +52,14 @@ extension BlueGreenServer {
     try !client.run("SELECT FROM pg_publication WHERE pubname = '\(name)'", in: database).isEmpty
   }
 
+  private func hasActiveJobs(in database: String) throws(SQLError) -> Bool {
+    // A user's view of that name must not run with the privileges of this connection.
+    let table = """
+      SELECT FROM pg_class c, pg_extension WHERE c.oid = to_regclass('cron.job') AND relkind = 'r' AND extname = 'pg_cron'
+      """
+    guard try !client.run(table, in: database).isEmpty else { return false }
+    return try !client.run("SELECT FROM ONLY cron.job WHERE active LIMIT 1", in: database).isEmpty
+  }
   private func obstacles(in database: String) throws(SQLError) -> [String] {
     try client.texts(
       """
