@@ -58,9 +58,10 @@ extension PostgreSQLTests {
     @Test func everyExtensionThatIsInstalledCanBeMade() async throws {
       try await withEngine { engine in
         let writer = try await TestWriter(engine, TestDisks())
-        // pgaudit has to be preloaded, and has a test of its own.
+        // pgaudit and pg_cron have to be preloaded, and have tests of their own.
         let names = try await writer.rows(
-          "SELECT name FROM pg_available_extensions WHERE installed_version IS NULL AND name <> 'pgaudit' ORDER BY name"
+          "SELECT name FROM pg_available_extensions WHERE installed_version IS NULL "
+            + "AND name NOT IN ('pgaudit', 'pg_cron') ORDER BY name"
         ).map { row in try row.get(0, as: String.self) }
         // Debian's package has all of contrib.
         #expect(names.count >= 30, "only \(names): `apt-get install postgresql-contrib`")
