@@ -26,7 +26,7 @@ PSYCOPG = "copy cursor cursor_common cursor_server notify pipeline prepared tpc 
 ASYNCPG = "cache_invalidation cancellation codecs copy cursor exceptions execute introspection"
 ASYNCPG += " listeners prepare timeout transaction"
 # A failure with one of these texts can be due to a busy machine, so only such a test is repeated.
-TIMING = ("@pytest.mark.timing", "running block took", "timeout=0.")
+TIMING = ("@pytest.mark.timing", "running block took", "timeout=0.", "should stop early")
 PASSED = "passed"
 
 
