@@ -13,11 +13,13 @@ SERVER planner_function standard_planner, *planner_hook;
 SERVER executor_function standard_ExecutorStart, *ExecutorStart_hook;
 SERVER analysis_function *post_parse_analyze_hook;
 SERVER access_function *object_access_hook;
-SERVER void (*shmem_startup_hook)(void), (*fmgr_hook)(int event, void *, void *);
+SERVER void (*shmem_startup_hook)(void), (*fmgr_hook)(int event, struct call_target *, uintptr_t *);
 SERVER bool (*needs_fmgr_hook)(uint32_t function), am_walsender;
 SERVER const struct output *PqCommMethods;
 SERVER const char *volatile debug_query_string;
-SERVER volatile sig_atomic_t ProcDiePending;
+SERVER volatile sig_atomic_t ProcDiePending, IdleSessionTimeoutPending;
+SERVER int IdleSessionTimeout;
+SERVER void disable_timeout(int timer, bool keeps_indicator);
 SERVER volatile uint32_t QueryCancelHoldoffCount;
 SERVER int NLocBuffer, num_temp_buffers, CreateCommandTag(void *), pq_getbyte(void), pq_getmessage(struct bytes *, int);
 SERVER uint32_t GetSessionUserId(void), GetAuthenticatedUserId(void), pq_getmsgint(struct bytes *, int size);
@@ -67,7 +69,7 @@ static struct {
   analysis_function *analysis;
   access_function *access;
   bool (*function)(uint32_t);
-  void (*startup)(void), (*call)(int, void *, void *);
+  void (*startup)(void), (*call)(int, struct call_target *, uintptr_t *);
 } next;
 
 static bool is_installed, is_reporting;
@@ -148,10 +150,11 @@ static bool is_model_function(uint32_t function) {
   return extension != 0 && extension == get_extension_oid("aws_ml", true);
 }
 
-// Pins the client if a function can keep state in its own memory, and notes the use of a PL/pgSQL function.
-static void examine_code(uint32_t function) {
+// Pins the client if a function can keep state in its own memory, and returns whether it is written in PL/pgSQL.
+static bool examine_code(uint32_t function) {
   void *row = SearchSysCache1(session_layout->function_cache, function);
-  if (row == NULL) return;
+  if (row == NULL) return false;
+  bool is_plpgsql = false;
   uint32_t language = (uint32_t)column(row, COLUMN_LANGUAGE);
   if (language == LANGUAGE_C) {
     char *path = text_to_cstring(column(row, COLUMN_LIBRARY)), *symbol = text_to_cstring(column(row, COLUMN_SYMBOL));
@@ -165,20 +168,21 @@ static void examine_code(uint32_t function) {
     pfree(symbol);
   } else if (language != LANGUAGE_INTERNAL && language != LANGUAGE_SQL) {
     char *name = get_language_name(language, false);
-    if (strcmp(name, "plpgsql") == 0) {
-      note_function(function);
-    } else if (*permanent_reason == 0 && !is_model_function(function)) {
+    is_plpgsql = strcmp(name, "plpgsql") == 0;
+    if (!is_plpgsql && *permanent_reason == 0 && !is_model_function(function)) {
       snprintf(permanent_reason, sizeof permanent_reason, "the language %s", name);
     }
     pfree(name);
   }
   ReleaseSysCache(row);
+  return is_plpgsql;
 }
 
 // MARK: The hooks
 
+// Returns whether the calls of a function must pass through `did_enter`, as those with SET clauses always do.
 static bool will_look_up(uint32_t function) {
-  if (is_reporting && function >= FIRST_USER_OBJECT) examine_code(function);
+  if (is_reporting && function >= FIRST_USER_OBJECT && examine_code(function)) return true;
   // Without the result true, the JIT compiler would call the original of a replaced function by its name.
   return (next.function && next.function(function)) || is_replaced(function);
 }
@@ -187,6 +191,8 @@ static void will_call(uint32_t function) {
   for (int i = 0; stateful_builtins[i].name; i++) {
     if (stateful_builtins[i].oid == function) pin_permanently(stateful_builtins[i].reason);
   }
+  // The planner evaluates these only within a function that is declared IMMUTABLE, and stores the result in the plan.
+  if (is_planning && (function == CURRVAL || function == LASTVAL)) distrust_caches();
   void *row = function < FIRST_USER_OBJECT ? NULL : SearchSysCache1(session_layout->function_cache, function);
   if (row == NULL) return;
   bool is_interpreted = (uint32_t)column(row, COLUMN_LANGUAGE) >= LANGUAGE_SQL;
@@ -198,13 +204,20 @@ static void will_call(uint32_t function) {
 static void will_access(int access, uint32_t catalog, uint32_t object, int part, void *argument) {
   if (access == ACCESS_EXECUTE) will_call(object);
   else if (access != ACCESS_SEARCH) has_changed_objects = true;
+  // CREATE FUNCTION compiles the function without calling it.
+  if (access == ACCESS_CREATE && catalog == FUNCTION_CATALOG) distrust_caches();
   if (next.access) next.access(access, catalog, object, part, argument);
 }
 
-// The server calls this with the event 0 after it has applied the SET clauses of a function.
-static void did_enter(int event, void *function, void *state) {
-  if (event == 0) note_setting();
+// The server calls this with the event 0 after it has applied the owner and the SET clauses of a function. Only the
+// first call from each place matters. `state` records that call, unless another module may be using it.
+static void did_enter(int event, struct call_target *function, uintptr_t *state) {
+  if (event == 0 && (next.call || *state == 0)) {
+    note_setting();
+    note_function(function->oid);
+  }
   if (next.call) next.call(event, function, state);
+  else *state = 1;
 }
 
 static void did_analyze(void *state, void *query, void *jumble) {
@@ -273,6 +286,11 @@ static void report(void) {
   is_planning = false;
   is_bound = pins.length > 1;
   if (is_bound) distrust_caches();
+  // This client's timeout could otherwise end the session just as the proxy gives it to another client.
+  if (!is_bound && IdleSessionTimeout > 0) {
+    disable_timeout(session_layout->idle_timer, false);
+    IdleSessionTimeoutPending = false;
+  }
   // A process that has been told to exit must not be offered to another client.
   if (ProcDiePending) ProcessInterrupts();
 }
@@ -335,7 +353,7 @@ static bool begin_reports(void) {
   locks = find_table("LOCALLOCK hash", 20);
   portals = find_table("Portal hash", 64);
   struct memory *memory = CurrentMemoryContext;
-  bool is_known = locks && portals && begin_sequences() && begin_settings();
+  bool is_known = locks && portals && begin_sequences() && begin_times() && begin_settings();
   CurrentMemoryContext = memory;
   if (!is_known) return false;
   begin_clients();

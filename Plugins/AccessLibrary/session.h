@@ -61,13 +61,18 @@ void collect_defaults(struct bytes *), adopt_defaults(struct bytes);
 const struct bytes *collect_settings(void);
 extern bool has_privileged_settings;
 void restore_settings(struct bytes), restore_application(const char *name);
-void note_analysis(void), note_immutable_call(bool is_planning), distrust_caches(void), inherit_caches(void);
+void note_analysis(void), note_immutable_call(bool is_planning), inherit_caches(void);
+// Makes the next change of client drop all caches, or only the plans.
+void distrust_caches(void), distrust_plans(void);
 // Drops what earlier clients have cached, if it depends on a setting that has just changed.
 void note_setting(void);
 // Drops a PL/pgSQL function that an earlier client may have compiled with other schemas in its search path.
 void note_function(uint32_t function);
 // Sends a pending change of the settings that decide how the text of a statement is read.
 void report_syntax(void);
+
+// session_times.c
+bool begin_times(void);
 
 // session_sequences.c
 bool begin_sequences(void);

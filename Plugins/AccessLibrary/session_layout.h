@@ -13,18 +13,20 @@ static const struct session_layout {
   // The table of compiled functions, the size of its keys, and the offsets of fn_hashkey, fn_xmin and use_count.
   const char *functions;
   int function_key_size, function_key_offset, function_xmin_offset, function_use_offset;
+  // IDLE_SESSION_TIMEOUT.
+  int idle_timer;
 } session_layouts[] = {
-  {15, 112, 45, 422, 128, 136, 152, "PLpgSQL function hash", 416, 32, 12, 544},
-  {16, 120, 45, 362, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12, 544},
-  {17, 120, 45, 379, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12, 544},
-  {18, 144, 47, 383, 512, 168, 184, "Cached function hash", 440, 0, 8, 32},
+  {15, 112, 45, 422, 128, 136, 152, "PLpgSQL function hash", 416, 32, 12, 544, 8},
+  {16, 120, 45, 362, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12, 544, 8},
+  {17, 120, 45, 379, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12, 544, 9},
+  {18, 144, 47, 383, 512, 168, 184, "Cached function hash", 440, 0, 8, 32, 9},
 };
 
 enum { SOURCE_DEFAULT = 0, SOURCE_ALL_ROLES = 5, SOURCE_STARTUP = 9, SOURCE_SESSION = 13 };
 enum { BY_SUPERUSER = 5, BY_USER = 6, SAVED_BY_FUNCTION = 0, NEEDS_REPORT = 4 };
 enum { LEVEL_SILENT = 10, LEVEL_ERROR = 21, LEVEL_FATAL = 22 };
 enum { TABLE_ENTER = 1, TABLE_REMOVE = 2, TABLE_WITH_BINARY_KEYS = 0x28 };
-enum { ACCESS_SEARCH = 3, ACCESS_EXECUTE = 4, CONSTRAINT_CACHE = 19 };
+enum { ACCESS_CREATE = 0, ACCESS_SEARCH = 3, ACCESS_EXECUTE = 4, CONSTRAINT_CACHE = 19, CURRVAL = 1575, LASTVAL = 2559 };
 enum { COLUMN_LANGUAGE = 5, COLUMN_VOLATILITY = 15, COLUMN_SYMBOL = 26, COLUMN_LIBRARY = 27 };
 enum { LANGUAGE_INTERNAL = 12, LANGUAGE_C = 13, LANGUAGE_SQL = 14, FIRST_USER_OBJECT = 16384, SIGNALING_ROLE = 4200 };
 enum { DEPENDENCIES = 2608, DEPENDENCIES_BY_REFERENCE = 2674, SCHEMAS = 2615, FUNCTION_CATALOG = 1255, OID_EQUALS = 184 };
@@ -50,7 +52,7 @@ struct prepared { char name[64]; void *plan; bool is_from_sql; int64_t time; };
 struct named_statement { int tag; const char *name, *payload; };
 // FunctionCallInfoBaseData, FmgrInfo, ReturnSetInfo and FmgrBuiltin.
 struct call {
-  struct call_target { void *fields[6]; } *target;
+  struct call_target { void *address; uint32_t oid; void *rest[4]; } *target;
   void *context;
   struct call_result { int tag; void *context, *rest[6]; } *result;
   uint32_t collation;

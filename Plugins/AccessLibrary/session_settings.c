@@ -21,12 +21,14 @@ static const char unreported[] = "transaction_isolation transaction_read_only tr
                                  "session_authorization ";
 // These settings do not change the meaning of a plan, or the server itself makes new plans for them.
 static const char neutral[] = "transaction_* role search_path row_security statement_timeout lock_timeout idle_* "
-                              "application_name synchronous_commit work_mem client_min_messages enable_* jit* log_* ";
+                              "application_name synchronous_commit client_min_messages log_* ";
+// These settings only decide which plan is chosen.
+static const char planner_only[] = "work_mem enable_* jit* hnsw.* ivfflat.* ";
 
 // MARK: The server's variables
 
-// The variables that a session can change, sorted by name, and the built-in ones among them, which are never freed.
-static struct bytes variables, builtins;
+// The variables that a session can change, sorted by name.
+static struct bytes variables;
 #define FOR_EACH_VARIABLE(one, list) \
   for (struct variable **at = (void *)list.data, *one; (char *)at < list.data + list.length && (one = *at); at++)
 // The table of all variables. Version 15 has an array instead.
@@ -116,15 +118,18 @@ static uint64_t client_count;
 static void note_transaction(int event, void *unused) { has_ended_transaction = true; }
 
 void distrust_caches(void) { distrusted = ALL_CACHES; }
+void distrust_plans(void) { distrusted |= PLANS; }
 
-// Returns the caches that depend on a built-in setting that this transaction has changed, and which therefore has a
+// Returns the caches that depend on a defined setting that this transaction has changed, and which therefore has a
 // stack. The server converts literals when it analyzes a statement, and resolves types when it compiles a function.
 static int affected_caches(void) {
   int caches = 0;
-  FOR_EACH_VARIABLE(one, builtins) {
-    if (one->stack == NULL) continue;
-    if (!is_among(one->name, neutral)) return ALL_CACHES;
-    if (one->stack->state != SAVED_BY_FUNCTION && strcmp(one->name, "search_path") == 0) caches = FUNCTIONS;
+  refresh();
+  FOR_EACH_VARIABLE(one, variables) {
+    if (one->stack == NULL || is_placeholder(one)) continue;
+    if (is_among(one->name, planner_only)) caches |= PLANS;
+    else if (!is_among(one->name, neutral)) return ALL_CACHES;
+    if (one->stack->state != SAVED_BY_FUNCTION && strcmp(one->name, "search_path") == 0) caches |= FUNCTIONS;
   }
   return caches;
 }
@@ -171,7 +176,7 @@ static void drop(int caches) {
   if (caches & FUNCTIONS) drop_functions(0);
 }
 
-// The schemas also depend on the role, and on the SET clauses of the calling functions.
+// The schemas also depend on the role, and on the SET clauses of this function and its callers.
 void note_function(uint32_t function) {
   enum { SCHEMAS_MAX = 64, UNKNOWN = 0 };
   struct use { uint32_t function; uint64_t client, path; };
@@ -398,7 +403,6 @@ bool begin_settings(void) {
   check_buffers = *check;
   *check = check_own_buffers;
   *assign = assign_seed;
-  FOR_EACH_VARIABLE(one, variables) if (!strchr(one->name, '.')) append(&builtins, &one, sizeof one);
   RegisterXactCallback(note_transaction, NULL);
   return true;
 }

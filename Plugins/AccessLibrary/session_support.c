@@ -86,7 +86,7 @@ struct builtin *find_builtin(const char *name) {
   return NULL;
 }
 
-static uint32_t replaced[8], replaced_count;
+static uint32_t replaced[16], replaced_count;
 
 bool is_replaced(uint32_t function) {
   for (uint32_t i = 0; i < replaced_count; i++) {

@@ -15,9 +15,11 @@
 #include "nodes/memnodes.h"
 #include "plpgsql.h"
 #include "session_layout.h"
+#include "utils/fmgroids.h"
 #include "utils/fmgrtab.h"
 #include "utils/guc_tables.h"
 #include "utils/syscache.h"
+#include "utils/timeout.h"
 
 #if PG_VERSION_NUM < 180000
 #define CachedFunction PLpgSQL_function
@@ -41,6 +43,7 @@ int main(void) {
   SAME(layout->function_key_offset, offsetof(CachedFunction, fn_hashkey));
   SAME(layout->function_xmin_offset, offsetof(CachedFunction, fn_xmin));
   SAME(layout->function_use_offset, offsetof(CachedFunction, use_count));
+  SAME(layout->idle_timer, IDLE_SESSION_TIMEOUT);
   SAME(SOURCE_DEFAULT, PGC_S_DEFAULT);
   SAME(SOURCE_ALL_ROLES, PGC_S_GLOBAL);
   SAME(SOURCE_STARTUP, PGC_S_CLIENT);
@@ -56,6 +59,9 @@ int main(void) {
   SAME(TABLE_ENTER, HASH_ENTER);
   SAME(TABLE_REMOVE, HASH_REMOVE);
   SAME(TABLE_WITH_BINARY_KEYS, HASH_ELEM | HASH_BLOBS);
+  SAME(CURRVAL, F_CURRVAL);
+  SAME(LASTVAL, F_LASTVAL);
+  SAME(ACCESS_CREATE, OAT_POST_CREATE);
   SAME(ACCESS_SEARCH, OAT_NAMESPACE_SEARCH);
   SAME(ACCESS_EXECUTE, OAT_FUNCTION_EXECUTE);
   SAME(CONSTRAINT_CACHE, CONSTROID);
@@ -101,6 +107,7 @@ int main(void) {
   FIELD(call, result, FunctionCallInfoBaseData, resultinfo);
   FIELD(call, is_null, FunctionCallInfoBaseData, isnull);
   FIELD(call, arguments, FunctionCallInfoBaseData, args);
+  FIELD(call_target, oid, FmgrInfo, fn_oid);
   FIELD(call_result, context, ReturnSetInfo, econtext);
   FIELD(builtin, name, FmgrBuiltin, funcName);
   FIELD(builtin, function, FmgrBuiltin, func);

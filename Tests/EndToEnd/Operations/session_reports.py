@@ -26,6 +26,7 @@ SCHEMA = """
 CREATE ROLE t1; CREATE ROLE app LOGIN IN ROLE t1; CREATE ROLE other LOGIN; GRANT ALL ON SCHEMA public TO app;
 CREATE EXTENSION dblink; CREATE EXTENSION pgcrypto; CREATE EXTENSION pg_trgm;
 CREATE SCHEMA a AUTHORIZATION app CREATE TABLE t (a int); CREATE SCHEMA b AUTHORIZATION app CREATE TABLE t (b int);
+CREATE FUNCTION planned_at() RETURNS timestamptz IMMUTABLE LANGUAGE internal AS 'clock_timestamp';
 SET ROLE app; CREATE SEQUENCE cached CACHE 1000; CREATE SEQUENCE plain; CREATE TABLE written (n int);
 SET check_function_bodies = off;
 CREATE FUNCTION run(t text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE t; END';
@@ -169,14 +170,74 @@ def plans(one: Server, two: Server, a: Client, b: Client) -> None:
 
 
 def local_settings_keep_plans(one: Server, two: Server, a: Client, b: Client) -> None:
-    """The literal 'now' shows when the statement was analyzed."""
-    one(a, parse("s", "SELECT 'now'::timestamp, count(*) FROM a.t WHERE a = current_setting('app.tenant')::int"))
+    one(a, parse("s", "SELECT planned_at(), count(*) FROM a.t WHERE a = current_setting('app.tenant')::int"))
     times = set()
     for client in a, b, a, b:
         one(client, f"BEGIN; SELECT set_config('app.tenant', '{client.id}', true)")
         times.add(one(client, execute("s")))
         one(client, "COMMIT")
     equal([":" in time for time in times], [True])
+
+
+def relative_times(one: Server, two: Server, a: Client, b: Client) -> None:
+    literals = ["'now'::timestamptz", "' NOW '::time", "'now'::timetz", r"E'{n\x6fw}'::timestamp[]", "'Today'::date"]
+    for literal in *literals, "'[yesterday,)'::daterange", "'tomorrow 10:00'::timestamp":
+        one(a, parse(literal, f"SELECT planned_at(), {literal}"))
+        equal(len({one(client, execute(literal)) for client in (a, a, b)}), 2)
+    one(a, parse("fixed", "SELECT planned_at(), 'Monday 2026-01-05'::date, 'now'"))
+    equal(one(a, execute("fixed")), one(b, execute("fixed")))
+
+
+def planner_settings(one: Server, two: Server, a: Client, b: Client) -> None:
+    one(a, parse("s", "SELECT planned_at(), show_limit()"))
+    for change in "enable_seqscan = off", "jit = off", "work_mem = 64", "pg_trgm.similarity_threshold = 1":
+        before = one(b, execute("s"))
+        one(a, f"BEGIN; SET LOCAL {change}")
+        during = one(a, execute("s"))
+        one(a, "COMMIT")
+        equal(len({before, during, one(b, execute("s"))}), 3)
+
+
+def immutable_sequence_value(one: Server, two: Server, a: Client, b: Client) -> None:
+    one(a, "CREATE SEQUENCE s; CREATE FUNCTION latest() RETURNS bigint IMMUTABLE RETURN lastval()")
+    equal([one(client, "SELECT nextval('s')") for client in (b, a)], ["1", "2"])
+    b.name = a.name
+    one(a, parse("s", "SELECT latest()"))
+    equal([one(client, execute("s")) for client in (a, b)], ["2", "1"])
+
+
+def idle_timeout(one: Server, two: Server, a: Client, b: Client) -> None:
+    """The timeout of the pinned client shows that the earlier and shorter one would have expired."""
+    if one(a, "SET idle_session_timeout = 500") != "":
+        # The server was so slow that the timeout has ended the client's own request.
+        return idle_timeout(Server(), two, Client(), b)
+    process = two(b, "LISTEN x; SELECT pg_backend_pid()")
+    two(b, "SET idle_session_timeout = 600")
+    wait_until(lambda: administer(f"SELECT count(*) FROM pg_stat_activity WHERE pid = {process}") == "0")
+    return equal(one(Client(), "SHOW idle_session_timeout"), "0")
+
+
+def types_of_roles(one: Server, two: Server, a: Client, b: Client) -> None:
+    body = "LANGUAGE plpgsql AS 'DECLARE r u := ROW(1); BEGIN RETURN to_json(r); END'"
+    create = f"CREATE OR REPLACE FUNCTION public.plain_shape() RETURNS json {body}"
+    schema = f"""CREATE TABLE u (app int); CREATE TABLE t1.u (t1 int); GRANT ALL ON SCHEMA public TO t1; SET ROLE t1;
+        {create}; CREATE FUNCTION public.own_path() RETURNS json SET search_path = "$user", public {body}"""
+    equal(administer(schema), "")
+    for role in "t1", "app", "t1", "app":
+        expected = f'{{"{role}":1}}'
+        late = f"SELECT CASE WHEN set_config('role', '{role}', true) > '' THEN plain_shape() END"
+        equal(one(Client(), late), expected)
+        two(a, "SET search_path = public")
+        b.state = dict(a.state)
+        equal(two(a if role == "t1" else b, f"SET LOCAL ROLE {role}; SELECT own_path()"), expected)
+    equal([one(Client(), f"SET LOCAL ROLE t1; {create}"), one(Client(), "SELECT plain_shape()")], ["", '{"app":1}'])
+
+
+def procedures(one: Server, two: Server, a: Client, b: Client) -> None:
+    """The hook around each call of PL/pgSQL must not prevent transaction control."""
+    body = "BEGIN INSERT INTO steps VALUES (n); COMMIT; IF n > 1 THEN CALL step(n - 1); END IF; ROLLBACK; END"
+    one(a, f"CREATE TABLE steps (n int); CREATE PROCEDURE step(n int) LANGUAGE plpgsql AS '{body}'")
+    equal([one(a, "CALL step(3)"), one(b, "CALL step(2)"), one(a, "SELECT sum(n) FROM steps")], ["", "", "9"])
 
 
 def variable_types(one: Server, two: Server, a: Client, b: Client) -> None:
@@ -324,8 +385,9 @@ def failed_changes(one: Server, two: Server, a: Client, b: Client) -> None:
 
 
 TESTS = [
-    settings, plans, local_settings_keep_plans, variable_types, recursion, remote_sessions, local_syntax, late_signal,
-    pins, sequences, statements, process_ids, defaults, failed_changes
+    settings, plans, local_settings_keep_plans, relative_times, planner_settings, immutable_sequence_value, idle_timeout,
+    variable_types, types_of_roles, procedures, recursion, remote_sessions, local_syntax, late_signal, pins, sequences,
+    statements, process_ids, defaults, failed_changes
 ]  # fmt: skip
 
 
