@@ -6,7 +6,10 @@ import Foundation
 struct ChildCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "child", shouldDisplay: false,
-    subcommands: [Fill.self, Resident.self, CrashChild.self, SQLCrashChild.self, AccidentChild.self, FleetPeer.self])
+    subcommands: [
+      Fill.self, Resident.self, CrashChild.self, SQLCrashChild.self, AccidentChild.self, FleetPeer.self,
+      ZoneLinks.Relay.self,
+    ])
 
   /// Nodes that do not coalesce: every record stays in the log.
   static var idleNodes: StorageNodeConfiguration {

@@ -17,8 +17,30 @@ import Testing
   @Test func aLongRunIsDividedIntoIntervals() throws {
     let log = "0 1 500000 0 100 500000\n1 1 2000 0 101 0\n0 2 3000 0 103 10\n0 3 1000 0 104 1\n1 2 10"
     let run = try SustainedPostgreSQL.parse(log, seconds: 4, interval: 2)
-    #expect(run.rates == [1, 0.5] && run.count == 4 && run.p99 == 3)
+    #expect(run.rates == [1, 0.5] && run.count == 4 && run.p99 == 3 && run.p50 == 3 && run.fastest == 1)
     #expect(throws: BenchError.self) { try SustainedPostgreSQL.parse("", seconds: 4, interval: 2) }
+  }
+
+  @Test func cpuTimeIncludesReapedChildren() {
+    #expect(Roles.ticks(inStatus: "7 (a) b) S 1 7 7 0 -1 4194560 9 9 9 9 1 20 300 4000 20 0 1\n") == 4321)
+    #expect(Roles.ticks(inStatus: "") == nil)
+  }
+
+  @Test func figuresArePairedByName() {
+    let lines = SustainedComparison.measurements(
+      [[.init("own", 1, "us"), .init("both", 6, "us"), .init("zero", 9, "us")]],
+      peer: [[.init("both", 3, "us"), .init("zero", 0, "us")]])
+    #expect(lines.map(\.peer) == [nil, 3, 0])
+    #expect(lines.map(\.ratio) == [nil, 2, nil])
+  }
+
+  @Test func diskLimitsAreSetAndChecked() throws {
+    let rules = MachineDisks.rules(isLimited: true, isVersion1: false)
+    #expect(rules.map(\.value) == ["riops=1000", "rbps=42000000", "wiops=1000", "wbps=42000000"])
+    #expect(MachineDisks.rules(isLimited: false, isVersion1: true).map(\.value) == ["0", "0", "0", "0"])
+    let traffic = MachineDisks.Traffic(reads: 0, readBytes: 0, writes: 60_000, writtenBytes: 1e9)
+    try MachineDisks.checkLimits([traffic], seconds: 60)
+    #expect(throws: BenchError.self) { try MachineDisks.checkLimits([traffic], seconds: 40) }
   }
 
   @Test func aRatioIsTheMedianOfTheRatiosWithinEachRound() {

@@ -18,7 +18,22 @@ struct DeployedCluster: Sendable {
   let address: EngineAddress
   /// The password of the superuser.
   let password: String
+  let roles: Roles
   private let home: String
+  private let metricsPort: UInt16
+
+  /// Returns the size of one copy of all log records so far; it requires `DeploymentSetup.servesMetrics`.
+  func logBytes(_ interruption: Interruption) async throws -> Double {
+    // The cluster samples its counters once a second.
+    try await Task.sleep(for: .seconds(2))
+    let request = try Program("curl", ["-fsS", "--noproxy", "*", "http://127.0.0.1:\(metricsPort)/metrics"])
+    let name = "borealis_written_bytes_total"
+    let line = try await interruption.output(of: request, seconds: 60).first { $0.hasPrefix(name) }
+    guard let bytes = line?.split(separator: " ").last.flatMap({ Double($0) }) else {
+      throw BenchError("the cluster does not report \(name)")
+    }
+    return bytes
+  }
 
   /// Adds a reader, and returns the reader endpoint.
   func addReader(_ size: InstanceClass, _ interruption: Interruption) async throws -> EngineAddress {
@@ -32,8 +47,8 @@ struct DeployedCluster: Sendable {
 
   /// Runs `body` with one cluster for each of `storages`, and then stops them and removes their files.
   static func with<T: Sendable>(
-    _ storages: [Storage], engine: String, size: InstanceClass = .localMedium, in directory: String,
-    _ interruption: Interruption,
+    _ storages: [Storage], engine: String, size: InstanceClass = .localMedium,
+    setup: DeploymentSetup = DeploymentSetup(), in directory: String, _ interruption: Interruption,
     _ body: ([Storage: DeployedCluster]) async throws -> T
   ) async throws -> T {
     let processes = Guarded<[FleetProcess]>([])
@@ -42,7 +57,7 @@ struct DeployedCluster: Sendable {
       var clusters: [Storage: DeployedCluster] = [:]
       for storage in storages {
         printToStderr("borealis up, with storage in \(storage == .nodes ? "three node processes" : "its own process")")
-        clusters[storage] = try await start(storage, engine, size, in: directory, processes, interruption)
+        clusters[storage] = try await start(storage, engine, size, setup, in: directory, processes, interruption)
       }
       result = .success(try await body(clusters))
     } catch { result = .failure(error) }
@@ -58,9 +73,8 @@ struct DeployedCluster: Sendable {
   }
 
   private static func start(
-    _ storage: Storage, _ engine: String, _ size: InstanceClass, in directory: String,
-    _ processes: Guarded<[FleetProcess]>,
-    _ interruption: Interruption
+    _ storage: Storage, _ engine: String, _ size: InstanceClass, _ setup: DeploymentSetup, in directory: String,
+    _ processes: Guarded<[FleetProcess]>, _ interruption: Interruption
   ) async throws -> DeployedCluster {
     func launch(_ arguments: [String]) throws -> FleetProcess {
       let process = try FleetProcess(arguments)
@@ -68,19 +82,30 @@ struct DeployedCluster: Sendable {
       return process
     }
     try Files.makeDirectory(directory, mode: 0o711)
-    guard let port = ListeningAddress.freePort(on: "127.0.0.1") else { throw BenchError("no free port is available") }
     let home = directory + "/" + storage.rawValue
     var arguments = ["up", home, "--name", BenchCluster.name, "--engine", engine, "--readers", "0"]
-    arguments += ["--class", size.name, "--port", "\(port)"]
+    arguments += ["--class", size.name] + setup.arguments
+    arguments += setup.parameters.flatMap { ["--set", "parameters.\($0.key)=\($0.value)"] }
+    var nodes: [FleetProcess] = []
     if storage == .nodes {
       let bundle = directory + "/bundle.pem"
       try ClusterAuthority(at: directory + "/authority.pem").makeBundle(for: .node, named: "bench", at: bundle)
-      let nodes = try ["a", "b", "c"].map {
-        try launch(["node", "\(directory)/node-\($0)", "--listen", "127.0.0.1:0", "--zone", $0, "--bundle", bundle])
+      nodes = try ["a", "b", "c"].enumerated().map { i, zone in
+        let path = "\(setup.disks?[i] ?? directory)/node-\(zone)"
+        return try launch(["node", path, "--listen", "127.0.0.1:0", "--zone", zone, "--bundle", bundle])
       }
-      let addresses = try await onThread { Result { try nodes.map { try $0.address(interruption) } } }.get()
+      var addresses: [String] = []
+      for node in nodes {
+        let own = try await onThread(throwing: { try node.port(interruption) })
+        let reached = try await setup.links?.add(to: own, interruption) ?? own
+        addresses.append("127.0.0.1:\(reached)")
+      }
       arguments += ["--nodes", addresses.joined(separator: ","), "--bundle", bundle]
     }
+    guard let port = ListeningAddress.freePort(on: "127.0.0.1"),
+      let metricsPort = ListeningAddress.freePort(on: "127.0.0.1")
+    else { throw BenchError("no free port is available") }
+    arguments += ["--port", "\(port)"] + (setup.servesMetrics ? ["--metrics", "\(metricsPort)"] : [])
     let cluster = try launch(arguments)
     try await interruption.until("the cluster in \(home) runs", seconds: 600, everyMilliseconds: 250) {
       try cluster.check()
@@ -89,6 +114,6 @@ struct DeployedCluster: Sendable {
     return DeployedCluster(
       address: EngineAddress(host: "127.0.0.1", port: port),
       password: try await interruption.output(of: command("secrets", "password", home), seconds: 60).joined(),
-      home: home)
+      roles: Roles(writer: cluster.pid, isCluster: true, nodes: nodes.map(\.pid)), home: home, metricsPort: metricsPort)
   }
 }

@@ -14,6 +14,11 @@ struct SustainedComparison: Sendable {
     var count: Double
     /// The 99th percentile of the latency, in milliseconds.
     var p99: Double
+    /// The median and the lowest latency in milliseconds, which only runs of pgbench have.
+    var p50 = 0.0
+    var fastest = 0.0
+    /// The mean rate without the time to connect, which only runs of pgbench have.
+    var tps = 0.0
   }
   struct Figure: Sendable {
     let name: String
@@ -46,6 +51,8 @@ struct SustainedComparison: Sendable {
     "sustained-writer-reads": "ratio >= 0.5", "sustained-reader-reads": "ratio >= 0.4",
     "sustained-load-copy": "ratio >= 0.5", "sustained-load-index": "ratio <= 2.5", "sustained-load-cpu": "ratio <= 3",
     "sustained-load-disk-writes": "ratio <= 1.7", "sustained-load-space": "ratio <= 1",
+    "disks-limited-tps": "ratio >= 2", "disks-limited-log-per-wal": "<= 2",
+    "zones-latency-beside-reads": "ratio <= 1.2",
   ]
 
   let seconds: Int
@@ -60,16 +67,25 @@ struct SustainedComparison: Sendable {
       printToStderr("round \(round) of \(rounds)")
       ours.append(try await cluster())
       theirs.append(try await peer())
-      for (a, b) in zip(ours[round - 1], theirs[round - 1]) {
-        printToStderr("  \(a.name): " + note("%.3g, peer %.3g ", a.value, b.value) + a.unit)
+      for line in Self.measurements([ours[round - 1]], peer: [theirs[round - 1]]) {
+        let other = line.peer.map { note(", peer %.3g", $0) } ?? ""
+        printToStderr("  \(line.name): \(note("%.3g", line.value))\(other) \(line.unit)")
       }
     }
     return Self.measurements(ours, peer: theirs)
   }
+  /// Pairs the figures by name; one that the peer lacks, or that is zero only for the peer, gets no ratio.
   static func measurements(_ ours: [[Figure]], peer: [[Figure]]) -> [Measurement] {
     (ours.first ?? []).enumerated().map { i, figure in
-      let (values, peers) = (ours.map { $0[i].value }, peer.map { $0[i].value })
+      let values = ours.map { $0[i].value }
+      let peers = peer.compactMap { round in round.first { $0.name == figure.name }?.value }
       let ratios = zip(values, peers).map { $0 / max($1, .leastNormalMagnitude) }
+      guard !peers.isEmpty, !zip(values, peers).contains(where: { $0 != 0 && $1 == 0 }) else {
+        return Measurement(
+          name: figure.name, value: DeployedComparison.median(values), unit: figure.unit,
+          peer: peers.isEmpty ? nil : DeployedComparison.median(peers), target: targets[figure.name],
+          note: note("from %.2f to %.2f", values.min() ?? 0, values.max() ?? 0))
+      }
       return Measurement(
         name: figure.name, value: DeployedComparison.median(values), unit: figure.unit,
         peer: DeployedComparison.median(peers), ratio: DeployedComparison.median(ratios), target: targets[figure.name],
@@ -78,12 +94,14 @@ struct SustainedComparison: Sendable {
   }
 
   /// Fills a deployment, runs transactions on it, and then reads at random.
-  func steady(_ deployment: some Deployment) async throws -> [Figure] {
+  func steady(_ deployment: some Deployment, roles: Roles? = nil) async throws -> [Figure] {
     try await deployment.fill()
     try await settle(deployment)
     let before = MachineUsage.current(in: deployment.directory)
     printToStderr("  \(seconds) seconds of transactions")
-    let run = try await deployment.write(seconds: seconds, interval: min(10, seconds))
+    func write() async throws -> Run { try await deployment.write(seconds: seconds, interval: min(10, seconds)) }
+    let (run, cpu): (Run, [Figure]) =
+      if let roles { try await roles.measure("sustained-", write) } else { (try await write(), []) }
     printToStderr("  transactions per second: " + run.rates.map { "\(Int($0))" }.joined(separator: " "))
     try await settle(deployment)
     let usage = MachineUsage.current(in: deployment.directory).since(before, per: run.count)
@@ -96,18 +114,19 @@ struct SustainedComparison: Sendable {
       (try await deployment.read(onReader: false, seconds: reading), "1/s"),
       (try await deployment.read(onReader: true, seconds: reading), "1/s"),
     ]
-    return zip(Self.steadyNames, values).map { Figure($0, $1.0, $1.1) }
+    return zip(Self.steadyNames, values).map { Figure($0, $1.0, $1.1) } + cpu
   }
 
-  /// Runs a checkpoint, and waits until the machine has been nearly idle for 8 s, but for five minutes at most.
+  /// Runs a checkpoint, and waits until the machine has been nearly idle for 8 s, but for `secondsMax` at most.
   ///
   /// The idle period must exceed the five idle seconds after which a storage node releases unused disk space.
-  func settle(_ deployment: some Deployment) async throws {
+  func settle(_ deployment: some Deployment, secondsMax: Int = 300) async throws {
     try await deployment.checkpoint()
     await onThread { sync() }
     guard !effort.isTrial else { return }
     var calm = 0
-    for _ in 0..<300 {
+    for second in 0..<secondsMax {
+      if second % 30 == 0 { printToStderr("  waiting until the machine is idle") }
       try interruption.check()
       let before = MachineUsage.current(in: deployment.directory)
       try await Task.sleep(for: .seconds(1))

@@ -33,6 +33,7 @@ final class FleetProcess: Sendable {
       .first(where: Files.isExecutable)
   }
 
+  var pid: pid_t { child.pid }
   /// The name and the most recent output of the process, for error messages.
   var recentOutput: String {
     "the last output of `\(name)` was:" + captured.withLock { $0.lines }.map { "\n  " + $0 }.joined()
@@ -45,6 +46,13 @@ final class FleetProcess: Sendable {
       try check()
       return captured.withLock { $0.address }
     }
+  }
+  /// Waits until the process prints its listening address, and returns the port.
+  func port(_ interruption: Interruption) throws -> UInt16 {
+    guard let port = try address(interruption).split(separator: ":").last.flatMap({ UInt16($0) }) else {
+      throw BenchError("a listening address has no port; \(recentOutput)")
+    }
+    return port
   }
 
   /// Suspends the process and leaves its connections open, so that its peers receive no error.
@@ -63,6 +71,16 @@ final class FleetProcess: Sendable {
     guard child.waitForEnd(milliseconds: milliseconds) == nil else { return }
     _ = child.whileRunning(ProcessTree.kill)
     _ = child.waitForEnd(milliseconds: 60_000)
+  }
+}
+
+extension Program {
+  /// Describes a program in `PATH`, and throws if it is not installed.
+  init(_ name: String, _ arguments: [String]) throws {
+    guard let path = FleetProcess.installed(name) else {
+      throw BenchError("this benchmark requires the program \(name), which is not in PATH; install it")
+    }
+    self.init(path: path, arguments: arguments)
   }
 }
 

@@ -21,6 +21,11 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       The benchmarks named sustained- run such a cluster on three node processes, and then a primary with two \
       standbys, each alone and with 64 MB of shared_buffers. They measure minutes of TPC-B-like transactions, random \
       reads and a bulk load, with the disk writes and the disk space until all deferred work is done.
+
+      The benchmarks named disks-, majority-disks- and zones- compare the same two deployments, and run only if \
+      --only selects them. The first two require root, and give each machine a disk in memory. They run for --seconds \
+      without a limit, and for --sustained-seconds with 1,000 IOPS and 42 MB/s. The zones- benchmarks measure commits \
+      and cold reads with a round trip of 2 ms. All three derive their sizes from --sustained-scale.
       """)
 
   @OptionGroup var common: BenchOptions
@@ -39,7 +44,8 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       """)
   var loadScale = 60
   @Option(help: "The number of failovers in failover-pg and failover-planned-pg.") var runs = 5
-  @Option(help: "The number of rounds of the deployed- and sustained- benchmarks, which report medians.")
+  @Option(
+    help: "The number of rounds of the deployed-, sustained-, disks- and zones- benchmarks, which report medians.")
   var rounds = 3
   @Option(help: "The duration of the transactions in the sustained- benchmarks, in seconds.") var sustainedSeconds = 240
   @Option(help: "The scale factor of the sustained- benchmarks. Each unit requires 150 MB of free disk space.")
@@ -68,7 +74,9 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       comparison: SustainedComparison(
         seconds: effort(sustainedSeconds), rounds: effort(rounds), effort: effort, interruption: options.interruption))
     let all = [deployed.stating(scale: options.scale)] + sustained.all + Benchmark.postgresql(options) + [loads]
-    try common.run(all)
+    // The disks come first, so that a machine that cannot provide them is refused before any other work.
+    let optional = sustained.disks + sustained.zones
+    try common.run(optional + all, leavingOut: optional.flatMap(\.names))
   }
 }
 

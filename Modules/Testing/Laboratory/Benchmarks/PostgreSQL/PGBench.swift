@@ -52,10 +52,11 @@ struct PGBench: Sendable {
         milliseconds: milliseconds / Double(transactions))
     }
   }
-  /// A built-in script of pgbench.
-  enum Workload: String, Sendable {
-    case tpcb = "tpcb-like"
-    case select = "select-only"
+  /// A script of pgbench.
+  enum Workload: Equatable, Sendable {
+    case tpcb, select
+    /// The script in the file at a path.
+    case script(String)
   }
   enum Length: Sendable {
     case seconds(Int)
@@ -96,6 +97,22 @@ struct PGBench: Sendable {
   func fill(scale: Int) async throws {
     printToStderr("pgbench -i -s \(scale) on \(address)")
     _ = try await run("pgbench", ["-i", "-s", "\(scale)", "-q", target], 60 * Self.minutes)
+  }
+  /// Fills the tables with accounts that have pseudorandom characters instead of blanks, so that LZ4 gains little.
+  func fillRandomly(scale: Int) async throws {
+    _ = try await run("pgbench", ["-i", "-I", "dt", target], Self.minutes)
+    for branch in 1...scale {
+      if branch % 5 == 1 { printToStderr("  loading branch \(branch) of \(scale)") }
+      try await sql(
+        """
+        INSERT INTO pgbench_branches VALUES (\(branch), 0);
+        INSERT INTO pgbench_tellers SELECT t, \(branch), 0 FROM generate_series(\(branch * 10 - 9), \(branch * 10)) t;
+        INSERT INTO pgbench_accounts SELECT a, \(branch), 0, left(encode(sha512(int8send(a)), 'base64'), 84)
+        FROM generate_series(\(branch * 100_000 - 99_999), \(branch * 100_000)) a
+        """)
+    }
+    printToStderr("  vacuuming and indexing")
+    _ = try await run("pgbench", ["-i", "-I", "vp", target], 60 * Self.minutes)
   }
   /// Fills the tables, and waits for the resulting background work.
   func prepare(scale: Int) async throws {
@@ -144,7 +161,13 @@ struct PGBench: Sendable {
   }
   /// Runs transactions, and logs each of them in files that begin with `logPrefix` if that is given.
   func run(_ workload: Workload, clients: Int, _ length: Length, logPrefix: String? = nil) async throws -> Result {
-    var arguments = ["-M", "prepared", "-n", "-j", "2", "-c", "\(clients)", "-b", workload.rawValue]
+    let (option, script) =
+      switch workload {
+      case .tpcb: ("-b", "tpcb-like")
+      case .select: ("-b", "select-only")
+      case .script(let path): ("-f", path)
+      }
+    var arguments = ["-M", "prepared", "-n", "-j", "2", "-c", "\(clients)", option, script]
     if let logPrefix { arguments += ["--log", "--log-prefix=\(logPrefix)"] }
     var limit = 60 * Self.minutes
     switch length {
@@ -155,7 +178,7 @@ struct PGBench: Sendable {
     }
     let lines = try await run("pgbench", arguments + [target], limit)
     let result = try Self.parse(lines)
-    printToStderr("  \(workload.rawValue), \(clients) clients: \(Int(result.tps)) tps")
+    printToStderr("  \(script.split(separator: "/").last ?? ""), \(clients) clients: \(Int(result.tps)) tps")
     return result
   }
   static func parse(_ lines: [String]) throws -> Result {

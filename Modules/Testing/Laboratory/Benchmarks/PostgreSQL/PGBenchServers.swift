@@ -88,21 +88,22 @@ final class LocalServers: Sendable {
   private let directory: String
   private let options: PGBenchOptions
   private let serverSize: InstanceClass
-  private let settings: [String: String]
+  private let setup: DeploymentSetup
   private let running = Mutex<[PostgreSQLServer]>([])
 
-  private init(_ options: PGBenchOptions, _ directory: String, _ size: InstanceClass, _ settings: [String: String]) {
+  private init(_ options: PGBenchOptions, _ directory: String, _ size: InstanceClass, _ setup: DeploymentSetup) {
     self.options = options
     self.directory = directory
-    (serverSize, self.settings) = (size, settings)
+    (serverSize, self.setup) = (size, setup)
   }
 
   /// Runs `body`, and then stops the servers that it started and removes their files, even after an error.
   static func with<T: Sendable>(
-    _ options: PGBenchOptions, in directory: String, size: InstanceClass = size, parameters: [String: String] = [:],
+    _ options: PGBenchOptions, in directory: String, size: InstanceClass = size,
+    setup: DeploymentSetup = DeploymentSetup(),
     _ body: (LocalServers) async throws -> T
   ) async throws -> T {
-    let servers = LocalServers(options, directory, size, parameters)
+    let servers = LocalServers(options, directory, size, setup)
     let result: Result<T, any Error>
     do { result = .success(try await body(servers)) } catch { result = .failure(error) }
     await servers.stopAll(gracefully: false)
@@ -113,14 +114,14 @@ final class LocalServers: Sendable {
   /// Creates a database with PostgreSQL's default settings, and starts its server.
   func startPrimary() async throws -> PGBench {
     printToStderr("local PostgreSQL in \(directory)")
-    let directory = directory
+    let (directory, data) = (directory, dataDirectory(0))
     try await blocking {
       try FileManager.default.createDirectory(
         atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o711])
       try PostgreSQLServer.initialize(
-        at: directory + "/data", password: Self.password, workDirectory: directory + "/initdb")
+        at: data, password: Self.password, workDirectory: directory + "/initdb")
     }
-    return try await start("primary", data: "data")
+    return try await start("primary", machine: 0)
   }
   /// Adds standbys to the primary, and makes each commit wait until a majority of all servers has it.
   func addStandbys(_ count: Int = 5) async throws -> PGBench {
@@ -128,19 +129,23 @@ final class LocalServers: Sendable {
     // Without this setting or replication slots, a standby that falls behind briefly could not resume.
     let keep = ["wal_keep_size": "1GB"]
     await stopAll(gracefully: true)
-    _ = try await start("primary", data: "data", parameters: keep)
-    for name in names {
+    _ = try await start("primary", machine: 0, parameters: keep)
+    for (machine, name) in zip(1..., names) {
       try options.interruption.check()
       printToStderr("standby \(name)")
       guard let primary = running.withLock({ $0.first }) else { throw BenchError("there is no primary") }
-      let path = directory + "/" + name
+      let path = dataDirectory(machine)
       try await blocking { try primary.copy(to: path) }
     }
     await stopAll(gracefully: true)
     let quorum = "ANY \((count + 1) / 2) (\(names.joined(separator: ",")))"
     let clients = try await start(
-      "primary", data: "data", parameters: keep.merging(["synchronous_standby_names": quorum]) { $1 })
-    for name in names { _ = try await start(name, data: name, role: .standby(of: clients.address, authority: nil)) }
+      "primary", machine: 0, parameters: keep.merging(["synchronous_standby_names": quorum]) { $1 })
+    for (machine, name) in zip(1..., names) {
+      let port = try await setup.links?.add(to: clients.address.port, options.interruption) ?? clients.address.port
+      let primary = EngineAddress(host: clients.address.host, port: port)
+      _ = try await start(name, machine: machine, role: .standby(of: primary, authority: nil))
+    }
     let deadline = ContinuousClock.now + .seconds(60)
     while try await !Self.allStream(clients, count) {
       guard ContinuousClock.now < deadline else { throw BenchError("the standbys did not start streaming") }
@@ -149,6 +154,8 @@ final class LocalServers: Sendable {
     return clients
   }
 
+  /// The processes of the servers; the primary must have been started.
+  var roles: Roles { running.withLock { Roles(writer: $0[0].pid, isCluster: false, nodes: $0.dropFirst().map(\.pid)) } }
   var standbyAddresses: [EngineAddress] { running.withLock { $0.dropFirst().map(\.configuration.address) } }
 
   /// Returns whether all standbys are streaming synchronously, without which a measurement is invalid.
@@ -157,8 +164,11 @@ final class LocalServers: Sendable {
       "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND sync_state = 'quorum'") == ["\(count)"]
   }
 
+  private func dataDirectory(_ machine: Int) -> String {
+    (setup.disks?[machine] ?? directory) + (machine == 0 ? "/data" : "/s\(machine)")
+  }
   private func start(
-    _ name: String, data: String, role: ServerConfiguration.Role = .primary, parameters: [String: String] = [:]
+    _ name: String, machine: Int, role: ServerConfiguration.Role = .primary, parameters: [String: String] = [:]
   ) async throws -> PGBench {
     try options.interruption.check()
     guard let port = ListeningAddress.freePort(on: "127.0.0.1") else {
@@ -166,11 +176,11 @@ final class LocalServers: Sendable {
     }
     let address = EngineAddress(host: "127.0.0.1", port: port)
     var configuration = ServerConfiguration(
-      InstanceIdentifier(name), dataDirectory: directory + "/" + data, runDirectory: directory + "/run-" + name,
+      InstanceIdentifier(name), dataDirectory: dataDirectory(machine), runDirectory: directory + "/run-" + name,
       address: address, password: Self.password)
     configuration.bounds = serverSize.capacity...serverSize.capacity
     configuration.role = role
-    configuration.parameters = Self.defaults.merging(settings) { $1 }.merging(parameters) { $1 }
+    configuration.parameters = Self.defaults.merging(setup.parameters) { $1 }.merging(parameters) { $1 }
     let final = configuration
     let server = try await blocking { try PostgreSQLServer(final) }
     running.withLock { $0.append(server) }

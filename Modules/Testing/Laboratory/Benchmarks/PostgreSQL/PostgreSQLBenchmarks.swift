@@ -122,7 +122,7 @@ enum PostgreSQLBenchmarks {
   /// includes nearly the full cost of checkpoints.
   static func turns(of workload: PGBench.Workload, seconds: Int) -> (rounds: Int, seconds: Int) {
     switch workload {
-    case .tpcb: (1, seconds)
+    case .tpcb, .script: (1, seconds)
     case .select: (max(1, seconds / (2 * readingSeconds)), min(seconds, readingSeconds))
     }
   }

@@ -7,7 +7,9 @@ import Foundation
 
 /// Long-running benchmarks that compare a cluster on three node processes with a primary and two standbys.
 struct SustainedPostgreSQL: Sendable {
-  private typealias Figures = [SustainedComparison.Figure]
+  typealias Figure = SustainedComparison.Figure
+  typealias Figures = [Figure]
+  enum Side { case cluster, peer }
   private static let loadNames = ["copy", "index", "cpu", "disk-writes", "space"].map { "sustained-load-" + $0 }
   private static let clientCount = 16
 
@@ -17,8 +19,8 @@ struct SustainedPostgreSQL: Sendable {
 
   var all: [Benchmark] {
     [
-      Benchmark(names: SustainedComparison.steadyNames) { work, _ in
-        try wait { try await compare(in: work) { try await comparison.steady($0) } }
+      Benchmark(names: SustainedComparison.steadyNames + Roles.names.map { "sustained-" + $0 }) { work, _ in
+        try wait { try await compare(in: work) { try await comparison.steady($0, roles: $0.roles) } }
       },
       Benchmark(names: Self.loadNames) { work, _ in
         let (path, bytes) = (work + "/rows.csv", scale * 3_000_000)
@@ -28,23 +30,45 @@ struct SustainedPostgreSQL: Sendable {
     ].map { $0.stating(scale: scale) }
   }
 
-  private struct Server: SustainedComparison.Deployment {
+  struct Server: SustainedComparison.Deployment {
     let directory: String
     let clients: PGBench
     let scale: Int
+    let roles: Roles
+    var cluster: DeployedCluster?
     var standbys: [EngineAddress] = []
     let reader: @Sendable () async throws -> EngineAddress
 
     func fill() async throws { try await clients.fill(scale: scale) }
     func write(seconds: Int, interval: Int) async throws -> SustainedComparison.Run {
+      try await run(.tpcb, count: clientCount, seconds: seconds, interval: interval)
+    }
+    /// Runs a workload with `count` clients, and evaluates the log of its transactions.
+    func run(_ workload: PGBench.Workload, count: Int, seconds: Int, interval: Int) async throws
+      -> SustainedComparison.Run
+    {
       let folder = directory + "/transactions"
-      try Files.makeDirectory(folder, mode: 0o700)
-      defer { try? FileManager.default.removeItem(atPath: folder) }
-      _ = try await clients.run(.tpcb, clients: clientCount, .seconds(seconds), logPrefix: folder + "/log")
-      let logs = try FileManager.default.contentsOfDirectory(atPath: folder).map {
-        try String(contentsOfFile: folder + "/" + $0, encoding: .utf8)
+      try await onThread(throwing: { try Files.makeDirectory(folder, mode: 0o700) })
+      let progress = Task {
+        for passed in stride(from: 30, to: seconds, by: 30) {
+          try await Task.sleep(for: .seconds(30))
+          printToStderr("  \(passed) of \(seconds) seconds")
+        }
       }
-      return try SustainedPostgreSQL.parse(logs.joined(), seconds: seconds, interval: interval)
+      defer { progress.cancel() }
+      let result = try await clients.run(workload, clients: count, .seconds(seconds), logPrefix: folder + "/log")
+      if cluster == nil, try await !LocalServers.allStream(clients, standbys.count) {
+        throw BenchError("a standby disconnected during the benchmark")
+      }
+      return try await onThread(throwing: {
+        defer { Files.removeAll(folder) }
+        let logs = try FileManager.default.contentsOfDirectory(atPath: folder).map {
+          try String(contentsOfFile: folder + "/" + $0, encoding: .utf8)
+        }
+        var run = try SustainedPostgreSQL.parse(logs.joined(), seconds: seconds, interval: interval)
+        run.tps = result.tps
+        return run
+      })
     }
     func read(onReader: Bool, seconds: Int) async throws -> Double {
       let target = onReader ? clients.on(try await reader()) : clients
@@ -74,26 +98,42 @@ struct SustainedPostgreSQL: Sendable {
   private func compare(in work: String, _ body: @Sendable (Server) async throws -> Figures) async throws
     -> [Measurement]
   {
+    try await compare { try await deploy($0, DeploymentSetup(), in: work, body) }
+  }
+  func compare(_ measure: (Side) async throws -> Figures) async throws -> [Measurement] {
+    try await comparison.compare(cluster: { try await measure(.cluster) }, peer: { try await measure(.peer) })
+  }
+  /// Runs `body` with a new deployment, and then removes it.
+  func deploy<T: Sendable>(_ side: Side, _ setup: DeploymentSetup, in work: String, _ body: (Server) async throws -> T)
+    async throws -> T
+  {
     let (directory, interruption) = (work + "/sustained", options.interruption)
-    return try await comparison.compare {
-      try await DeployedCluster.with([.nodes], engine: "postgresql", size: .localSmall, in: directory, interruption) {
-        all in
+    switch side {
+    case .cluster:
+      return try await DeployedCluster.with(
+        [.nodes], engine: "postgresql", size: .localSmall, setup: setup, in: directory, interruption
+      ) { all in
         guard let cluster = all[.nodes] else { throw BenchError("the cluster did not start") }
         let clients = PGBench(
           installation: try PostgreSQLInstallation.find(), address: cluster.address, password: cluster.password,
           interruption: interruption)
         return try await body(
-          Server(directory: directory, clients: clients, scale: scale) {
+          Server(directory: directory, clients: clients, scale: scale, roles: cluster.roles, cluster: cluster) {
             try await cluster.addReader(.localSmall, interruption)
           })
       }
-    } peer: {
-      try await LocalServers.with(options, in: directory, size: .localSmall, parameters: ["max_wal_size": "2GB"]) {
-        servers in
+    case .peer:
+      var setup = setup
+      setup.parameters["max_wal_size"] = "2GB"
+      // This is PostgreSQL's default. The shorter checkpoints of a cluster would slow down a peer with limited disks.
+      if setup.disks != nil { setup.parameters["checkpoint_completion_target"] = "0.9" }
+      return try await LocalServers.with(options, in: directory, size: .localSmall, setup: setup) { servers in
         _ = try await servers.startPrimary()
         let (clients, standbys) = (try await servers.addStandbys(2), servers.standbyAddresses)
         return try await body(
-          Server(directory: directory, clients: clients, scale: scale, standbys: standbys) { standbys[0] })
+          Server(directory: directory, clients: clients, scale: scale, roles: servers.roles, standbys: standbys) {
+            standbys[0]
+          })
       }
     }
   }
@@ -118,7 +158,8 @@ struct SustainedPostgreSQL: Sendable {
     }
     let latencies = transactions.map(\.took).sorted()
     return SustainedComparison.Run(
-      rates: rates, count: Double(latencies.count), p99: latencies[(latencies.count - 1) * 99 / 100] * 1000)
+      rates: rates, count: Double(latencies.count), p99: latencies[(latencies.count - 1) * 99 / 100] * 1000,
+      p50: latencies[latencies.count / 2] * 1000, fastest: latencies[0] * 1000)
   }
 
   // MARK: Loads

@@ -21,4 +21,12 @@ int borealis_network_serve(const char *path, int copies);
 /// nonzero, and writes otherwise. `nanoseconds` receives the latency of each. Returns 0, or -1 with errno set.
 int borealis_network_limit(const uint16_t *ports, int count, int needed, int reads, int requests, uint64_t *nanoseconds);
 
+/// Relays TCP connections to the loopback `port` with a delay in each direction, and prints its own loopback address.
+///
+/// It returns only on failure, with -1 and errno set.
+int borealis_network_delay(uint16_t port, uint32_t microseconds);
+
+/// Opens a file for reads that bypass the kernel's cache. Returns the descriptor, or -1 with errno set.
+int borealis_open_uncached(const char *path);
+
 #endif

@@ -1,0 +1,13 @@
+/// How a cluster on node processes, or its peer, differs from the default deployment.
+struct DeploymentSetup: Sendable {
+  /// The directories of the three machines, or nil to keep all files in the deployment's directory.
+  var disks: [String]?
+  /// The links through which the storage nodes or the standbys are connected, or nil for direct connections.
+  var links: ZoneLinks?
+  /// The parameters of the database servers.
+  var parameters: [String: String] = [:]
+  /// Further arguments of `borealis up`.
+  var arguments: [String] = []
+  /// Whether a cluster serves the metrics that `DeployedCluster.logBytes` reads.
+  var servesMetrics = false
+}
