@@ -177,14 +177,16 @@ bench-ceph: setup-ceph
 	  'for place in borealis coded "borealis --zone-pools zone-a,zone-b,zone-c"; do \
 	  echo "== rados:$$place"; .build/release/borealis bench volume --storage rados:$$place; done'
 
-# Measures data that fits in memory, data that does not, 30 failovers, and readers of 5 GiB. It takes several hours,
-# and needs 46 GB of disk space.
+# Measures data that fits in memory, data that does not, 30 failovers, readers of 5 GiB, distant zones and limited
+# disks. It takes several hours, and needs root and 46 GB of disk space.
 bench-postgresql: tool
 	.build/release/borealis bench postgresql
 	.build/release/borealis bench postgresql --only deployed- --scale 20 --seconds 8
 	.build/release/borealis bench postgresql --only tpcb-,select- --scale 50 --seconds 120
 	.build/release/borealis bench postgresql --only failover-pg --runs 30
 	.build/release/borealis bench postgresql --only reader-add-pg,reader-lag-pg --scale 345
+	.build/release/borealis bench postgresql --only zones
+	.build/release/borealis bench postgresql --only disks,majority-disks --sustained-seconds 600
 
 # Measures throughput, 30 failovers of each kind, and readers of 5 GiB, which need about 46 GB of disk space.
 # The server must be installed. ENGINE=mariadb selects MariaDB.
