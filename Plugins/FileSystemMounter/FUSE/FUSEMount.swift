@@ -22,7 +22,10 @@ final class FUSEMount: MountedFileSystem {
   private static let retryMilliseconds: UInt64 = 20
 
   private struct State: Sendable {
+    var balance: ThreadBalance
     var serving: [ServingThread] = []
+    /// The threads of `serving` that sleep until they are needed, or until the mount ends.
+    var spares: [ServingThread] = []
     var workers: [WorkerThread] = []
     /// Serving threads that have not ended.
     var running = 0
@@ -55,7 +58,7 @@ final class FUSEMount: MountedFileSystem {
   let directoriesNeedNoOpen = Atomic<Bool>(false)
   private let point: MountPoint
   private let session: FUSESession
-  private let state = Mutex(State())
+  private let state: Mutex<State>
   private let hasBegun = ThreadSignal()
   private let watch = RequestWatch()
 
@@ -64,6 +67,7 @@ final class FUSEMount: MountedFileSystem {
     self.options = options
     caching = KernelCaching(options, isStill: files.space.isStill)
     self.point = point
+    state = Mutex(State(balance: ThreadBalance(idleMax: options.threads, activeMax: options.threadsMax)))
     blockFiles = options.wholeBlocks.map { BlockFiles($0) }
     prefetcher =
       if let blockFiles, let isWanted = options.prefetches, !caching.isDirect {
@@ -168,21 +172,47 @@ final class FUSEMount: MountedFileSystem {
   // MARK: Threads
 
   private func addThreads(_ count: Int) {
-    state.withLock { state in
-      guard !state.isEnded else { return }
-      for _ in 0..<max(0, min(count, options.threadsMax - state.running)) {
-        let thread = ServingThread(watch)
-        state.serving.append(thread)
-        state.running += 1
-        state.workers.append(WorkerThread("mount") { [self] in serve(thread) })
-      }
+    for _ in 0..<count { state.withLock { activateThread(&$0) }?.resume.raise() }
+  }
+  /// Starts a thread, or returns a spare one that the caller must resume.
+  private func activateThread(_ state: inout State) -> ServingThread? {
+    guard !state.isEnded, state.balance.activate() else { return nil }
+    if let spare = state.spares.popLast() { return spare }
+    let thread = ServingThread()
+    state.serving.append(thread)
+    state.running += 1
+    state.workers.append(WorkerThread("mount") { [self] in serve(thread) })
+    return nil
+  }
+  /// Runs a read on a serving thread, after making sure that another thread remains for other requests.
+  func reading<T>(_ body: () throws(FileSystemError) -> T) throws(FileSystemError) -> T {
+    let spare = state.withLock { state in
+      state.balance.beginRead()
+      return state.balance.isAllReading ? activateThread(&state) : nil
     }
+    spare?.resume.raise()
+    defer { state.withLock { $0.balance.endRead() } }
+    return try body()
+  }
+  private func serveRequest(on thread: ServingThread, _ process: () -> Void) {
+    state.withLock { $0.balance.beginRequest() }
+    thread.progress.wrappingAdd(1, ordering: .sequentiallyConsistent)
+    watch.noteRequest()
+    process()
+    thread.progress.wrappingAdd(1, ordering: .relaxed)
+    let isSpare = state.withLock { state in
+      guard state.balance.endRequest(), state.isMounted else { return false }
+      state.spares.append(thread)
+      return true
+    }
+    if isSpare { thread.resume.wait() }
   }
   private func serve(_ thread: ServingThread) {
     thread.number.store(borealis_thread_number(), ordering: .relaxed)
-    ServingContext(thread).use { session.serve(thread) }
+    ServingContext(thread).use { session.serve { serveRequest(on: thread, $0) } }
     let isLast = state.withLock { state in
       state.isMounted = false
+      for spare in exchange(&state.spares, with: []) { spare.resume.raise() }
       state.running -= 1
       // Set this under the same lock, so that no thread is added to a session that is closing.
       state.isEnded = state.running == 0
@@ -241,10 +271,10 @@ final class FUSEMount: MountedFileSystem {
       if isEnded { return }
       for thread in serving { interruptIfKilled(thread) }
       pending.interruptIfKilled(after: FUSEMount.checksMin, caching)
-      // A thread increments `progress` before and after each request. If all values are odd and unchanged since the
-      // last check, every thread is still in its request, and is assumed to be waiting for the volume.
+      // A thread increments `progress` before and after each request. If no value has changed since the last check,
+      // the busy threads are assumed to be waiting for the volume.
       let now = serving.map { $0.progress.load(ordering: .relaxed) }
-      if now == before, now.allSatisfy({ $0 % 2 == 1 }) { addThreads(options.threads) }
+      if now == before, state.withLock({ $0.balance.isAllBusy }) { addThreads(options.threads) }
       // If the mount is idle, sleep until the next request, but for five seconds at most.
       if now == before, now.allSatisfy({ $0 % 2 == 0 }), !pending.hasEntries {
         watch.sleep { serving.map { $0.progress.load(ordering: .sequentiallyConsistent) } == now }

@@ -125,7 +125,9 @@ enum FUSEOperations {
     }
     table.pointee.read = { request, _, count, offset, information in
       FUSERequest(request).query(counted: false) { mount, context throws(FileSystemError) in
-        try mount.read(information?.pointee.fh ?? 0, at: UInt64(max(0, offset)), context.buffer(count))
+        try mount.reading { () throws(FileSystemError) in
+          try mount.read(information?.pointee.fh ?? 0, at: UInt64(max(0, offset)), context.buffer(count))
+        }
       }
     }
     table.pointee.write = { request, _, bytes, count, offset, information in

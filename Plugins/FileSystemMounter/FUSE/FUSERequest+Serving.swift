@@ -128,8 +128,9 @@ extension FUSEMount {
     directoriesNeedNoOpen.store(
       isAlone && connection.capable & UInt32(FUSE_CAP_NO_OPENDIR_SUPPORT) != 0, ordering: .relaxed)
     connection.max_write = min(connection.max_write, FUSEMount.requestBytesMax)
-    // The kernel limits its asynchronous requests, such as read-ahead. Allow one for each possible serving thread.
-    connection.max_background = UInt32(options.threadsMax)
+    // The kernel limits its asynchronous requests, which include the reads into its cache. The limit leaves some
+    // threads for writes and syncs.
+    connection.max_background = UInt32(options.threadsMax - options.threadsMax / 8)
     begun()
   }
 }

@@ -71,8 +71,8 @@ final class FUSESession: Sendable {
     )
   }
 
-  /// Receives and processes requests until the connection ends.
-  func serve(_ thread: ServingThread) {
+  /// Receives requests until the connection ends, and passes `run` a function that processes each of them.
+  func serve(_ run: (() -> Void) -> Void) {
     guard let session = OpaquePointer(bitPattern: address.load(ordering: .acquiring)) else { return }
     var buffer = fuse_buf()
     while fuse_session_exited(session) == 0 {
@@ -80,10 +80,7 @@ final class FUSESession: Sendable {
       if count == -EINTR || count == -EAGAIN { continue }
       // Zero means that the file system was unmounted, and a negative value that the connection has failed.
       guard count > 0 else { break }
-      thread.progress.wrappingAdd(1, ordering: .sequentiallyConsistent)
-      thread.watch.noteRequest()
-      fuse_session_process_buf(session, &buffer)
-      thread.progress.wrappingAdd(1, ordering: .relaxed)
+      run { fuse_session_process_buf(session, &buffer) }
     }
     fuse_session_exit(session)
     free(buffer.mem)

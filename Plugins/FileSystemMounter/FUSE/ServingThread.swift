@@ -23,9 +23,8 @@ final class ServingThread: Sendable {
   let number = Atomic<Int32>(0)
   /// A counter that is incremented before and after each request, so it is odd while one is served.
   let progress = Atomic<UInt64>(0)
-  let watch: RequestWatch
-
-  init(_ watch: RequestWatch) { self.watch = watch }
+  /// Wakes the thread while it is a spare.
+  let resume = ThreadSignal()
 }
 
 /// The thread-local state of a serving thread, for use by the C callbacks.

@@ -1,0 +1,41 @@
+import Borealis
+import BorealisTestSupport
+import Foundation
+import Testing
+
+@testable import BorealisMount
+
+@Suite("Mount: serving threads", .serialized)
+struct ThreadTests {
+  @Test func threadsFollowTheReadsUpToTheLimit() {
+    var balance = ThreadBalance(idleMax: 2, activeMax: 5)
+    for _ in 0..<2 { _ = balance.activate() }
+    var counts: [Int] = []
+    for _ in 0..<5 {
+      balance.beginRequest()
+      balance.beginRead()
+      if balance.isAllReading { _ = balance.activate() }
+      counts.append(balance.active)
+    }
+    #expect(balance.isAllBusy)
+    for _ in 0..<5 {
+      balance.endRead()
+      _ = balance.endRequest()
+      counts.append(balance.active)
+    }
+    #expect(counts == [2, 3, 4, 5, 5, 5, 5, 4, 3, 2])
+  }
+
+  /// The read is served from the cache, so the watcher has no reason to add the thread.
+  @Test func aReadNeverTakesTheLastThreadAndSparesEndWithTheMount() throws {
+    let mounted = try Mounted {
+      $0.bypassesKernelCache = true
+      $0.threads = 1
+    }
+    let file = try mounted.files.open(try mounted.files.create("f", in: .root))
+    try mounted.files.write(file, at: 0, Array("text".utf8))
+    for _ in 0..<5 { #expect(try Programs.run(["cat", mounted.path("f")]).text == "text") }
+    try blockUntil("a second thread has started") { mounted.mount.threads.count >= 2 }
+    try mounted.mount.unmount(timeoutMilliseconds: 120_000)
+  }
+}
