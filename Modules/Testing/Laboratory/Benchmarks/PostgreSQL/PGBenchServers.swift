@@ -218,5 +218,6 @@ final class LocalServers: Sendable {
     "wal_keep_size": "0", "hot_standby_feedback": "off", "wal_receiver_status_interval": "10s",
     "wal_retrieve_retry_interval": "5s", "wal_receiver_timeout": "60s", "wal_sender_timeout": "60s",
     "effective_cache_size": "4GB", "maintenance_work_mem": "64MB", "huge_pages": "try",
+    "checkpoint_completion_target": "0.9", "autovacuum_naptime": "1min",
   ]
 }

@@ -125,8 +125,6 @@ struct SustainedPostgreSQL: Sendable {
     case .peer:
       var setup = setup
       setup.parameters["max_wal_size"] = "2GB"
-      // This is PostgreSQL's default. The shorter checkpoints of a cluster would slow down a peer with limited disks.
-      if setup.disks != nil { setup.parameters["checkpoint_completion_target"] = "0.9" }
       return try await LocalServers.with(options, in: directory, size: .localSmall, setup: setup) { servers in
         _ = try await servers.startPrimary()
         let (clients, standbys) = (try await servers.addStandbys(2), servers.standbyAddresses)
