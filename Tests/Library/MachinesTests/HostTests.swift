@@ -46,6 +46,16 @@ import Testing
     }
   }
 
+  @Test func onlyAMajorityOfHostsConcludesThatNoWriterCanStart() {
+    var hosts = ["a", "b", "c", "application"].map { HostState(name: $0) }
+    (hosts[2].reachesQuorum, hosts[3].isCandidate) = (true, false)
+    #expect(ClusterHost.lackQuorum(hosts, answering: ["a", "b"]))
+    #expect(!ClusterHost.lackQuorum(hosts, answering: ["a", "application"]))
+    #expect(!ClusterHost.lackQuorum(hosts, answering: ["a", "b", "c"]))
+    hosts[1].duty = .writes
+    #expect(!ClusterHost.lackQuorum(hosts, answering: ["a", "b"]))
+  }
+
   @Test func anApplicationThatLosesTheWritersHostClosesItsConnections() async throws {
     try await TestMachines.with { machines in
       let host = try await machines.writingHost()

@@ -64,6 +64,12 @@ extension ClusterHost {
           status.nodes[i].trouble ?? node.trouble.map { node.isRunning ? $0 : "reported by host \(host): \($0)" }
       }
     }
+    let states = others.map(\.report.state) + [state.withLock { $0.report.state }]
+    if status.awaitedNodes == nil, Self.lackQuorum(states, answering: Set(replies.keys)) {
+      // No host is assigned the writer then, so no recovery begins that could name the nodes.
+      let stopped = status.nodes.filter { !$0.isRunning }.map(\.identifier)
+      status.awaitedNodes = stopped.isEmpty ? nil : stopped
+    }
     status.instances.sort {
       ($0.role == "writer" ? 0 : 1, $0.identifier) < ($1.role == "writer" ? 0 : 1, $1.identifier)
     }
@@ -75,6 +81,14 @@ extension ClusterHost {
     status.describeFleet(fleet(replies, etcd: etcd), localHost: name)
     status.listEndpointAddresses(replies)
     return status
+  }
+  /// Returns whether most hosts answer, and none of those has a writer or reaches a write quorum.
+  ///
+  /// A minority could be cut off from a writer that is still running.
+  static func lackQuorum(_ hosts: [HostState], answering: Set<String>) -> Bool {
+    let known = hosts.filter { $0.isCandidate && answering.contains($0.name) }
+    return 2 * known.count > hosts.count(where: \.isCandidate)
+      && !known.contains { $0.reachesQuorum || $0.duty == .writes }
   }
   private static func writerFailurePrefix(of host: String) -> String { "host \(host) could not start the writer: " }
   /// The reasons why this host has no writer: it is cut off, or it failed to start one and no host has started one
