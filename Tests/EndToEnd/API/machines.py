@@ -38,7 +38,7 @@ from service import (
 PAUSING = {"ServerlessV2ScalingConfiguration": {"MinCapacity": 0, "MaxCapacity": 1, "SecondsUntilAutoPause": 3}}
 # Every local user can read these files, which have no data and no secret.
 PUBLIC_FILES = (".crt", ".so", ".record", "/aws-config", "/up.inode", "/up.pid", "/allowed-networks", "/address")
-PUBLIC_FILES += ("/user-id", "/.topology", "/usage.json")
+PUBLIC_FILES += ("/user-id", "/.topology", "/usage.json", "/data-mount/collation")
 CLUSTERS = int(os.environ.get("BOREALIS_CLUSTERS", "4"))
 
 
