@@ -102,9 +102,12 @@ struct DeployedCluster: Sendable {
       }
       arguments += ["--nodes", addresses.joined(separator: ","), "--bundle", bundle]
     }
-    guard let port = ListeningAddress.freePort(on: "127.0.0.1"),
-      let metricsPort = ListeningAddress.freePort(on: "127.0.0.1")
-    else { throw BenchError("no free port is available") }
+    // The endpoints need consecutive ports, and these are below the range that outgoing connections use.
+    let free = (UInt16(20000)..<29000).shuffled().first { first in
+      (first...first + 2).allSatisfy { ListeningAddress.isFree("127.0.0.1", $0) }
+    }
+    guard let metricsPort = free else { throw BenchError("no free port is available") }
+    let port = metricsPort + 1
     arguments += ["--port", "\(port)"] + (setup.servesMetrics ? ["--metrics", "\(metricsPort)"] : [])
     let cluster = try launch(arguments)
     try await interruption.until("the cluster in \(home) runs", seconds: 600, everyMilliseconds: 250) {
