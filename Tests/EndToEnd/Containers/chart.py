@@ -10,6 +10,8 @@ import sys
 import unittest
 from pathlib import Path
 from typing import Any
+from unittest import mock
+from xml.etree import ElementTree
 
 import kubernetes_validate
 import yaml
@@ -17,6 +19,7 @@ import yaml
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / "Modules/Server/Container/entrypoint"))
 
+import relays
 from pod_endpoints import wanted_ports
 from pod_keys import choose_zone
 from release import Conflict
@@ -102,6 +105,21 @@ class Pods(unittest.TestCase):
         self.assertEqual(len({one["targetPort"] for one in first.values()}), 1000)
         self.assertEqual(first["rds-1"]["port"], 3306)
         self.assertEqual(wanted_ports(endpoints, first), first)
+
+
+class RelayTests(unittest.TestCase):
+    def test_a_change_that_the_api_shows_late_is_followed(self) -> None:
+        api = mock.Mock()
+        system = {"run": lambda *_: "[]", "DIRECTORY": mock.MagicMock(), "subprocess": mock.Mock()}
+        with mock.patch.multiple(relays, **system), mock.patch("time.monotonic") as clock:
+            subject = relays.Relays(api)
+            for second in range(100):
+                cluster = f"<c><Port>5432</Port><Endpoint>{'old' if second < 10 else 'new'}</Endpoint></c>"
+                clock.return_value, api.describe.return_value = second, [ElementTree.fromstring(cluster)]
+                subject.update()
+                if second >= 20:
+                    self.assertEqual(subject.targets, {5432: "new"})
+        self.assertLess(api.describe.call_count, 10)
 
 
 if __name__ == "__main__":

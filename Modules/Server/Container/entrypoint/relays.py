@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import time
 
 from rds import API
 from system import API_PORT, DIRECTORY, run
@@ -16,13 +17,18 @@ class Relays:
         self.processes: dict[tuple[str, int, str], subprocess.Popen[bytes]] = {}
         self.targets: dict[int, str] = {}
         self.catalog_time = 0
+        self.changed_at = self.next_read = 0.0
 
     def update(self) -> None:
         """Leads each port to the oldest cluster that has it. Established connections are kept."""
+        now = time.monotonic()
         if (modified := (DIRECTORY / "catalog.json").stat().st_mtime_ns) != self.catalog_time:
+            self.catalog_time, self.changed_at, self.next_read = modified, now, now
+        if now >= self.next_read:
             found = sorted(self.api.describe("DBCluster"), key=lambda one: one.findtext("ClusterCreateTime", ""))
             self.targets = {int(one.findtext("Port", "")): one.findtext("Endpoint", "") for one in reversed(found)}
-            self.catalog_time = modified
+            # The API shows a change only after the file is durable, so it is read again at doubling intervals.
+            self.next_read = now + (now - self.changed_at)
         wanted = {
             (address, port, target)
             for port, target in (self.targets | {API_PORT: "127.0.0.1"}).items()
