@@ -385,9 +385,9 @@ def failed_changes(one: Server, two: Server, a: Client, b: Client) -> None:
 
 
 TESTS = [
-    settings, plans, local_settings_keep_plans, relative_times, planner_settings, immutable_sequence_value, idle_timeout,
+    settings, plans, local_settings_keep_plans, relative_times, planner_settings, immutable_sequence_value,
     variable_types, types_of_roles, procedures, recursion, remote_sessions, local_syntax, late_signal, pins, sequences,
-    statements, process_ids, defaults, failed_changes
+    statements, idle_timeout, process_ids, defaults, failed_changes
 ]  # fmt: skip
 
 
