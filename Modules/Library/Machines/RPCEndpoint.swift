@@ -83,10 +83,12 @@ final class RPCEndpoint: MessageReceiver {
   private let state = Guarded(State())
   /// Raised when a call begins, and when the endpoint is closed.
   private let called = ThreadSignal()
+  private let inbox = RPCInbox()
 
   /// Creates an endpoint that owns `transport` and stops it in `close`.
   init(_ transport: any RPCChannel) {
     self.transport = transport
+    inbox.start { [self] in handle($0) }
     transport.register(peer, self)
     _ = WorkerThread("rpc") { [self] in
       while !isClosed {
@@ -105,6 +107,7 @@ final class RPCEndpoint: MessageReceiver {
       return state
     }
     called.raise()
+    inbox.close()
     transport.unregister(peer)
     transport.stop()
     for call in last.calls.values { call.end.resume(returning: .failure(.lost)) }
@@ -141,18 +144,22 @@ final class RPCEndpoint: MessageReceiver {
 
   // MARK: Notices
 
-  /// Registers a listener for the JSON notices of a topic; it runs on a connection's thread and must not block.
+  /// Registers a listener for the JSON notices of a topic; it must not block, because other messages wait for it.
   func listen<Notice: Decodable>(to topic: RPCMessage.Topic, _ listener: @escaping @Sendable (PeerID, Notice) -> Void)
-  where Notice: SendableMetatype {
+  where Notice: Sendable {
+    let decoder = NoticeDecoder<Notice>()
     state.withLock { state in
       state.listeners[topic] = { [self] sender, body in
-        if let notice = Notice(json: body) { listener(sender, notice) } else { countDropped(from: sender) }
+        guard let notice = decoder.decode(body, from: sender) else { return countDropped(from: sender) }
+        listener(sender, notice)
       }
     }
   }
   /// Broadcasts a notice to all connected processes, without a guarantee of delivery.
-  func broadcast(_ topic: RPCMessage.Topic, _ notice: some Encodable) {
-    let message = RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: notice.json)
+  func broadcast(_ topic: RPCMessage.Topic, _ notice: some Encodable) { broadcast(topic, json: notice.json) }
+  /// Broadcasts a notice that is already encoded.
+  func broadcast(_ topic: RPCMessage.Topic, json: [UInt8]) {
+    let message = RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: json)
     for other in others() { send(message, to: other) }
   }
 
@@ -312,18 +319,16 @@ final class RPCEndpoint: MessageReceiver {
   private func send(_ encoded: Encoded, to other: PeerID) -> Bool {
     let message = encoded.message
     guard message.isAllowed(at: transport.formatLevel) else { return false }
-    // Rows and pages use a separate bulk connection, so that they do not delay heartbeats. All messages of one call use
-    // the same connection, so they stay in order.
-    let isBulk = message.topic == .sql || message.topic == .replication
     return transport.send(
-      encoded.bytes, to: other, isBulk: isBulk, mayReachApplications: message.mayReachApplications)
+      encoded.bytes, to: other, isBulk: message.isBulk, mayReachApplications: message.mayReachApplications)
   }
   func receive(_ bytes: [UInt8]) {
     guard let message = RPCMessage(bytes) else {
       if let sender = RPCMessage.sender(of: bytes) { countDropped(from: sender) }
       return
     }
-    handle(message)
+    let isIgnored = message.kind == .notice && state.withLock { $0.listeners[message.topic] == nil }
+    if message.isBulk || isIgnored { handle(message) } else { inbox.add(message) }
   }
   private func handle(_ message: RPCMessage) {
     let key = Key(caller: message.sender, number: message.number)

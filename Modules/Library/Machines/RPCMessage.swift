@@ -39,6 +39,11 @@ struct RPCMessage: Hashable, Sendable {
   var number: UInt64
   var body: [UInt8] = []
 
+  /// Whether the message uses the bulk connection, on which rows and pages do not delay heartbeats.
+  ///
+  /// All messages of one call use the same connection, so they stay in order.
+  var isBulk: Bool { topic == .sql || topic == .replication }
+
   /// Returns another message of the same call, with an empty body.
   func answer(_ kind: Kind, from sender: PeerID) -> RPCMessage {
     RPCMessage(kind: kind, topic: topic, sender: sender, number: number)

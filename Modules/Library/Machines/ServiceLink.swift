@@ -42,7 +42,7 @@ package final class ServiceLink: Sendable {
 
   /// Sends a report to all connected processes; it may be lost.
   package func announce(_ report: some Encodable) { endpoint.broadcast(.machineState, report) }
-  /// Calls `listener` with each report, on the thread of a connection.
+  /// Calls `listener` with each report; it must not block.
   package func onReport<Report: Decodable & Sendable>(_ listener: @escaping @Sendable (PeerID, Report) -> Void) {
     endpoint.listen(to: .machineState, listener)
   }

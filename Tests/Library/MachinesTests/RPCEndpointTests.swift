@@ -67,3 +67,31 @@ private final class FullChannel: RPCChannel {
     #expect(addresses.count >= 3 && Set(addresses).count == 1)
   }
 }
+
+@Suite("Reports") struct NoticeTests {
+  /// A number, with a random value that differs for each decoding.
+  private struct Report: Decodable, Hashable, Sendable {
+    let number: Int
+    let decoding = UInt64.random(in: 0 ... .max)
+    init(from decoder: any Decoder) throws { number = try Int(from: decoder) }
+  }
+
+  @Test func reportsArriveInOrderOnAnotherThreadAndRepetitionsAreDecodedOnce() async throws {
+    let endpoint = RPCEndpoint(FullChannel())
+    defer { endpoint.close() }
+    let (received, connection) = (Guarded<[(report: Report, thread: UInt)]>([]), currentThreadID)
+    endpoint.listen(to: .machineState) { (_, report: Report) in
+      received.withLock { $0.append((report, currentThreadID)) }
+    }
+    let (numbers, sender) = ([1, 1, 1, 2, 2, 1], PeerID(rawValue: 3 << 62 | 1))
+    for number in numbers {
+      let notice = RPCMessage(kind: .notice, topic: .machineState, sender: sender, number: 0, body: number.json)
+      endpoint.receive(notice.encoded)
+    }
+    try await eventually("all reports have arrived") { received.withLock { $0.count } == numbers.count }
+    let all = received.withLock { $0 }
+    #expect(all.map(\.report.number) == numbers)
+    #expect(Set(all.map(\.report)).count == 3)
+    #expect(all.allSatisfy { $0.thread != connection })
+  }
+}

@@ -22,8 +22,8 @@ struct Membership: Hashable, Sendable, Codable {
 }
 
 /// The report that a storage machine broadcasts to all connected processes, by default five times a second.
-struct MachineState: Sendable, Codable {
-  struct Node: Sendable, Codable {
+struct MachineState: Equatable, Sendable, Codable {
+  struct Node: Equatable, Sendable, Codable {
     var number: UInt32
     /// The node's statistics, or nil if it is not running.
     var running: Running?
@@ -31,7 +31,7 @@ struct MachineState: Sendable, Codable {
     /// JSON key.
     var trouble: String?
   }
-  struct Running: Sendable, Codable {
+  struct Running: Equatable, Sendable, Codable {
     @Defaulted var promisedEpoch: UInt32
     @Defaulted var isFull: Bool
     @Defaulted var pageBytes: UInt64
@@ -51,7 +51,7 @@ struct MachineState: Sendable, Codable {
     /// The encoded configuration of the node's first protection group; nil from a spare or from an earlier release.
     var firstGroup: Data?
   }
-  struct Segment: Sendable, Codable {
+  struct Segment: Equatable, Sendable, Codable {
     var group: UInt32
     @Defaulted var scl: UInt64
     @Defaulted var usedBytes: UInt64

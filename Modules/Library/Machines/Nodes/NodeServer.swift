@@ -60,6 +60,8 @@ public final class NodeServer: Sendable {
     var machines: [PeerID: (membership: Membership, at: Instant)] = [:]
     var hosts: [String: Instant] = [:]
     var lastWarning = ""
+    /// The last periodic report, whose encoding is reused while nothing changes.
+    var lastReport: (state: MachineState, json: [UInt8])?
   }
   /// The interval between reports while no host is connected, and the time without a report after which a peer is
   /// forgotten, both in milliseconds.
@@ -115,7 +117,7 @@ public final class NodeServer: Sendable {
       }
     }
     rpc.serve(.machine) { [self] (request: MachineRequest) in await onThread { [self] in answer(request) } }
-    every("machine report") { [self] in rpc.broadcast(.machineState, report) }
+    every("machine report") { [self] in broadcastReport() }
     every("machine roster") { [self] in mergePeerRosters() }
   }
   /// Stops the nodes immediately and releases the directory.
@@ -320,6 +322,12 @@ public final class NodeServer: Sendable {
     }
   }
 
+  private func broadcastReport() {
+    let (current, last) = (report, state.withLock { $0.lastReport })
+    let json = if let last, last.state == current { last.json } else { current.json }
+    state.withLock { $0.lastReport = (current, json) }
+    rpc.broadcast(.machineState, json: json)
+  }
   private var report: MachineState {
     let (membership, fleet, hosts) = state.withLock { ($0.membership, $0.fleet, $0.hosts.keys.sorted()) }
     let hasWriter = rpc.transport.peers(at: nil).contains(where: \.isWriter)
