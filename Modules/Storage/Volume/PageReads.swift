@@ -162,6 +162,7 @@ struct PageReads: ~Copyable, Sendable {
     case .pageRun(let request, let pages):
       return segments.receiveRun(request: request, pages: pages, pageSize: cache.pageSize, now: now).map(Answer.run)
     case .reject(let request, let reason, _):
+      if reason == .notComplete, segments.retryRun(request: request, into: &e.sends) { return nil }
       if let run = segments.receiveRejectedRun(request: request) { return .run(run) }
       return segments.receiveReject(
         request: request, from: node, reason: reason, now: now, groups: groups, into: &e.sends

@@ -2,8 +2,8 @@ import BorealisCore
 import BorealisWire
 
 // In this file, a run is a range of consecutive pages that is requested in one message, in order to read ahead. It is
-// tried once, on one segment. If it fails, the pages for which reads are waiting are requested individually, and those
-// requests are repeated on other segments if a response is late.
+// tried on one segment, and on a second one if the first lacks records. If it fails, the pages for which reads are
+// waiting are requested individually, and those requests are repeated on other segments if a response is late.
 extension SegmentReads {
   /// The limit on concurrent runs, which bounds the number of pending pages during a network outage.
   static let runsMax = 16
@@ -16,6 +16,8 @@ extension SegmentReads {
     var readPoint: LSN
     var node: NodeID
     var begun: Instant
+    /// The request for a second segment, unless there is none or it has been sent.
+    var retry: Outgoing?
   }
   /// A finished run, in which `pages` is a prefix of the requested pages, or nil after a failure.
   struct CompletedRun: Sendable {
@@ -39,9 +41,11 @@ extension SegmentReads {
     header.membershipEpoch = groups[number].configuration.epoch
     let message = Message.readPages(
       request: nextRequest, page: first, count: UInt32(count), readPoint: readPoint, requiredSCL: requiredSCL)
-    sends.append(Outgoing(to: .node(node), bytes: message.encoded(header)))
+    let bytes = message.encoded(header)
+    sends.append(Outgoing(to: .node(node), bytes: bytes))
+    let retry = nodeInAnotherZone(than: node, groups[number], requiredSCL).map { Outgoing(to: .node($0), bytes: bytes) }
     runs.append(
-      Run(request: nextRequest, first: first, count: count, readPoint: readPoint, node: node, begun: now))
+      Run(request: nextRequest, first: first, count: count, readPoint: readPoint, node: node, begun: now, retry: retry))
     nextRequest += 1
     return true
   }
@@ -64,6 +68,27 @@ extension SegmentReads {
       best = (node, count, latency)
     }
     return best?.node
+  }
+
+  /// Returns the fastest node that may serve a run and is not in the zone of `node`.
+  private func nodeInAnotherZone(than node: NodeID, _ group: some ReadableGroup, _ requiredSCL: LSN) -> NodeID? {
+    let members = group.configuration.members
+    let zone = members.first { $0.node == node }?.zone
+    let others = members.indices.filter {
+      members[$0].kind == .full && members[$0].zone != zone && group.mayServe(member: $0, upTo: requiredSCL)
+    }
+    return others.map { members[$0].node }.min { latency(of: $0) < latency(of: $1) }
+  }
+  /// Sends a run to its second segment, and returns false if `request` is not a run that still has one.
+  ///
+  /// A reader does not know the SCLs, and the zone that was not part of the last write quorum often lacks records.
+  mutating func retryRun(request: UInt64, into sends: inout [Outgoing]) -> Bool {
+    guard let at = runs.firstIndex(where: { $0.request == request }), let retry = runs[at].retry.take(),
+      let node = retry.to.node
+    else { return false }
+    runs[at].node = node
+    sends.append(retry)
+    return true
   }
 
   /// Handles the response to a run, and returns nil if the run is no longer in flight.
