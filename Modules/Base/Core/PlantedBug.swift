@@ -29,6 +29,7 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case reportUnacknowledgedTail
   // Writer
   case quorumThreeOfSix
+  case countWithheldBatch
   case lostCommitWakeUp
   case evictDirtyPage
   case keepCacheAboveVDL

@@ -31,6 +31,8 @@ public struct VolumeWriterConfiguration: Sendable {
   ///
   /// The wait lets more commits share one flush on the storage nodes.
   public var holdsForWoken = true
+  /// Whether the zones take turns in receiving a small batch together with the next one; see `ZoneRotation`.
+  package var rotatesZones = false
   /// The maximum size of the records above the VDL, beyond which a commit fails with `.wouldBlock`.
   ///
   /// A single mini-transaction may be larger, up to `transactionBytesMax`. Further commits are then refused until that

@@ -80,7 +80,11 @@ extension VolumeWriter {
       groups[group].noteSent(now: now)
       notePositionsSent(group, now: now)
       let bytes = groups[group].batches[next].bytes
-      for i in groups[group].configuration.members.indices { send(bytes, to: i, of: group, into: &e) }
+      if configuration.rotatesZones {
+        sendInRotation(bytes, of: group, now: now, into: &e)
+      } else {
+        for i in groups[group].configuration.members.indices { send(bytes, to: i, of: group, into: &e) }
+      }
       counters.batches += 1
       counters.writeIOs += UInt64(bytes.count + 4095) / 4096
       stream(bytes, into: &e)
@@ -107,6 +111,7 @@ extension VolumeWriter {
   /// Call it about every 5 ms. The drivers in this package omit the calls while the writer is idle (`restsUntil`).
   public mutating func tick(now: Instant, into e: inout VolumeEffects) {
     guard !fenced else { return }
+    if rotation.isReleaseDue(groups, now: now) { releaseWithheld(now: now, into: &e) }
     let isRound = beginRoundIfDue(now: now, into: &e)
     for group in activeGroups {
       groups[group].purge(vdl: vdl, into: &tap)

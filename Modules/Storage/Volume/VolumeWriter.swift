@@ -106,6 +106,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var waiters = WaiterQueue()
   var wakeCount: UInt64 = 0
   var hold = CommitHold()
+  var rotation = ZoneRotation()
   /// Whether a commit with `isAwaited: false` may still be unsent.
   ///
   /// Sending such a commit is deferred, because no caller is waiting for it yet. While this is true, `wait` must

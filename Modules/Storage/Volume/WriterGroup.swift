@@ -34,6 +34,10 @@ struct WriterMember: Sendable {
   var timed: (last: LSN, sentAt: Instant)?
   /// The number and the total duration of the sampled acknowledgements.
   var timing = Timing()
+  /// The decaying mean of the sampled acknowledgement times, in nanoseconds.
+  var meanLatency: UInt64 = 0
+  /// The last LSN that was sent to this member without a delay; it is maintained only with `rotatesZones`.
+  var lastSent = LSN.zero
   /// Whether the member's last status reported corruption.
   var isDamaged = false
   /// The time since which health checks have found the member damaged or lagging.
@@ -71,6 +75,8 @@ struct WriterGroup: ReadableGroup, Sendable {
   /// Last LSN sent.
   private(set) var lastSent: LSN
   var lastSentAt: Instant
+  /// Whether `ZoneRotation` has withheld the last batch from a zone.
+  var wasWithheld = false
   /// Size that the next batch is likely to reach.
   var batchSizeHint = 1024
   /// The VDL that was last sent to the members.
@@ -216,6 +222,7 @@ struct WriterGroup: ReadableGroup, Sendable {
   mutating func timeAcknowledgement(member: Int, scl: LSN, now: Instant) {
     guard let timed = members[member].timed, scl >= timed.last else { return }
     members[member].timing += Timing(count: 1, nanoseconds: now.nanoseconds(since: timed.sentAt))
+    ZoneRotation.smooth(&members[member].meanLatency, with: now.nanoseconds(since: timed.sentAt))
     members[member].timed = nil
   }
   /// Removes the batches at or below the VDL and passes them to `tap`, which keeps them for the backup and other

@@ -55,7 +55,7 @@ public enum PlantedBugCampaign {
     case .damagedPageBlocksCopy: [.liveness]
     case .restoreStalePage: [.i9]
     case .reportUnacknowledgedTail: [.machine]
-    case .quorumThreeOfSix: [.i1]
+    case .quorumThreeOfSix, .countWithheldBatch: [.i1]
     case .lostCommitWakeUp: [.liveness]
     case .evictDirtyPage: [.i11]
     case .keepCacheAboveVDL: [.i11, .machine]
@@ -103,6 +103,7 @@ public enum PlantedBugCampaign {
     options.plantedBug = bug
     switch bug {
     case .quorumThreeOfSix: options.policy = AuroraPolicy()
+    case .countWithheldBatch: (options.policy, options.rotatesZones, options.faults) = (AuroraPolicy(), true, [])
     case .useStaleBytes: options.faults = [.slowDisk]
     case .freeKeptChunk, .forgetKeptChunks:
       options.policy = MirroredPagesPolicy()

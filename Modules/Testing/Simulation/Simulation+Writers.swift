@@ -224,6 +224,7 @@ extension Simulation {
 
   private func writerConfiguration() -> VolumeWriterConfiguration {
     var c = VolumeWriterConfiguration()
+    c.rotatesZones = options.rotatesZones
     c.holdsForWoken = options.holdsForWoken
     c.compressesImages = options.compressesImages
     c.pageSize = options.pageSize

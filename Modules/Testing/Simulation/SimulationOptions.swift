@@ -50,6 +50,10 @@ public struct SimulationOptions: Sendable {
   public var safetyTime: UInt64
   /// Mean pause of a client between operations.
   public var thinkTime: UInt64
+  /// Whether the zones take turns in receiving a batch together with the next one.
+  ///
+  /// Half of the large seeds, which the campaigns use, enable this option. The seeds that tests have pinned do not.
+  package var rotatesZones: Bool
   /// Whether group commit briefly delays a batch, to include the next commits of clients that were just acknowledged.
   public var holdsForWoken: Bool
   /// Whether writers compress page images, and clients write pages that compress.
@@ -143,6 +147,7 @@ public struct SimulationOptions: Sendable {
     livenessTime = 30_000_000_000
     ignoredInvariants = []
     isVerbose = false
+    rotatesZones = seed > UInt32.max && [0, 3].contains(seed % 4)
     // This option also has its own generator, so that it does not affect the random values of the others.
     var hot = DeterministicGenerator(seed: seed ^ 0x0407_5EED_0F0D_5EED)
     hotChanges = hot.chance(1, in: 6) ? Int(hot.within(4...10)) : 0
@@ -182,6 +187,6 @@ public struct SimulationOptions: Sendable {
       + (fullDisksAtStart > 0 ? ", \(fullDisksAtStart) disks full at the start" : "")
       + (disksVanish ? ", node files are deleted" : "") + (isBackedUp ? ", backup enabled" : "")
       + (losesBackupObjects ? ", backup objects are lost" : "")
-      + (workload == .pages ? "" : ", workload \(workload.rawValue)")
+      + (workload == .pages ? "" : ", workload \(workload.rawValue)") + (rotatesZones ? ", zone rotation" : "")
   }
 }

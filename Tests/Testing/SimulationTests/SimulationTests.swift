@@ -32,6 +32,14 @@ import Testing
     #expect(report.counts.reads > 0)
   }
 
+  @Test("zones take turns in receiving a batch late", arguments: 1...6 as ClosedRange<UInt64>)
+  func zoneRotation(seed: UInt64) {
+    var options = SimulationOptions(seed: seed)
+    options.rotatesZones = true
+    let report = Simulation.run(options)
+    #expect(report.passed, "\(report.explanation)")
+  }
+
   @Test("clients delete objects")
   func objectsAreDeleted() {
     let summary = SimulationCampaign.run(seeds: 1...4 as ClosedRange<UInt64>)
