@@ -381,7 +381,9 @@ struct Coalescer: Sendable {
         last = try store.log.last(of: span.group, atOrBelow: span.maxLSN, from: &reader.reads.fetched)
       } catch { return }
       let through = max(last?.lsn ?? .zero, state.segments[i].gcPoint)
-      points.append((span.group, through, store.log.reach(of: span.group, from: chunk.sequence)))
+      // The last chunk of a load stays active, and can have small changes to all of the load's pages.
+      let reach = store.log.reach(of: span.group, from: chunk.sequence, includesActive: pace.load.isRecent)
+      points.append((span.group, through, reach))
     }
     guard !reader.isLacking else { return }
     let isBulkLoad = store.log.chunks.contains { $0.sequence == chunk.sequence && $0.isCold }

@@ -24,19 +24,24 @@ struct CoalescingPace: Sendable {
   /// seconds, and slow down commits. The node could then mistake the drop in appends for the end of the load, and stop
   /// deferring coalescing.
   private var credit: Int = 0
+  private(set) var load = SustainedLoad()
+  /// Whether the log may grow to a longer target length, and keeps that length during the pauses of a sustained load.
+  private var extendsLog: Bool = false
 
   /// Whether coalescing is currently deferred in favor of commits.
   ///
   /// Under load, coalescing is deferred while the log is shorter than its target length, and after that runs only as
   /// far as `credit` allows. Load does not defer coalescing on a node that has only tail segments, because such a node
-  /// writes no pages and merely retires chunks.
+  /// writes no pages and merely retires chunks. In a pause of a sustained load, only the log beyond the target length
+  /// is coalesced.
   ///
   /// Coalescing is also deferred until `openingPauseEnd`. It is never deferred while the log or the disk is short of
   /// space, or while page versions are being collected for a write to a pack.
   func defersCoalescing(_ store: borrowing NodeStore) -> Bool {
     guard store.mayDeferCoalescing, !store.pack.isCollecting else { return false }
     if wasOpened || openingPauseEnd != nil { return true }
-    guard storesPages, appendPressure + appendedBytes > StorageNodeLimits.idleBytes else { return false }
+    guard storesPages else { return false }
+    guard appendPressure + appendedBytes > StorageNodeLimits.idleBytes else { return extendsLog && logExcess == 0 }
     return logExcess == 0 || credit <= 0
   }
 
@@ -53,8 +58,12 @@ struct CoalescingPace: Sendable {
 
   mutating func tick(now: Instant, _ state: ProtocolState, _ store: borrowing NodeStore) {
     appendPressure = (appendPressure + appendedBytes) / 2
+    load.tick(now: now, appended: appendedBytes, state.configuration)
     appendedBytes = 0
-    (logExcess, storesPages) = (store.log.excess, state.segments.contains { $0.kind == .full })
+    // A peer's page copy may be waiting for a GC point to rise.
+    extendsLog = load.isActive && store.log.hasAmpleSpace && !state.segments.contains { $0.wantedGCPoint > $0.gcPoint }
+    logExcess = store.log.excess(isExtended: extendsLog)
+    storesPages = state.segments.contains { $0.kind == .full }
     if wasOpened { openingPauseEnd = now.advanced(byNanoseconds: state.configuration.openingPause) }
     wasOpened = false
     if let end = openingPauseEnd, now >= end { openingPauseEnd = nil }

@@ -12,6 +12,9 @@ enum FreeSpaceLevel: Sendable {
 }
 
 extension LogStore {
+  /// Whether the disk has so much free space that the node may use more of it in order to write less.
+  var hasAmpleSpace: Bool { freeSpace == .enough && freeBytes / 4 >= configuration.logLimit }
+
   /// Closes the active chunk early if coalescing its discard records would free at least one chunk's worth of pages.
   ///
   /// A chunk can be coalesced only once it is closed to appends. It stays open if the log is at least half full,

@@ -118,6 +118,8 @@ package struct LogStore: ~Copyable, Sendable {
   /// The value of `reservedSlots` after the current preallocation.
   var reservedSlotsToBe = 0
   var freeSpace = FreeSpaceLevel.enough
+  /// The free space of the disk at the last check, or the maximum if it is unknown.
+  var freeBytes = UInt64.max
   /// Whether coalescing is in progress or can start, and will therefore free log space.
   var isBeingCoalesced = false
   /// The free slots whose disk space has been released, and those whose space is being released.
@@ -278,22 +280,26 @@ package struct LogStore: ~Copyable, Sendable {
   /// The length of the log as a multiple of the length that coalescing aims for, rounded down.
   ///
   /// Coalescing aims for an eighth of `logLimit`, or less if the indexes of that much log exceed `indexesTogether`.
-  var excess: Int {
+  /// If `isExtended` is true, the first eighth does not count, but the limit on the indexes stays the same.
+  func excess(isExtended: Bool) -> Int {
     var bytes = 0
     for chunk in chunks { bytes += SealedIndex.memory(chunk.recordCount) }
-    return max(bytes / max(1, indexesTogether), chunks.count / max(2, slotsForAppends / 8))
+    return max(bytes / max(1, indexesTogether), chunks.count / max(2, slotsForAppends / 8) - (isExtended ? 1 : 0))
   }
   /// The bytes of records that have not been retired.
   var uncoalescedBytes: UInt64 { UInt64(chunks.reduce(active?.used ?? 0) { $0 + $1.used }) }
   /// The highest LSN of the group in the chunks from `sequence` on whose indexes fit into memory together.
-  func reach(of group: ProtectionGroupID, from sequence: UInt64) -> LSN {
+  ///
+  /// If all of them fit and `includesActive` is true, the active chunk counts too, whose index is always in memory.
+  func reach(of group: ProtectionGroupID, from sequence: UInt64, includesActive: Bool) -> LSN {
     var bytes = 0
     var reach = LSN.zero
     for chunk in chunks where chunk.sequence >= sequence {
       bytes += SealedIndex.memory(chunk.recordCount)
-      if bytes > indexesTogether { break }
+      if bytes > indexesTogether { return reach }
       reach = max(reach, chunk.group(group)?.maxLSN ?? .zero)
     }
+    if includesActive, let run = index.run(of: group) { reach = max(reach, index.runs[run].maxLSN) }
     return reach
   }
 

@@ -49,6 +49,7 @@ extension StorageNode {
     // writes that have been waiting do not fill it again at once.
     let isNone = free < chunk || (store.log.freeSpace == .none && free < 2 * chunk)
     store.log.freeSpace = isNone ? .none : free < configuration.logLimit / 2 ? .little : .enough
+    store.log.freeBytes = free
     store.pages.isDiskNearlyFull = store.log.freeSpace != .enough
     store.log.checkBulkLoad()
     if store.log.isQuiet || store.log.freeSpace != .enough { store.closeSparsePack() }

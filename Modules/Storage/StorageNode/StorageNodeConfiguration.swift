@@ -14,7 +14,7 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   ///
   /// Under load, coalescing waits until the log has reached an eighth of this size or its indexes fill `indexMemory`,
   /// so that a frequently changed page is written once for many changes. From then on, coalescing keeps pace with the
-  /// appends.
+  /// appends. During a sustained load on a disk with ample free space, it waits for a quarter of this size.
   public var logLimit: UInt64
   /// The size of the cache for the indexes of log chunks, in bytes.
   public var indexMemory: Int
@@ -68,6 +68,10 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   package var lostZoneRetention: UInt64 = 3_600_000_000_000
   /// Whether new page versions are compressed and written sequentially, unless the disk is nearly full.
   package var packsPages = true
+  /// The bytes that must be appended without a long pause for a load to count as sustained; see `SustainedLoad`.
+  package var sustainedBytes = 64 << 20
+  /// The longest pause that does not end a load.
+  package var loadPause: UInt64 = 3_000_000_000
   /// A deliberate bug, which tests use to verify the simulator's checks.
   package var plantedBug: PlantedBug?
 
