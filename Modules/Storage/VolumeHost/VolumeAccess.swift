@@ -30,6 +30,8 @@ public struct VolumeAccess: Sendable {
   private let firstTopology: [NodePlacement]
   /// Returns the current nodes without blocking; it is set if nodes can be replaced while the volume is open.
   package var changingTopology: (@Sendable () -> [NodePlacement])?
+  /// Whether the nodes run in other processes, so that the zones cannot share a flush.
+  package var hasRemoteNodes = false
   /// Whether all nodes of each zone run on one machine.
   package var zonesAreMachines: @Sendable () -> Bool = { false }
   /// Returns the machines between which the writer balances segments, without waiting.

@@ -275,6 +275,7 @@ struct VolumeOpener: Sendable {
     configuration.policy = options.policy
     configuration.topology = access.topology
     configuration.repair = options.repair
+    configuration.rotatesZones = access.hasRemoteNodes
     configuration.gap = options.gate == nil ? 0 : ReplicationLimits().gap
     return configuration
   }

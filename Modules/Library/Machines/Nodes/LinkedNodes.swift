@@ -14,6 +14,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
     access = VolumeAccess(
       volume: roster.volumeID, topology: roster.topology, transport: link.rpc.transport, metadataStore: store,
       limits: .init(pageSize: settings.pageSize, logBytes: settings.logLimit, stagedBytes: settings.stagedLimit))
+    access.hasRemoteNodes = true
     access.changingTopology = { link.topology }
     access.zonesAreMachines = { link.roster.map { $0.members.count == $0.zones } ?? false }
     access.machines = { link.machines }
