@@ -20,6 +20,7 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case forgetKeptChunks
   case installUnsyncedPack
   case freeOpenPack
+  case loadCoalescesPastReaders
   case tailDropsUnheldRecords
   case countDamagedCopy
   case forgetDamageOnRestart

@@ -288,10 +288,11 @@ struct Coalescer: Sendable {
       let stays = store.log.freeSpace == .enough && passEntries.last.flatMap { store.log.placeToKeep($0) } != nil
       // Only a record that replaces a lost page lets the pass continue, and it can be anywhere in the log.
       let reach = reader.damages.blocksCoalescing(of: first) ? LSN.max : point.reach
-      let newest =
-        stays
-        ? point.through
-        : max(point.through, min(reach, state.coalescePoint(i, now: now, store), reader.reads.horizon))
+      var limit = min(state.coalescePoint(i, now: now, store), reader.reads.horizon)
+      if state.configuration.plantedBug == .loadCoalescesPastReaders, pace.load.isRecent {
+        limit = min(state.knownVDL, state.segments[i].scl)
+      }
+      let newest = stays ? point.through : max(point.through, min(reach, limit))
       let isWhole = passEntries.last?.kind != .delta || current.isBulkLoad
       switch pageCoalescer.coalescePage(
         i, first.page, through: newest, chunk: current.sequence, mayBeWhole: isWhole, state, &store, &reader)

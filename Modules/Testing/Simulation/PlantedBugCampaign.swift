@@ -39,7 +39,7 @@ public enum PlantedBugCampaign {
     // that treats existing pages as absent.
     case .collectIgnoringReadPoint: [.i10, .i9, .i8]
     case .serveIncompleteRead: [.i9]
-    case .coalesceAboveMinReadPoint: [.i9, .i10, .machine]
+    case .coalesceAboveMinReadPoint, .loadCoalescesPastReaders: [.i9, .i10, .machine]
     // Liveness: a node cannot serve records that its SCL includes but its disk lacks.
     case .tornTailAccepted: [.i3, .i2, .i9, .machine, .liveness]
     // If the journal already refers to the lost records, the node reports damage on a healthy disk (`.machine`).
@@ -113,6 +113,7 @@ public enum PlantedBugCampaign {
     case .tailDropsUnheldRecords:
       (options.policy, options.chunkBytes, options.hotChanges) = (FullAndTailPolicy(), 8 << 10, 0)
       options.faults = [.nodeCrash, .slowDisk, .partition]
+    case .loadCoalescesPastReaders: (options.hasSustainedLoads, options.chunkBytes) = (true, 8 << 10)
     case .keepNoVersionsAhead: options.hotChanges = 10
     case .skipChangedPage, .dropUnchangedPage:
       // These bugs are in the page copy, which happens when a node misses records that its peers then coalesce. Some of

@@ -58,6 +58,10 @@ extension Simulation {
     configuration.plantedBug = options.plantedBug
     // One run in eight writes page versions without packs, as a node with a nearly full disk does.
     configuration.packsPages = options.seed % 8 != 7
+    if options.hasSustainedLoads {
+      (configuration.sustainedBytes, configuration.loadPause) = (options.chunkBytes, 50_000_000)
+      configuration.indexMemory *= 2
+    }
     return configuration
   }
 

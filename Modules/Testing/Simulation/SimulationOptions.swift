@@ -106,6 +106,10 @@ public struct SimulationOptions: Sendable {
   ///
   /// The seed never enables this option.
   var crashesDuringSyncs = false
+  /// Whether nodes treat the small workload of a run as a sustained load, which postpones coalescing and cleaning.
+  ///
+  /// This is true for a quarter of the seeds above one million, among which is no seed that a test names.
+  package var hasSustainedLoads: Bool
   /// A deliberate bug to enable in a state machine.
   package var plantedBug: PlantedBug?
   /// A deliberate bug to enable in the code that verifies the backup.
@@ -169,6 +173,7 @@ public struct SimulationOptions: Sendable {
       duplicatePerMille: rate(.duplication, 5...100), corruptPer100000: rate(.corruption, 10...200))
     holdsForWoken = g.chance(1, in: 2)
     compressesImages = seed % 3 == 2
+    hasSustainedLoads = seed > 1_000_000 && [4, 7, 9, 11].contains(seed % 16)
     commitsLater = g.chance(1, in: 4)
     baselinePages = apart.chance(1, in: 2) ? Int(apart.within(2...8)) : 256
     if !faults.isEmpty, apart.chance(1, in: 4) { self.faults.insert(.metadataAmnesia) }
