@@ -22,6 +22,10 @@ package struct LayerWriter: Sendable {
   private let compressor: Zstandard?
   /// The finished frames, the table of their end offsets, their count, and their total size before compression.
   private var frames: (stored: [UInt8], table: [UInt8], count: UInt32, size: Int) = ([], [], 0, 0)
+  /// Whether data that compresses poorly is compressed with less effort.
+  package var prefersSpeed = false
+  /// The number of frames that are compressed with less effort before the normal level is tried again.
+  private var fastFrames = 0
 
   /// Starts a layer, in the compressed format (version 2) if `compresses` is true and libzstd is installed.
   package init(pageSize: Int, capacity: Int = 0, compresses: Bool = false) {
@@ -61,7 +65,13 @@ package struct LayerWriter: Sendable {
   }
   private mutating func endFrame() {
     guard let compressor, !data.isEmpty else { return }
-    frames.stored += compressor.compressed(data[...]) ?? data
+    let start = frames.stored.count
+    frames.stored += compressor.compressed(data[...], isFast: fastFrames > 0) ?? data
+    if fastFrames > 0 {
+      fastFrames -= 1
+    } else if prefersSpeed, frames.stored.count - start > data.count / 2 {
+      fastFrames = 15
+    }
     (frames.count, frames.size) = (frames.count + 1, frames.size + data.count)
     frames.table.appendInteger(UInt32(frames.size))
     frames.table.appendInteger(UInt32(frames.stored.count))

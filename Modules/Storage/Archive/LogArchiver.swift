@@ -23,12 +23,15 @@ package struct LogArchiver: Sendable {
     fileprivate var commits: [ArchivedCommit] = []
 
     package var size: Int { payloads.count + 40 * records.count + 16 * commits.count }
+    /// Whether the log file has reached its target size, which shows that the log is growing fast.
+    package var isFull: Bool { size >= LogArchiver.layerBytes }
     package var isEmpty: Bool { layer.through.lsn == layer.after.lsn }
     /// Returns the encoded log file, in which the records are sorted by page.
     ///
     /// The sorting occupies the calling thread for milliseconds.
     package func encoded(pageSize: Int, compresses: Bool = false) -> [UInt8] {
       var writer = LayerWriter(pageSize: pageSize, capacity: size + LayerFooter.size, compresses: compresses)
+      writer.prefersSpeed = isFull
       payloads.withUnsafeBytes { raw in
         for record in records.sorted(by: { ($0.page, $0.lsn) < ($1.page, $1.lsn) }) {
           writer.add(record.page, lsn: record.lsn, kind: record.kind, payload: .init(rebasing: raw[record.payload]))
@@ -95,7 +98,7 @@ package struct LogArchiver: Sendable {
       }
       if !isClockSetBack { log.removeFirst() }
     }
-    guard !cut.isEmpty, isDue || isClockSetBack || cut.size >= Self.layerBytes else { return nil }
+    guard !cut.isEmpty, isDue || isClockSetBack || cut.isFull else { return nil }
     let (end, time) = (cut.layer.through, cut.layer.lastTime)
     defer {
       cut = Cut(layer: LogLayer(after: end, through: end, firstTime: time, lastTime: time))

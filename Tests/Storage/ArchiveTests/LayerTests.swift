@@ -29,6 +29,26 @@ func page(_ object: UInt64, _ index: UInt64) -> PageID { PageID(object: ObjectID
     #expect(joined.index.span(from: page(2, 6)) == nil)
   }
 
+  @Test(.enabled(if: Zstandard.installed != nil), arguments: [16, 256] as [UInt64], [512, 6000])
+  func onlyDataThatCompressesPoorlyGetsLessEffort(symbols: UInt64, randomBytes: Int) throws {
+    var chance = DeterministicGenerator(seed: 1)
+    let images = (0..<24).map { _ in
+      (0..<randomBytes).map { _ in UInt8(chance.below(symbols)) } + [UInt8](repeating: 7, count: 8192 - randomBytes)
+    }
+    let layers = [false, true].map { prefersSpeed in
+      var writer = LayerWriter(pageSize: 8192, compresses: true)
+      writer.prefersSpeed = prefersSpeed
+      for (i, image) in images.enumerated() {
+        image.withUnsafeBytes { writer.add(page(1, UInt64(i)), lsn: LSN(1), kind: .image, payload: $0) }
+      }
+      return writer.finish(commits: [])
+    }
+    #expect((layers[0] != layers[1]) == (symbols == 256 && randomBytes == 6000))
+    #expect(layers[1].count <= layers[0].count * 5 / 4)
+    let decoded = try WholeLayer(layers[1])
+    #expect(images.indices.allSatisfy { decoded.changes(of: page(1, UInt64($0))).first?.payload == images[$0][...] })
+  }
+
   @Test func aLookupFindsEveryPageInFewLayers() throws {
     let indexes = try (0..<UInt64(200)).map { n in
       let pages = [page(1, 7), page(2, 300 * n), page(2, 300 * n + 255), page(3 + n, 1 << 40)]
