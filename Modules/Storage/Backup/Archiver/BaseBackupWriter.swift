@@ -24,6 +24,7 @@ final class BaseBackupWriter {
   private var newestBase: String?
   /// Whether the backup had damaged contents, so that the next base backup must be read from the volume.
   private var needsFullBase: Bool = false
+  var deferral: BaseDeferral = BaseDeferral()
 
   init(
     _ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress, _ space: BackupSpace,
@@ -54,15 +55,17 @@ final class BaseBackupWriter {
   ///
   /// In the remaining case, `baseInterval` has passed, and the log since the newest base backup is larger than both
   /// that base backup and `logBytesMin`. This limits the log that a restore reads, without writing a large base backup
-  /// for a small amount of log.
+  /// for a small amount of log. A bulk load postpones this case by at most another `baseInterval`.
   func runJob() async throws(BackupError) {
     var last = SystemClock.now
     while !Task.isCancelled {
       let isWritten = try await jobs.retrying(.base) { () async throws(BackupError) in
         if let run = progress.run, run.number == verification.verifiedRun { try await repairer.repairDue(in: run) }
-        let isLate = SystemClock.now.nanoseconds(since: last) >= context.settings.baseInterval.nanoseconds
+        let (now, interval) = (SystemClock.now, context.settings.baseInterval.nanoseconds)
+        let isDue = now.nanoseconds(since: last) >= interval && space.hasLogOutgrownBase
+        let isLogTooLong = deferral.begins(isDue: isDue, now: now, limit: interval)
         guard let run = progress.run, run.number == verification.verifiedRun,
-          !verification.isRestorable || verification.isBaseExpired || space.isLow || isLate && space.hasLogOutgrownBase
+          !verification.isRestorable || verification.isBaseExpired || space.isLow || isLogTooLong
             || requests.done < requests.wanted
         else { return false }
         try await writeBase(in: run)

@@ -370,6 +370,7 @@ package actor LogArchiverHost {
     guard current.number != progress.abandonedRun else { return false }
     verification.didWrite(cut.layer.name, size: bytes.count)
     space.addLog(bytes: bytes.count)
+    if cut.isFull { bases.deferral.noteFullLogFile(now: SystemClock.now) }
     progress.didStore(cut.layer)
     if space.isLow { jobs.wake(.base) }
     return true
