@@ -33,13 +33,16 @@ struct Frame: Hashable, Sendable {
   var body: [UInt8] = []
 
   func encode(into bytes: inout [UInt8]) {
+    encodeHeader(into: &bytes)
+    bytes += body
+  }
+  func encodeHeader(into bytes: inout [UInt8]) {
     let start = bytes.count
     bytes.appendInteger(UInt32(body.count))
     bytes.appendInteger(UInt32(kind.rawValue))
     bytes.appendInteger(peer.value)
     let head = bytes.withUnsafeBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[start...])) }
     bytes.appendInteger(CRC32C.checksum(body, seed: head))
-    bytes += body
   }
 }
 

@@ -3,29 +3,57 @@ import CBorealisTCP
 
 /// The sending half of a connection, through which any thread can write to the socket without blocking.
 ///
-/// Data that does not fit in the socket's buffer stays in the outbox, and the connection's thread is woken to send it.
+/// Frames wait in a queue, and are encrypted into a small outbox only as fast as the socket accepts them. If a flush
+/// leaves output pending, the connection's thread is woken to send it.
 final class Outlet: Sendable {
   private struct State: Sendable {
     /// The socket's descriptor, which `close` sets to -1 so that no thread writes to a file that reuses the number.
     var socket: Int32
+    var queue = SendQueue()
+    /// The next bytes for the socket, which precede those of the queue.
     var outbox: [UInt8] = []
     /// The number of bytes of the outbox that have been written to the socket.
     var sent = 0
-    /// A reusable buffer for frames before encryption.
-    var plain: [UInt8] = []
     /// Whether the connection's thread has been notified of pending output.
     var isWatched = false
     /// The thread that is in `gathering`, or 0.
     var gatherer: UInt = 0
+
+    var pendingBytes: Int { queue.count + outbox.count - sent }
+
+    /// Moves bytes from the queue to the outbox, and discards the queue if the TLS session has failed.
+    mutating func fillOutbox(_ tls: TLSSession?) {
+      while queue.count > 0, outbox.count < Outlet.writeBytes {
+        if let tls {
+          if !queue.removeNext({ tls.encrypt($0, into: &outbox) }) { queue = SendQueue() }
+        } else {
+          queue.removeNext { outbox += $0 }
+        }
+      }
+    }
+    /// Writes the outbox to the socket, and returns whether it is empty afterward.
+    mutating func writeOutbox() -> Bool {
+      let count = outbox.withUnsafeBytes {
+        borealis_tcp_send(socket, $0.baseAddress?.advanced(by: sent), $0.count - sent)
+      }
+      // After a send error, the output is discarded. The connection's thread detects the failure when it reads.
+      if count < 0 { (queue, sent) = (SendQueue(), outbox.count) } else { sent += count }
+      guard sent == outbox.count else { return false }
+      outbox.removeAll(keepingCapacity: true)
+      sent = 0
+      return true
+    }
   }
-  /// The largest buffer capacity that is kept for reuse.
-  private static let keptBytes = 1 << 20
+  /// The size at which the outbox is written, which is small enough for it to stay in the processor's cache.
+  private static let writeBytes = 256 << 10
+  /// The most writes of one flush, so that the sender of a small message does not encrypt a long backlog.
+  private static let writesMax = 8
 
   let tls: TLSSession?
   /// The read end of a pipe that becomes readable when a flush leaves output pending.
   let alarm: Int32
   private let wakeWriteEnd: Int32
-  /// The number of unsent bytes beyond which messages are dropped; an empty outbox also accepts a larger message.
+  /// The number of unsent bytes beyond which messages are dropped; an empty outlet also accepts a larger message.
   private let limit: Int
   private let state: Guarded<State>
 
@@ -38,40 +66,29 @@ final class Outlet: Sendable {
     state = Guarded(State(socket: socket))
   }
 
-  /// Adds a frame to the outbox, or returns false if the frame was dropped, as when the outbox is full or closed.
+  /// Queues a frame, or returns false if the frame was dropped, as when the outlet is full or closed.
   @discardableResult
   func add(_ frame: Frame) -> Bool { add(CollectionOfOne(frame)) == 0 }
-  /// Adds frames to the outbox and encrypts them together; returns how many were dropped.
+  /// Queues frames for the next flush, and returns how many were dropped.
   ///
   /// A message for several peers is preceded by `recipient` frames that name the additional peers. Those frames are
   /// added or dropped together with the message.
   func add(_ frames: some Collection<Frame>) -> Int {
     state.withLock { state in
       guard state.socket >= 0 else { return frames.count }
-      let (isPlain, waiting) = (tls == nil, state.outbox.count - state.sent)
-      var bytes: [UInt8] = []
-      if isPlain { swap(&bytes, &state.outbox) } else { swap(&bytes, &state.plain) }
       var (first, dropped) = (frames.startIndex, 0)
-      let start = bytes.count
       for i in frames.indices where frames[i].kind != .recipient {
-        let (queued, size) = (waiting + bytes.count - start, frames[i].body.count)
+        let (queued, size) = (state.pendingBytes, frames[i].body.count)
         // Frames other than messages, such as heartbeats, are exempt from the limit, because they are small and rare,
         // and must not be lost.
         if size > Frame.bodyMax || frames[i].kind == .message && queued > 0 && queued + size > limit {
           dropped += frames[first...i].count
         } else {
-          for frame in frames[first...i] { frame.encode(into: &bytes) }
+          for frame in frames[first...i] { state.queue.append(frame) }
         }
         first = frames.index(after: i)
       }
-      guard let tls else {
-        swap(&bytes, &state.outbox)
-        return dropped
-      }
-      let isEncrypted = bytes.withUnsafeBytes { tls.encrypt($0, into: &state.outbox) }
-      bytes.removeAll(keepingCapacity: bytes.capacity <= Self.keptBytes)
-      state.plain = bytes
-      return isEncrypted ? dropped : frames.count
+      return dropped
     }
   }
 
@@ -83,26 +100,19 @@ final class Outlet: Sendable {
     flush()
   }
 
-  /// Writes as much as the socket accepts without blocking, and returns whether output remains.
+  /// Writes pending output without blocking, and returns whether output remains.
   @discardableResult
   func flush() -> Bool {
     state.withLock { state in
-      guard state.socket >= 0, state.sent < state.outbox.count else { return false }
+      guard state.socket >= 0, state.pendingBytes > 0 else { return false }
       if state.gatherer != 0, state.gatherer == currentThreadID { return true }
-      let (socket, from) = (state.socket, state.sent)
-      let count = state.outbox.withUnsafeBytes {
-        borealis_tcp_send(socket, $0.baseAddress?.advanced(by: from), $0.count - from)
-      }
-      // After a send error, the output is discarded. The connection's thread detects the failure when it reads.
-      state.sent = count < 0 ? state.outbox.count : from + count
-      guard state.sent < state.outbox.count else {
-        state.outbox.removeAll(keepingCapacity: state.outbox.capacity <= Self.keptBytes)
-        (state.sent, state.isWatched) = (0, false)
-        return false
-      }
-      if state.sent > state.outbox.count / 2 {
-        state.outbox.removeFirst(state.sent)
-        state.sent = 0
+      for _ in 0..<Self.writesMax {
+        state.fillOutbox(tls)
+        guard state.writeOutbox() else { break }
+        if state.queue.count == 0 {
+          state.isWatched = false
+          return false
+        }
       }
       if !state.isWatched { _ = write(wakeWriteEnd, "!", 1) }
       state.isWatched = true
