@@ -78,45 +78,88 @@ struct FrameError: Error, Hashable {
 
 /// Splits a byte stream into frames and verifies their checksums.
 ///
-/// It allocates memory only for bytes that have arrived, regardless of the length in a header.
+/// Each byte of a body is copied once, into the array that its receiver gets. Regardless of the length in a header, the
+/// reader reserves no more than `bodyMax` and `reservedBytesMax` for bytes that have not arrived.
 struct FrameReader: Sendable {
+  /// A frame whose header has arrived, but has not been validated.
+  private struct Entry: Sendable {
+    let count: Int
+    let kind: UInt32
+    let peer: PeerID
+    let expectedChecksum: UInt32
+    /// The checksum of the bytes that have arrived.
+    var checksum: UInt32
+    var body: [UInt8] = []
+
+    init(header: UnsafeRawBufferPointer) {
+      func number<T: FixedWidthInteger & BitwiseCopyable>(at place: Int, _: T.Type) -> T {
+        T(littleEndian: header.loadUnaligned(fromByteOffset: place, as: T.self))
+      }
+      (count, kind) = (Int(number(at: 0, UInt32.self)), number(at: 4, UInt32.self))
+      (peer, expectedChecksum) = (PeerID(rawValue: number(at: 8, UInt64.self)), number(at: 16, UInt32.self))
+      checksum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: header[..<16]))
+    }
+    var missingBytes: Int { count - body.count }
+    mutating func append(_ bytes: UnsafeRawBufferPointer, reservingAtMost limit: Int) {
+      if body.isEmpty { body.reserveCapacity(min(count, limit)) }
+      body += bytes
+      checksum = CRC32C.checksum(bytes, seed: checksum)
+    }
+  }
+  private static let reservedBytesMax = 4 << 20
+
   /// The maximum accepted size of a message body, in bytes.
   var bodyMax = Frame.controlBodyMax
-  private var bytes: [UInt8] = []
-  private var offset = 0
+  /// The start of a header whose end has not arrived.
+  private var header: [UInt8] = []
+  /// The frames in the order of their arrival; only the last one can be incomplete.
+  private var entries: [Entry] = []
+  /// The number of entries that `next` has returned.
+  private var returned = 0
 
+  /// Consumes bytes; call `next` afterward until it returns nil.
+  ///
+  /// Only `next` validates the headers, because a greeting among these bytes raises `bodyMax` for the frames after it.
   mutating func add(_ more: UnsafeRawBufferPointer) {
-    if offset == bytes.count {
-      bytes.removeAll(keepingCapacity: bytes.capacity <= 1 << 20)
-    } else if offset > 0 {
-      bytes.removeFirst(offset)
+    var rest = more[...]
+    while !rest.isEmpty {
+      let missing = entries.last?.missingBytes ?? 0
+      let part = UnsafeRawBufferPointer(rebasing: rest.prefix(missing > 0 ? missing : Frame.headerBytes - header.count))
+      rest = rest.dropFirst(part.count)
+      if missing > 0 {
+        entries[entries.count - 1].append(part, reservingAtMost: min(bodyMax, Self.reservedBytesMax))
+      } else if part.count == Frame.headerBytes {
+        entries.append(Entry(header: part))
+      } else {
+        header += part
+        guard header.count == Frame.headerBytes else { return }
+        entries.append(header.withUnsafeBytes(Entry.init))
+        header.removeAll(keepingCapacity: true)
+      }
     }
-    offset = 0
-    bytes += more
   }
 
   /// Returns the next frame, or nil if it is still incomplete.
   mutating func next() throws(FrameError) -> Frame? {
-    guard bytes.count - offset >= Frame.headerBytes else { return nil }
-    func number<T: FixedWidthInteger & BitwiseCopyable>(at place: Int, _: T.Type) -> T {
-      T(littleEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset + place, as: T.self) })
+    guard returned < entries.count, let frame = try validate(entries[returned]) else {
+      entries.removeFirst(returned)
+      returned = 0
+      return nil
     }
-    let (count, start) = (Int(number(at: 0, UInt32.self)), offset + Frame.headerBytes)
-    guard let kind = UInt8(exactly: number(at: 4, UInt32.self)).flatMap(Frame.Kind.init) else {
+    returned += 1
+    return frame
+  }
+  private func validate(_ entry: Entry) throws(FrameError) -> Frame? {
+    guard let kind = UInt8(exactly: entry.kind).flatMap(Frame.Kind.init) else {
       throw FrameError(
         reason: "the peer sent an unknown frame; check the port, and that both ends use the same TLS settings")
     }
-    guard count <= (kind == .message ? bodyMax : Frame.controlBodyMax) else {
-      throw FrameError(reason: "the peer announced a frame of \(count) bytes, which exceeds the limit")
+    guard entry.count <= (kind == .message ? bodyMax : Frame.controlBodyMax) else {
+      throw FrameError(reason: "the peer announced a frame of \(entry.count) bytes, which exceeds the limit")
     }
-    guard bytes.count - start >= count else { return nil }
-    let body = Array(bytes[start..<start + count])
-    let head = bytes.withUnsafeBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[offset..<start - 4])) }
-    guard CRC32C.checksum(body, seed: head) == number(at: 16, UInt32.self) else {
-      throw FrameError(reason: "a frame failed its checksum")
-    }
-    defer { offset = start + count }
-    return Frame(kind: kind, peer: PeerID(rawValue: number(at: 8, UInt64.self)), body: body)
+    guard entry.missingBytes == 0 else { return nil }
+    guard entry.checksum == entry.expectedChecksum else { throw FrameError(reason: "a frame failed its checksum") }
+    return Frame(kind: kind, peer: entry.peer, body: entry.body)
   }
 }
 

@@ -92,6 +92,16 @@ import Testing
     ] { #expect(EnvelopeKind(of: message.encoded(header)) == kind && Lane(of: message.encoded(header)) == lane) }
   }
 
+  @Test func aLongMessageMayArriveTogetherWithTheGreeting() throws {
+    let message = Frame(kind: .message, body: [UInt8](repeating: 7, count: 5000))
+    var reader = FrameReader()
+    encoded([Self.sample[0], message]).withUnsafeBytes { reader.add($0) }
+    #expect(try reader.next() == Self.sample[0])
+    reader.bodyMax = Frame.bodyMax
+    #expect(try reader.next() == message)
+    #expect(try reader.next() == nil)
+  }
+
   @Test func aStrangersLongFrameIsRefusedByItsHeader() {
     var reader = FrameReader()
     encoded([Frame(kind: .message, body: [UInt8](repeating: 0, count: 1025))]).prefix(20).withUnsafeBytes {
