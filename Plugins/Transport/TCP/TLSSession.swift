@@ -130,18 +130,26 @@ final class TLSContext: @unchecked Sendable {
 final class TLSSession: @unchecked Sendable {
   // The class is `@unchecked Sendable` because its connection encrypts and decrypts only under a lock.
   private let session: OpaquePointer
+  private let buffers: UnsafeMutablePointer<TLSBuffers>
+  /// The plaintext of one TLS record.
   private let part: UnsafeMutableRawBufferPointer
   private let isApplication: Bool
 
   init?(_ context: TLSContext, isServer: Bool) {
-    guard let session = borealis_tls_session(context.context, isServer ? 1 : 0) else { return nil }
+    guard let session = SSL_new(context.context) else { return nil }
     self.session = session
     isApplication = context.name.application != nil
-    part = .allocate(byteCount: 32 << 10, alignment: 16)
+    part = .allocate(byteCount: 16 << 10, alignment: 16)
+    buffers = .allocate(capacity: 1)
+    buffers.initialize(to: TLSBuffers())
+    guard let bio = TLSBuffers.makeBIO(buffers) else { return nil }
+    SSL_set_bio(session, bio, bio)
+    if isServer { SSL_set_accept_state(session) } else { SSL_set_connect_state(session) }
   }
   deinit {
     SSL_free(session)
     part.deallocate()
+    buffers.deinitialize(count: 1).deallocate()
   }
 
   /// The name in the other end's certificate; nil before the handshake has ended.
@@ -161,13 +169,17 @@ final class TLSSession: @unchecked Sendable {
   func decrypt(_ bytes: UnsafeRawBufferPointer, into reader: inout FrameReader, outbox: inout [UInt8])
     throws(FrameError)
   {
-    defer { drain(into: &outbox) }
+    swap(&outbox, &buffers.pointee.output)
+    buffers.pointee.input = bytes
+    defer {
+      swap(&outbox, &buffers.pointee.output)
+      buffers.pointee.input = UnsafeRawBufferPointer(start: nil, count: 0)
+    }
     ERR_clear_error()
-    BIO_write(SSL_get_rbio(session), bytes.baseAddress, Int32(bytes.count))
     while true {
       let count = SSL_read(session, part.baseAddress, Int32(part.count))
       guard count > 0 else {
-        if SSL_get_error(session, count) == SSL_ERROR_WANT_READ { return }
+        if SSL_get_error(session, count) == SSL_ERROR_WANT_READ, buffers.pointee.input.isEmpty { return }
         throw FrameError(
           reason:
             "TLS failed (\(String(cString: borealis_tls_reason(session)))); both ends need bundles from the same certificate authority"
@@ -175,21 +187,14 @@ final class TLSSession: @unchecked Sendable {
         )
       }
       reader.add(UnsafeRawBufferPointer(rebasing: part[..<Int(count)]))
+      if buffers.pointee.input.isEmpty, SSL_has_pending(session) == 0 { return }
     }
   }
 
   /// Encrypts bytes and appends them to the outbox, or returns false if the session has failed.
   func encrypt(_ bytes: UnsafeRawBufferPointer, into outbox: inout [UInt8]) -> Bool {
-    for start in stride(from: 0, to: bytes.count, by: 64 << 10) {
-      let count = Int32(min(64 << 10, bytes.count - start))
-      guard SSL_write(session, bytes.baseAddress?.advanced(by: start), count) == count else { return false }
-      drain(into: &outbox)
-    }
-    return true
-  }
-  private func drain(into outbox: inout [UInt8]) {
-    while case let count = BIO_read(SSL_get_wbio(session), part.baseAddress, Int32(part.count)), count > 0 {
-      outbox += part[..<Int(count)]
-    }
+    swap(&outbox, &buffers.pointee.output)
+    defer { swap(&outbox, &buffers.pointee.output) }
+    return bytes.isEmpty || SSL_write(session, bytes.baseAddress, Int32(bytes.count)) == bytes.count
   }
 }

@@ -80,15 +80,6 @@ static inline SSL_CTX *borealis_tls_context(const char *bundle) {
   return 0;
 }
 
-/// Creates a session that uses memory buffers; the caller moves the bytes between them and the socket.
-static inline SSL *borealis_tls_session(SSL_CTX *context, int is_server) {
-  SSL *session = SSL_new(context);
-  if (!session) return 0;
-  SSL_set_bio(session, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
-  if (is_server) SSL_set_accept_state(session); else SSL_set_connect_state(session);
-  return session;
-}
-
 /// Narrows a period, in seconds since 1970, to the one in which a certificate is valid.
 static inline void borealis_tls_narrow(const X509 *certificate, int64_t *from, int64_t *until) {
   struct tm parts;
