@@ -59,6 +59,23 @@ static inline const char *borealis_tls_objection(SSL_CTX *context, X509 *certifi
   return objection;
 }
 
+/// Puts AES-128-GCM, which needs fewer rounds than OpenSSL's first choice, before the other TLS 1.3 cipher suites.
+/// It enables no suite that the system's configuration has disabled. Returns 1 on success.
+static inline int borealis_tls_prefer_aes128(SSL_CTX *context) {
+  STACK_OF(SSL_CIPHER) *suites = SSL_CTX_get_ciphers(context);
+  char names[512] = "TLS_AES_128_GCM_SHA256";
+  int is_enabled = 0;
+  for (int i = 0; i < sk_SSL_CIPHER_num(suites); i++) {
+    const SSL_CIPHER *suite = sk_SSL_CIPHER_value(suites, i);
+    size_t used = strlen(names);
+    if (SSL_CIPHER_get_id(suite) == TLS1_3_CK_AES_128_GCM_SHA256)
+      is_enabled = 1;
+    else if (strcmp(SSL_CIPHER_get_version(suite), "TLSv1.3") == 0)
+      snprintf(names + used, sizeof names - used, ":%s", SSL_CIPHER_get_name(suite));
+  }
+  return !is_enabled || SSL_CTX_set_ciphersuites(context, names) == 1;
+}
+
 /// Creates a TLS 1.3 context for clients and servers from a bundle, or returns null. It presents the bundle's first
 /// certificate, and requires the peer to present one that an authority in the bundle has issued and not revoked.
 static inline SSL_CTX *borealis_tls_context(const char *bundle) {
@@ -70,7 +87,7 @@ static inline SSL_CTX *borealis_tls_context(const char *bundle) {
   SSL_CTX_set_num_tickets(context, 0);
   // With an empty passphrase, an encrypted key fails to load instead of causing a prompt on the terminal.
   SSL_CTX_set_default_passwd_cb_userdata(context, "");
-  if (SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 &&
+  if (SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 && borealis_tls_prefer_aes128(context) &&
       SSL_CTX_use_certificate_file(context, bundle, SSL_FILETYPE_PEM) == 1 &&
       SSL_CTX_use_PrivateKey_file(context, bundle, SSL_FILETYPE_PEM) == 1 && SSL_CTX_check_private_key(context) == 1 &&
       SSL_CTX_load_verify_locations(context, bundle, 0) == 1 &&
