@@ -34,6 +34,7 @@ struct ReadAhead: Sendable {
   /// The maximum number of pages that a sequential access may skip.
   private static let gapMax: UInt64 = 4
   private static let streamsMax = 8
+  private static let replacedMax = 512
   /// The maximum number of pages in one request.
   static let runMax = 32
   /// `windows` grows by one for every `windowLatency` nanoseconds of read latency, up to `windowsMax`.
@@ -47,6 +48,10 @@ struct ReadAhead: Sendable {
   /// The factor by which the prefetch distance of long scans exceeds `window`, given the current read latency.
   private var windows = 1
   private var streams: [Stream] = []
+  /// The streams that were replaced, each in the slot of the page with which it would continue.
+  ///
+  /// Every random access starts a stream, so concurrent clients replace that of a scan whenever it waits for storage.
+  private var replaced: [Stream?] = []
   private var clock: UInt64 = 0
   /// The index of the stream whose window needs refilling.
   private var dueStream: Int?
@@ -83,23 +88,44 @@ struct ReadAhead: Sendable {
       // A repeated access to the same page does not advance the stream.
       if page.index &+ 1 == streams[i].next { return }
       guard page.index >= streams[i].next, page.index - streams[i].next <= ReadAhead.gapMax else { continue }
-      streams[i].next = page.index &+ 1
-      streams[i].inOrder += 1
-      streams[i].usedAt = clock
-      if overwrite == .unlike { streams[i].unlike += 1 }
-      if overwrite == .similar { streams[i].unlike = max(0, streams[i].unlike - 1) }
-      if wants(i, half: true) { dueStream = i }
-      return
+      return advance(i, to: page, overwrite)
+    }
+    let slot = Self.slot(page.object, page.index)
+    if !replaced.isEmpty, let old = replaced[slot],
+      (old.object, old.next, old.isWriting) == (page.object, page.index, isWriting)
+    {
+      replaced[slot] = nil
+      let i = add(old)
+      return advance(i, to: page, overwrite)
     }
     guard overwrite == nil || overwrite == .uncached else { return }
-    let new = Stream(
-      object: page.object, next: page.index &+ 1, asked: page.index &+ 1, inOrder: 0, usedAt: clock,
-      isWriting: isWriting)
-    guard streams.count == ReadAhead.streamsMax else { return streams.append(new) }
+    let next = page.index &+ 1
+    _ = add(Stream(object: page.object, next: next, asked: next, inOrder: 0, usedAt: clock, isWriting: isWriting))
+  }
+  private mutating func advance(_ i: Int, to page: PageID, _ overwrite: Overwrite?) {
+    streams[i].next = page.index &+ 1
+    streams[i].inOrder += 1
+    streams[i].usedAt = clock
+    if overwrite == .unlike { streams[i].unlike += 1 }
+    if overwrite == .similar { streams[i].unlike = max(0, streams[i].unlike - 1) }
+    if wants(i, half: true) { dueStream = i }
+  }
+  /// Adds a stream, if necessary in place of the least recently used one, and returns its index.
+  private mutating func add(_ new: Stream) -> Int {
+    guard streams.count == Self.streamsMax else {
+      streams.append(new)
+      return streams.count - 1
+    }
     var oldest = 0
     for i in streams.indices where streams[i].usedAt < streams[oldest].usedAt { oldest = i }
     if dueStream == oldest { dueStream = nil }
-    streams[oldest] = new
+    if replaced.isEmpty { replaced = Array(repeating: nil, count: Self.replacedMax) }
+    let old = exchange(&streams[oldest], with: new)
+    replaced[Self.slot(old.object, old.next)] = old
+    return oldest
+  }
+  private static func slot(_ object: ObjectID, _ index: UInt64) -> Int {
+    Int((object.value &* 97 &+ index) % UInt64(replacedMax))
   }
   /// Returns whether stream `i` qualifies for prefetching and less than its window has been requested ahead of it.
   ///

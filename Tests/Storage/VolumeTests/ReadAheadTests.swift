@@ -29,6 +29,17 @@ import Testing
     }
     #expect(!asked.isEmpty && (asked.upperBound > 2000) == continues && (asked.upperBound < 400) != continues)
   }
+  @Test func aScanAmongRandomReadsIsReadAhead() {
+    var (ahead, random) = (ReadAhead(window: 128, capacity: 8192), DeterministicGenerator(seed: 1))
+    var (askedUpTo, misses) = (UInt64(0), 0)
+    for index in UInt64(0)..<500 {
+      if index >= askedUpTo { misses += 1 }
+      ahead.note(PageID(object: ObjectID(1), index: index))
+      while let run = ahead.next() { askedUpTo = max(askedUpTo, run.upperBound.index) }
+      for _ in 0..<16 { ahead.note(PageID(object: ObjectID(2), index: random.below(1 << 30))) }
+    }
+    #expect(misses < 30)
+  }
   @Test func aShortScanAndASmallCacheKeepItSmall() {
     #expect(lead(pages: 100, latency: 2_000_000) == 128)
     #expect(lead(pages: 5000, latency: 2_000_000, capacity: 1600) == 200)
