@@ -38,6 +38,7 @@ extension Cluster {
       }
     }
     noteLag()
+    noteWarming()
     noteWaitingCommits()
     restartReadersInTurn()
     endAbandoned()

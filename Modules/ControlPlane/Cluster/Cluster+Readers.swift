@@ -81,6 +81,8 @@ extension Cluster {
     publish(name)
     guard isCurrent else { return }
     log.add(run == former ? .readerFollows(name) : .instanceStarted(name, .reader))
+    // After a failover or a resume, warming would compete with the writer for storage.
+    if former == nil { beginWarming(run) }
     arrived(name, .success(run))
   }
 

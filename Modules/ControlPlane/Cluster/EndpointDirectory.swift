@@ -22,6 +22,8 @@ final class EndpointDirectory: Sendable {
     var isDraining = false
     /// Whether it is a reader whose lag exceeds `ClusterConfiguration.maxReaderLag`.
     var isStale = false
+    /// Whether it is a new reader that is warming its cache.
+    var isWarming = false
     /// The number of idle connections to the engine in the endpoints' pools.
     var kept = IdleConnectionCount()
   }
@@ -57,10 +59,10 @@ final class EndpointDirectory: Sendable {
     func entries(for endpoint: Endpoint, at now: Instant) -> [Entry] {
       guard endpoint == .reader else { return entries + remoteEntries }
       if now < readersDueAt { return [] }
-      let hasCurrent = (entries + remoteEntries).contains { $0.role == .reader && $0.isAvailable && !$0.isStale }
-      let (own, others) = (
-        entries.filter { !hasCurrent || !$0.isStale }, remoteEntries.filter { !hasCurrent || !$0.isStale }
-      )
+      // A current reader is preferred to a stale one, and then a warm reader to a warming one.
+      func rank(_ entry: Entry) -> Int { entry.isStale ? 2 : entry.isWarming ? 1 : 0 }
+      let best = (entries + remoteEntries).filter { $0.role == .reader && $0.isAvailable }.map(rank).min() ?? .max
+      let (own, others) = (entries.filter { rank($0) <= best }, remoteEntries.filter { rank($0) <= best })
       // Prefer local readers, which save each statement a network round trip.
       return own.contains { $0.role == .reader && $0.isAvailable } ? own : own + others
     }
@@ -122,6 +124,12 @@ final class EndpointDirectory: Sendable {
       if let i = state.entries.firstIndex(where: { $0.instance == instance }) { state.entries[i].isStale = isStale }
     }
   }
+  func setWarming(_ instance: InstanceIdentifier, _ isWarming: Bool) {
+    state.withLock { state in
+      guard let i = state.entries.firstIndex(where: { $0.instance == instance }) else { return }
+      state.entries[i].isWarming = isWarming
+    }
+  }
   /// Stops routing to an instance, whose connections remain valid until `setAvailable` is called.
   func drain(_ instance: InstanceIdentifier) {
     state.withLock { state in
@@ -154,6 +162,7 @@ final class EndpointDirectory: Sendable {
       let isSame = state.remoteEntries.elementsEqual(entries) {
         $0.engine === $1.engine
           && ($0.isAvailable, $0.isDraining, $0.isStale) == ($1.isAvailable, $1.isDraining, $1.isStale)
+          && $0.isWarming == $1.isWarming
       }
       guard !isSame, !state.isOver else { return false }
       state.remoteEntries = entries

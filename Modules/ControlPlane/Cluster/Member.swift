@@ -46,6 +46,8 @@ struct Member: Sendable {
   var caughtUpAt: UInt64
   /// Whether the reader's lag has exceeded `maxReaderLag`, and has not fallen to half of that limit since.
   var isStale = false
+  /// The time since which the reader has been warming its cache, or nil if it is not doing so.
+  var warmingSince: Instant?
   /// Whether the instance must not be started, because its zone is down or it is being stopped for a reboot.
   var isHeld = false
   /// Whether the instance has no running engine that could be reattached, so that a new one must be started.
@@ -73,7 +75,7 @@ struct Member: Sendable {
   /// Records that an engine accepts connections in a role.
   mutating func begin(_ run: InstanceRun, as role: InstanceRole) {
     become(.available)
-    (self.run, self.role) = (run, role)
+    (self.run, self.role, warmingSince) = (run, role, nil)
     (needsStart, isStale, failureScore, retries) = (false, false, 0, 0)
     lastSeen = SystemClock.wallClock
     caughtUpAt = lastSeen

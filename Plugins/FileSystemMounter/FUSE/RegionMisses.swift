@@ -19,7 +19,7 @@ struct RegionMisses: Sendable {
     var isQueued = false
   }
 
-  static let regionBytes: UInt64 = 8 << 20
+  static let regionBytes = FileRegion.bytes
   private static let (firstMisses, laterMisses) = (8, 128)
   /// The counts are halved at this interval, and a region is forgotten after ten intervals without a miss.
   private static let intervalMilliseconds: UInt64 = 30_000
@@ -74,6 +74,12 @@ struct RegionMisses: Sendable {
       return nil
     }
     return queue.isEmpty ? nil : queue.removeFirst()
+  }
+  /// Takes a region out of turn, and returns whether it is still unread; it must be passed to `finish`.
+  mutating func claim(_ region: Region) -> Bool {
+    queue.removeAll { $0 == region }
+    entries[region]?.isQueued = true
+    return entries[region]?.wasRead != true
   }
   mutating func finish(_ region: Region) {
     guard let entry = entries[region] else { return }

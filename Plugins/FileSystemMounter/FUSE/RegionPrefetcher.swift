@@ -48,15 +48,23 @@ final class RegionPrefetcher: Sendable {
   private func run() {
     WorkerThread.useBatchScheduling()
     while let region = nextRegion() {
-      if let path = names.path(of: region.inode), load(region) {
-        let bytes = Array(mountPoint.utf8) + path.flatMap { [UInt8(ascii: "/")] + $0.bytes }
-        WorkerThread("prefetch") { [self] in
-          readThroughMount(region, at: bytes.map(CChar.init(truncatingIfNeeded:)) + [0])
-        }
-        .join()
-      }
+      if let path = names.path(of: region.inode) { prefetch(region, at: path) }
       state.withLock { $0.misses.finish(region) }
     }
+  }
+  /// Reads a region now, unless misses have already caused it to be read; blocks.
+  func prefetch(_ planned: FileRegion) {
+    let region = RegionMisses.Region(inode: planned.inode, number: planned.number)
+    if state.withLock({ $0.misses.claim(region) }) { prefetch(region, at: planned.path) }
+    state.withLock { $0.misses.finish(region) }
+  }
+  private func prefetch(_ region: RegionMisses.Region, at path: [FileName]) {
+    guard load(region), isActive else { return }
+    let bytes = Array(mountPoint.utf8) + path.flatMap { [UInt8(ascii: "/")] + $0.bytes }
+    WorkerThread("prefetch") { [self] in
+      readThroughMount(region, at: bytes.map(CChar.init(truncatingIfNeeded:)) + [0])
+    }
+    .join()
   }
   private func nextRegion() -> RegionMisses.Region? {
     let available = isActive ? SystemInfo.cacheableMemoryBytes() : 0
@@ -107,4 +115,8 @@ final class RegionPrefetcher: Sendable {
       return true
     }
   }
+}
+
+extension FUSEMount: PrefetchingMount {
+  func prefetch(_ region: FileRegion) { prefetcher?.prefetch(region) }
 }

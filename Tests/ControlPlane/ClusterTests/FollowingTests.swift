@@ -83,6 +83,29 @@ struct FollowingTests {
     await cluster.stop()
   }
 
+  @Test("a warming reader gets connections only if it is the only one, and no operation waits for it")
+  func whileOneIsWarming() async throws {
+    let (isWarming, requests) = (Flag(true), Counter())
+    var engine = HookedEngine()
+    engine.onWarm = { requests.add() }
+    engine.warmingBytes = { $0 == "extra" && isWarming.isOn ? 1 << 30 : nil }
+    let cluster = try await makeCluster(engine, readers: 1)
+    try await cluster.addReader(identifier: "extra")
+    try await eventually("warming is reported") { cluster.recentEvents.contains { $0.name == "readerWarming" } }
+    #expect(cluster.reader.members.map(\.instance) == ["orders-2"] && cluster.underWay.isEmpty)
+    isWarming.isOn = false
+    try await eventually("its end is reported") { cluster.recentEvents.contains { $0.name == "readerWarmed" } }
+    #expect(cluster.reader.members.count == 2)
+    isWarming.isOn = true
+    try await eventually("it is avoided again") { cluster.reader.members.count == 1 }
+    try await cluster.remove("orders-2")
+    #expect(cluster.reader.members.map(\.instance) == ["extra"])
+    try await cluster.failover(to: "extra")
+    try await eventually("the former writer follows") { await states(cluster) == ["available"] }
+    #expect(requests.value == 2)
+    await cluster.stop()
+  }
+
   @Test("a cluster starts its readers several at a time, and ends while they are on their way")
   func atTheStart() async throws {
     let gate = Gate()

@@ -14,6 +14,9 @@ struct HookedEngine: ComputeEngine {
   var onStorage: @Sendable (InstanceStart, EngineStorage) async throws(EngineError) -> Void = { _, _ in }
   /// Before an instance ends in good order.
   var onStop: @Sendable (InstanceIdentifier) async -> Void = { _ in }
+  /// Is called when an instance is asked to warm its cache.
+  var onWarm: @Sendable () -> Void = {}
+  var warmingBytes: @Sendable (InstanceIdentifier) -> UInt64? = { _ in nil }
 
   func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
     do throws(EngineError) {
@@ -27,7 +30,7 @@ struct HookedEngine: ComputeEngine {
   }
 }
 
-final class HookedInstance: EngineInstance {
+final class HookedInstance: CacheWarmingEngineInstance {
   private let hooks: HookedEngine
   private let start: InstanceStart
   private let inner: any EngineInstance
@@ -60,6 +63,8 @@ final class HookedInstance: EngineInstance {
     await hooks.onStop(name)
     await inner.stop()
   }
+  func warmCache(among readers: Int) { hooks.onWarm() }
+  var warmingBytes: UInt64? { hooks.warmingBytes(name) }
   func terminate() { inner.terminate() }
   func inject(_ fault: EngineFault) { inner.inject(fault) }
 }

@@ -1,8 +1,8 @@
 import Borealis
-import BorealisFileSystem
 import BorealisTestSupport
 import Testing
 
+@testable import BorealisFileSystem
 @testable import BorealisMount
 
 @Suite("Mount: prefetching")
@@ -37,6 +37,9 @@ struct PrefetchTests {
     let reads = "for i in $(seq 10); do dd if=\(file) of=/dev/null bs=8k skip=$((1024 + i * 97)) count=1; done"
     let wait = "until [ $(fincore --bytes --noheadings --output RES \(file)) -ge 8388608 ]; do sleep 0.1; done"
     #expect(try Programs.run(["timeout", "100", "sh", "-c", reads + "; " + wait]).status == 0)
+    let inode = try mounted.files.attributes(at: "/base/table").inode
+    (mounted.mount as? any PrefetchingMount)?.prefetch(FileRegion(inode: inode, path: ["base", "table"], number: 0))
+    #expect(try Mounted.shell("[ $(fincore --bytes --noheadings --output RES \(file)) -gt 12000000 ]"))
     #expect(try Mounted.shell("cmp \(file) \(copy)"))
     try mounted.unmount()
   }

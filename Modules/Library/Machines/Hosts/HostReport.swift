@@ -22,6 +22,8 @@ struct HostReport: Hashable, Sendable, Codable {
     @Defaulted var connections: Int
     /// True for a reader that lags too much for the reader endpoint, and otherwise nil.
     var isStale: Bool?
+    /// True for a new reader that is warming its cache, and otherwise nil.
+    var isWarming: Bool?
   }
   /// The epoch, VDL and address of a writer that accepts connections.
   struct Writer: Hashable, Sendable, Codable {
@@ -77,7 +79,7 @@ extension HostReport {
       || (replica?.epoch, replica?.revision) != (old.replica?.epoch, old.replica?.revision)
       || !instances.elementsEqual(old.instances) {
         ($0.run, $0.role, $0.isAvailable, $0.isDraining) == ($1.run, $1.role, $1.isAvailable, $1.isDraining)
-          && $0.isStale == $1.isStale
+          && $0.isStale == $1.isStale && $0.isWarming == $1.isWarming
       }
   }
 }
@@ -99,7 +101,7 @@ extension HostReport.Instance {
     self.init(
       name: member.instance.name, role: member.role, zone: member.zone.value, isAvailable: member.isAvailable,
       isDraining: offered.isDraining, run: offered.run, address: offered.engine.address.map(HostReport.Address.init),
-      connections: member.connections, isStale: offered.isStale ? true : nil)
+      connections: member.connections, isStale: offered.isStale ? true : nil, isWarming: offered.isWarming ? true : nil)
   }
 }
 

@@ -48,7 +48,8 @@ extension RoleDriver {
         InstanceIdentifier(name), role: remote.role, zone: ZoneID(instance.zone), isAvailable: instance.isAvailable)
       offered.append(
         OfferedInstance(
-          member, isDraining: instance.isDraining, isStale: instance.isStale == true, run: instance.run, engine: remote)
+          member, isDraining: instance.isDraining, isStale: instance.isStale == true,
+          isWarming: instance.isWarming == true, run: instance.run, engine: remote)
       )
       return remote
     }

@@ -235,6 +235,14 @@
     var serverProcess: Int32? { database?.server.pid }
   }
 
+  extension MySQLEngineInstance: CacheWarmingEngineInstance {
+    var warmingBytes: UInt64? { database?.replica?.view.warmer.bytes }
+    func warmCache(among readers: Int) {
+      let wanted = InstanceResources.cacheBytes(of: state.withLock { $0.own.capacity }).value
+      database?.replica?.view.warmCache(cacheBytes: min(wanted, SystemInfo.memoryBytes / 2 / UInt64(max(1, readers))))
+    }
+  }
+
   extension MySQLEngineInstance: EndReportingEngineInstance, ProcessEngineInstance {
     var hasEnded: Bool { database?.server.isRunning != true }
     func whenEnded(_ body: @escaping @Sendable () -> Void) {

@@ -32,6 +32,7 @@
     let alterations = AlterationGuard()
     /// The size of the private pages at which the view should be replaced.
     let limit: UInt64
+    let warmer = CacheWarmer()
     private let reader: VolumeReaderHost
     private let overlay: OverlaySpace
     private let state = Guarded(State())
@@ -56,7 +57,21 @@
     func end() {
       state.withLock { $0.isEnded = true }
       alterations.end()
+      warmer.end()
       signal.raise()
+    }
+    /// Starts loading the tablespaces into the volume's page cache, which a replacement of the server keeps.
+    func warmCache(cacheBytes: UInt64) {
+      warmer.start { [overlay] in
+        try WarmingPlan(.readOnly(on: overlay.base), budget: cacheBytes / 16 * 15) {
+          $0.description.hasSuffix(".ibd")
+        }
+      } load: { [files] region in
+        // An error only skips the region, because a query that needs the data gets the error from its own read.
+        guard let file = try? files.open(region.inode) else { return }
+        _ = try? files.read(file, at: region.number * FileRegion.bytes, count: Int(FileRegion.bytes))
+        try? files.close(file)
+      }
     }
 
     var privateBytes: UInt64 { overlay.statistics.bytes }

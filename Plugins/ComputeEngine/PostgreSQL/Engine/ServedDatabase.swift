@@ -41,6 +41,7 @@ final class ServedDatabase: Sendable {
   /// The server's certificates, or nil without TLS.
   let certificates: ServerCertificates?
   let files: VolumeFileSystem
+  let warmer = CacheWarmer()
   private let isEnded = Atomic(false)
   private let release: @Sendable () -> Void
 
@@ -109,6 +110,7 @@ final class ServedDatabase: Sendable {
   func terminate() {
     guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return }
     maintenance?.end()
+    warmer.end()
     server.terminate()
     let (server, mount, release) = (server, mount, release)
     _ = WorkerThread {
@@ -127,6 +129,7 @@ final class ServedDatabase: Sendable {
   func beginStop() -> Bool {
     guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return false }
     maintenance?.end()
+    warmer.end()
     server.beginStop()
     return true
   }
