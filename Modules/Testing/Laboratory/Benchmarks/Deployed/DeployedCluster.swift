@@ -35,9 +35,15 @@ struct DeployedCluster: Sendable {
     return bytes
   }
 
-  /// Adds a reader, and returns the reader endpoint.
+  /// Adds the first reader, waits until it has warmed its cache, and returns the reader endpoint.
   func addReader(_ size: InstanceClass, _ interruption: Interruption) async throws -> EngineAddress {
     _ = try await interruption.output(of: Self.command("add-reader", home, "--class", size.name), seconds: 600)
+    // The reader decides in the background whether to warm its cache, and posts no event if it does not.
+    try await Task.sleep(for: .seconds(2))
+    try await interruption.until("the reader has warmed its cache", seconds: 660, everyMilliseconds: 500) {
+      let events = try await interruption.output(of: Self.command("events", home), seconds: 60)
+      return events.last { $0.contains(" warming ") }?.contains("is warming its cache") != true
+    }
     return EngineAddress(host: address.host, port: address.port + 1)
   }
   private static func command(_ arguments: String...) -> Program {

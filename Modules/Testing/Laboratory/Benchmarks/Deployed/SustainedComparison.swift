@@ -1,3 +1,4 @@
+import Borealis
 import BorealisService
 import BorealisSystem
 import Foundation
@@ -32,23 +33,24 @@ struct SustainedComparison: Sendable {
     var directory: String { get }
     func fill() async throws
     func write(seconds: Int, interval: Int) async throws -> Run
-    /// Returns the rate of random point reads on the writer, or on a reader if `onReader` is set.
-    ///
-    /// A Borealis cluster adds its reader only when this measurement needs one.
-    func read(onReader: Bool, seconds: Int) async throws -> Double
+    /// Returns the address of a reader; a Borealis cluster adds one, and waits until it has warmed its cache.
+    var reader: @Sendable () async throws -> EngineAddress { get }
+    /// Returns the rate of random point reads on a reader, or on the writer if `reader` is nil.
+    func read(on reader: EngineAddress?, seconds: Int) async throws -> Double
     /// Has all servers apply the log and write their changed pages.
     func checkpoint() async throws
     func databaseBytes() async throws -> Double
   }
 
   static let steadyNames = [
-    "tps", "p99", "slowest-interval", "cpu", "disk-writes", "space", "writer-reads", "reader-reads",
+    "tps", "p99", "slowest-interval", "cpu", "disk-writes", "space", "writer-reads", "reader-reads", "reader-warming",
   ]
   .map { "sustained-" + $0 }
   private static let targets = [
     "sustained-tps": "ratio >= 1, and at least 0.8", "sustained-p99": "ratio <= 1.3",
     "sustained-slowest-interval": ">= 0.7", "sustained-disk-writes": "ratio <= 0.6", "sustained-space": "ratio <= 0.6",
-    "sustained-writer-reads": "ratio >= 0.5", "sustained-reader-reads": "ratio >= 0.4",
+    "sustained-writer-reads": "ratio >= 0.5", "sustained-reader-reads": "ratio >= 0.8",
+    "sustained-reader-warming": "<= 15",
     "sustained-load-copy": "ratio >= 0.5", "sustained-load-index": "ratio <= 2.5", "sustained-load-cpu": "ratio <= 3",
     "sustained-load-disk-writes": "ratio <= 1.7", "sustained-load-space": "ratio <= 1",
     "disks-limited-tps": "ratio >= 2", "disks-limited-log-per-wal": "<= 2",
@@ -106,14 +108,19 @@ struct SustainedComparison: Sendable {
     try await settle(deployment)
     let usage = MachineUsage.current(in: deployment.directory).since(before, per: run.count)
     let (lastQuarter, reading) = (run.rates[(run.rates.count * 3 / 4)...], max(1, min(30, seconds / 4)))
-    let values = [
+    var values = [
       (lastQuarter.reduce(0, +) / Double(lastQuarter.count), "tps"), (run.p99, "ms"),
       ((run.rates.min() ?? 0) / max(1, DeployedComparison.median(run.rates)), "of the median"),
       (usage.cpuMicroseconds, "us"), ((usage.diskBytes ?? 0) / 1000, "kB"),
       (try await spacePerByte(of: deployment), "bytes per byte"),
-      (try await deployment.read(onReader: false, seconds: reading), "1/s"),
-      (try await deployment.read(onReader: true, seconds: reading), "1/s"),
+      (try await deployment.read(on: nil, seconds: reading), "1/s"),
     ]
+    // The time includes the reader's start. It is rounded, so that it is zero for a peer, whose replicas already run.
+    let start = ContinuousClock.now
+    let reader = try await deployment.reader()
+    let warming = ((.now - start) / .milliseconds(100)).rounded() / 10
+    values.append((try await deployment.read(on: reader, seconds: reading), "1/s"))
+    values.append((warming * 1e9 / (try await deployment.databaseBytes()), "s/GB"))
     return zip(Self.steadyNames, values).map { Figure($0, $1.0, $1.1) } + cpu
   }
 

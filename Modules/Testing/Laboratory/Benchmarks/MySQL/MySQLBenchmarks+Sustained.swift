@@ -17,9 +17,9 @@
       func write(seconds: Int, interval: Int) async throws -> SustainedComparison.Run {
         try await client.writeSteadily(seconds: seconds, interval: interval)
       }
-      func read(onReader: Bool, seconds: Int) async throws -> Double {
+      func read(on reader: EngineAddress?, seconds: Int) async throws -> Double {
         let target = Sysbench(
-          benchmarks: client.benchmarks, address: onReader ? try await reader() : client.address, user: client.user,
+          benchmarks: client.benchmarks, address: reader ?? client.address, user: client.user,
           password: client.password, rows: client.rows)
         return try await target.run("oltp_point_select", seconds: seconds)
       }

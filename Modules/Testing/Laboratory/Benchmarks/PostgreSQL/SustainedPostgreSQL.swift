@@ -70,10 +70,10 @@ struct SustainedPostgreSQL: Sendable {
         return run
       })
     }
-    func read(onReader: Bool, seconds: Int) async throws -> Double {
-      let target = onReader ? clients.on(try await reader()) : clients
+    func read(on reader: EngineAddress?, seconds: Int) async throws -> Double {
+      let target = reader.map(clients.on) ?? clients
       try await clients.interruption.until("a reader answers", everyMilliseconds: 100) {
-        !onReader ? true : (try? await target.sql("SELECT pg_is_in_recovery()")) == ["t"]
+        reader == nil ? true : (try? await target.sql("SELECT pg_is_in_recovery()")) == ["t"]
       }
       return try await target.run(.select, clients: clientCount, .seconds(seconds)).tps
     }
