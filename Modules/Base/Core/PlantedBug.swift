@@ -43,6 +43,7 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case partialMiniTransactionVisible
   case dropPendingMissRecords
   case forgetFormerCatalog
+  case runPagesMisassigned
   // Recovery and membership
   case sampleBeforeFencing
   case skipRepairBeforeOpening

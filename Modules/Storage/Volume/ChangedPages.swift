@@ -21,6 +21,11 @@ struct ChangedPages: Sendable {
     last = last.filter { $0.value > lsn }
     since = lsn
   }
+  /// Returns whether a page was changed after `lsn`, or nil if that is not known.
+  func contains(_ page: PageID, after lsn: LSN) -> Bool? {
+    guard let since, since <= lsn else { return nil }
+    return last[page, default: .zero] > lsn
+  }
   /// Returns the pages that were changed after `lsn` in no particular order, or nil if they are not all known.
   func pages(after lsn: LSN) -> [PageID]? {
     guard let since, since <= lsn else { return nil }

@@ -84,6 +84,9 @@ extension VolumeReader {
     e.isFenced = true
     e.events.append(.fenced(by: other))
     pages.failAll(.fenced, into: &e)
+    for (page, id) in exchange(&pointRuns, with: []).flatMap(\.reads) {
+      e.fail(id, with: VolumeError(.fenced, operation: "read", page: page))
+    }
   }
 
   // MARK: Attaching
@@ -101,6 +104,7 @@ extension VolumeReader {
   /// Abandons the stream and attaches again with an empty cache; reads of the latest page versions wait until then.
   mutating func lose(_ reason: String, now: Instant, into e: inout VolumeEffects) {
     guard phase == .loading || phase == .attached else { return }
+    splitPointRuns(now: now, into: &e)
     let hadCatalog = phase == .attached
     phase = .attaching
     changes?.restart(at: nil)

@@ -69,6 +69,8 @@ public struct VolumeReader: ~Copyable, Sendable {
   var counters = VolumeReaderStatistics()
   /// The pages that the stream has changed, or nil until `trackChanges` is called.
   var changes: ChangedPages?
+  /// The runs at read points that await their responses.
+  var pointRuns: [PointRun] = []
 
   /// A reader named `instance` that will attach to `writer`.
   public init(
@@ -142,6 +144,8 @@ public struct VolumeReader: ~Copyable, Sendable {
     forgetChanges()
     return changes?.pages(after: readPoint)
   }
+  /// Returns whether a page was changed after an open read point, or nil if that is not known.
+  package func isChanged(_ page: PageID, after readPoint: LSN) -> Bool? { changes?.contains(page, after: readPoint) }
 
   // MARK: Pages
 
@@ -174,10 +178,7 @@ public struct VolumeReader: ~Copyable, Sendable {
     if phase == .attached, pages.finishFromCache(id, page, at: readPoint, into: &e) { return }
     pages.cacheMisses += 1
     if let readPoint {
-      // The shorter `(former ?? catalog).group(of:)` is avoided, because it would copy the catalog for every page read.
-      let former = formerCatalogs.catalog(at: readPoint)
-      let known = former == nil ? catalog.group(of: page) : former?.group(of: page)
-      guard let group = known, Int(group.value) < groups.count else { return e.finish(id, with: pages.zeros) }
+      guard let group = group(of: page, at: readPoint) else { return e.finish(id, with: pages.zeros) }
       return pages.ask(page, group: group, at: readPoint, purpose: .point(id), groups: groups, now: now, into: &e)
     }
     if pages.pending.join(page, id: id) {
@@ -194,7 +195,14 @@ public struct VolumeReader: ~Copyable, Sendable {
     pages.pending.begin(page, group: ProtectionGroupID(0), needed: .zero, askedAt: nil, id: id, now: now)
     issueWaitingReads(now: now, into: &e)
   }
-  private func refusal(_ page: PageID, _ readPoint: LSN?) -> VolumeError? {
+  func group(of page: PageID, at readPoint: LSN) -> ProtectionGroupID? {
+    // The shorter `(former ?? catalog).group(of:)` is avoided, because it would copy the catalog for every page read.
+    let former = formerCatalogs.catalog(at: readPoint)
+    let known = former == nil ? catalog.group(of: page) : former?.group(of: page)
+    guard let known, Int(known.value) < groups.count else { return nil }
+    return known
+  }
+  func refusal(_ page: PageID, _ readPoint: LSN?) -> VolumeError? {
     if phase == .fenced { return VolumeError(.fenced, operation: "read", page: page) }
     guard let readPoint else { return nil }
     if phase != .attached { return VolumeError(.unavailable, operation: "read", lsn: readPoint, page: page) }
@@ -239,6 +247,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   }
   /// Handles the result of a request to storage.
   mutating func complete(_ answer: PageReads.Answer, now: Instant, into e: inout VolumeEffects) {
+    if case .run(let run) = answer, completePointRun(run, now: now, into: &e) { return }
     let leftover = pages.complete(answer, of: storage, now: now, into: &e)
     switch leftover {
     case .catalog(let read): completeCatalog(read, now: now, into: &e)

@@ -51,6 +51,7 @@ extension VolumeReader {
   /// Returns a description of each violated invariant, or an empty array if all hold.
   public func checkInvariants() -> [String] {
     var problems = buffer.checkInvariants() + catalog.checkInvariants()
+    if pointRuns.count > pages.segments.runs.count { problems.append("reads wait for a run that is not in flight") }
     if appliedVDL > knownVDL { problems.append("I8: applied \(appliedVDL) above the known VDL \(knownVDL)") }
     if !lastAppliedIsConsistencyPoint { problems.append("I8: applied \(appliedVDL) is inside a mini-transaction") }
     problems += pages.cache.checkInvariants(lastIssued: appliedVDL)

@@ -179,16 +179,19 @@ public final class VolumeReaderHost: MessageReceiver {
       buffer.copyBytes(from: known.bytes)
       return known.lsn
     }
-    let (lsn, isPrefetchDue) = reader.withLock { reader in
-      guard readPoint.map({ reader.isAttached && $0 <= reader.appliedVDL }) ?? true else { return (LSN?.none, false) }
-      return (reader.readCached(page, into: buffer), reader.takeReadAheadWish())
+    let (lsn, isPrefetchDue, isChanged) = reader.withLock { reader -> (LSN?, Bool, Bool) in
+      if let readPoint {
+        guard reader.isAttached, readPoint <= reader.appliedVDL else { return (nil, false, false) }
+        if reader.isChanged(page, after: readPoint) == true { return (nil, false, true) }
+      }
+      return (reader.readCached(page, into: buffer), reader.takeReadAheadWish(), false)
     }
     if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
     if let lsn, isSame(lsn, at: readPoint) { return lsn }
     let image: PageImage
     do throws(VolumeError) {
       if let readPoint {
-        image = try read(page, at: readPoint, isNewer: lsn.map { $0 > readPoint } ?? false)
+        image = try read(page, at: readPoint, isNewer: lsn.map { $0 > readPoint } ?? isChanged)
       } else {
         image = try reads.wait { begin(page, nil, $0) }
       }
@@ -202,45 +205,38 @@ public final class VolumeReaderHost: MessageReceiver {
   private func isSame(_ lsn: LSN, at readPoint: LSN?) -> Bool { readPoint.map { lsn > .zero && lsn <= $0 } ?? true }
   /// Reads a page at a read point, when neither cache could supply that version.
   ///
-  /// During a scan of old versions, `readRun` supplies the page. Otherwise the latest version is tried first: most
-  /// pages have not changed since the read point, and reading the latest version also fills the main cache and triggers
-  /// read-ahead. That attempt is skipped if `isNewer` is set, which means that the version in the main cache is newer
-  /// than the read point.
+  /// The latest version is tried first: most pages have not changed since the read point, and reading the latest
+  /// version also fills the main cache and triggers read-ahead. That attempt is skipped if `isNewer` is set, which
+  /// means that the latest version is known to be newer than the read point.
   private func read(_ page: PageID, at readPoint: LSN, isNewer: Bool) throws(VolumeError) -> PageImage {
-    if let image = readRun(from: page, at: readPoint) { return image }
     if !isNewer, reader.withLock({ $0.isAttached && readPoint <= $0.appliedVDL }) {
       let head = try reads.wait { begin(page, nil, $0) }
       if isSame(head.lsn, at: readPoint) { return head }
+    }
+    if let block = points.withLock({ $0.noteMiss(page, at: readPoint) }) {
+      block.isFetched.withLock { if !exchange(&$0, with: true) { fetch(block, of: page.object, at: readPoint) } }
+      if let image = points.withLock({ $0.find(page, at: readPoint) }) { return image }
     }
     let image = try reads.wait { begin(page, readPoint, $0) }
     if image.lsn > .zero { points.withLock { $0.insert(page, at: readPoint, image) } }
     return image
   }
 
-  /// Fetches this page and the following ones at `readPoint`, if a scan is in progress.
-  ///
-  /// A scan is assumed if `points` holds the two preceding pages. The result is nil if there is no scan, or if the page
-  /// was not fetched.
-  private func readRun(from page: PageID, at readPoint: LSN) -> PageImage? {
-    guard (2..<UInt64.max / 2).contains(page.index) else { return nil }
-    func neighbor(_ distance: Int) -> PageID { PageID(object: page.object, index: UInt64(Int(page.index) + distance)) }
-    let count = points.withLock { cache in
-      [-1, -2].allSatisfy { cache.find(neighbor($0), at: readPoint) != nil } ? cache.runLength : 0
-    }
-    guard count > 1 else { return nil }
-    let images = reads.wait(count: count) { ids in
+  /// Adds the pages of a block to `points`, except those that are known to be unchanged or that cannot be read.
+  private func fetch(_ block: PointCache.Block, of object: ObjectID, at readPoint: LSN) {
+    let all = block.indexes.map { PageID(object: object, index: $0) }
+    let missing = points.withLock { cache in all.filter { cache.find($0, at: readPoint) == nil } }
+    let pages = reader.withLock { reader in missing.filter { reader.isChanged($0, after: readPoint) != false } }
+    let images = reads.wait(count: pages.count) { ids in
       step { reader, effects in
-        for (distance, id) in ids.enumerated() {
-          reader.read(neighbor(distance), at: readPoint, id: id, now: SystemClock.now, into: &effects)
-        }
+        reader.read(zip(pages, ids).map { (page: $0, id: $1) }, at: readPoint, now: SystemClock.now, into: &effects)
       }
     }
     points.withLock { cache in
-      for (distance, image) in images.enumerated() {
-        if let image, image.lsn > .zero { cache.insert(neighbor(distance), at: readPoint, image) }
+      for (page, image) in zip(pages, images) {
+        if let image, image.lsn > .zero { cache.insert(page, at: readPoint, image) }
       }
     }
-    return images.first ?? nil
   }
 
   /// Reads a page like the blocking `read`, but suspends on a cache miss.

@@ -70,6 +70,7 @@ public enum PlantedBugCampaign {
     // A reader that attaches again discards the catalog that its open read points still need, so reads at those read
     // points can differ from the oracle.
     case .forgetFormerCatalog: [.i9, .i8]
+    case .runPagesMisassigned: [.i8, .i9]
     // Liveness: recovery may count records that are lost before it copies them to a write quorum, and then stalls.
     case .sampleBeforeFencing: [.i1, .i6, .liveness]
     case .skipRepairBeforeOpening: [.i1]
@@ -149,6 +150,7 @@ public enum PlantedBugCampaign {
     case .epochWithoutOpening:
       if options.policy.copies == 1 { options.policy = AuroraPolicy() }
       options.faults.formUnion([.metadataAmnesia, .writerCrash, .twoWriters, .partition, .delay])
+    case .runPagesMisassigned: (options.readers, options.cachePages, options.faults) = (2, 4, [])
     case .readerAppliesAboveVDL, .partialMiniTransactionVisible, .dropPendingMissRecords, .forgetFormerCatalog:
       options.readers = max(2, options.readers)
     case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit, .baseGoodFromItsBegin, .collectLogOfBase,

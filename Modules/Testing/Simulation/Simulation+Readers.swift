@@ -104,7 +104,16 @@ extension Simulation {
       let held = clientChance.within(2_000_000...300_000_000)
       queue.push(.closePoint(reader.peer, point), at: now.advanced(byNanoseconds: held))
     }
-    beginRead(reader, page, at: point)
+    // Runs are read with some of the large seeds that the campaigns use, and with none that a regression test pins.
+    let readsRuns = options.seed > UInt32.max && options.seed % 5 == 2 || options.plantedBug == .runPagesMisassigned
+    guard readsRuns, page % 2 == 0 else { return beginRead(reader, page, at: point) }
+    var reads: [(page: PageID, id: ReadID)] = []
+    for page in page..<min(page + 6, oracle.pageCount) {
+      reader.reads.append(.init(id: nextRead, page: page, point: point, from: reader.applied, begun: now, task: nil))
+      reads.append((oracle.page(page), nextRead))
+      nextRead += 1
+    }
+    stepReader(reader) { machine, effects, now in machine.read(reads, at: point, now: now, into: &effects) }
   }
 
   /// Opens a read point on a reader, and records whether the writer protects it.

@@ -127,6 +127,28 @@ struct ReadPointTests {
     #expect(throws: VolumeError.self) { try scan(reader, LSN(volume.vdl.value + 1000), 0..<1) }
   }
 
+  @Test func aViewFetchesOnlyTheOldVersionsOfChangedPagesInAnyOrder() throws {
+    let fleet = try StorageFleet.inMemory()
+    defer { fleet.stop() }
+    let volume = try Volume.create(on: fleet)
+    defer { volume.close() }
+    for index in UInt8(0)..<96 { try write(volume, [UInt64(index)], index + 1) }
+    let reader = try VolumeReaderHost(of: volume)
+    defer { reader.close() }
+    reader.trackChanges()
+    let point = reader.openReadPoint()
+    try write(volume, 0..<90, 200)
+    #expect(reader.waitUntilApplied(volume.vdl))
+    func fetched() -> UInt64 { reader.statistics.cacheMisses + reader.statistics.pagesAhead }
+    let before = fetched()
+    for index: UInt64 in [3, 0, 2, 1, 40, 70] { #expect(try scan(reader, point, [index]) == [UInt8(index + 1)]) }
+    let afterSix = fetched()
+    for index in UInt64(0)..<90 { #expect(try scan(reader, point, [index]) == [UInt8(index + 1)]) }
+    // A reader that has lost its stream no longer knows which pages have changed.
+    if reader.statistics.streamsLost == 0 { #expect([afterSix, fetched()] == [before + 90, before + 90]) }
+    reader.closeReadPoint(point)
+  }
+
   /// Pages of more than the cache holds: bounded, and right.
   @Test func aSmallCacheIsEnough() throws {
     let fleet = try StorageFleet.inMemory()
