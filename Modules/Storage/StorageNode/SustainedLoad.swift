@@ -3,7 +3,7 @@ import BorealisCore
 /// Detects a write load that has lasted for some time, and is therefore likely to continue after a pause.
 ///
 /// A database pauses between two statements, while it sorts, and whenever a disk stalls. It then often changes the same
-/// pages again, so coalescing and cleaning in such a pause would write pages that are soon superseded.
+/// pages again, so coalescing in such a pause would write pages that are soon superseded.
 struct SustainedLoad: Sendable {
   /// The time after a load for which `isRecent` stays true, as a multiple of the longest pause.
   private static let recentPauses: UInt64 = 40

@@ -117,6 +117,8 @@ package final class Oracle {
     }
     return lost
   }
+  /// Whether the volume has been opened at a later epoch.
+  func isReplaced(_ epoch: VolumeEpoch) -> Bool { openings.contains { $0.epoch > epoch } }
 
   /// Whether page `index` holds `bytes` at `point`, ignoring void mini-transactions.
   package func matches(_ index: Int, at point: LSN, _ bytes: UnsafeRawBufferPointer) -> Bool {

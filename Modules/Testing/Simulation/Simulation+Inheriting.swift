@@ -109,7 +109,7 @@ extension Simulation {
     guard writer.destination == nil else { return nil }
     guard let inheritedState = writer.activeInheritedState else { return client }
     fill(with: client)
-    return reading("a commit of \(writer.peer)") { [mtr] () throws(VolumeError) in
+    return reading("a commit of \(writer.peer)", on: writer) { [mtr] () throws(VolumeError) in
       try inheritedState.inheritance.owning(mtr, rawRead(writer.view), inherited: inheritedState.pages.page).map {
         writes(of: $0)
       }
@@ -121,7 +121,7 @@ extension Simulation {
     of object: ObjectID, showing: [Oracle.Write], as inheritedState: InheritedState, on writer: SimulatedWriter
   ) -> Bool {
     var transaction = MiniTransaction(pageSize: options.pageSize)
-    let made: Void? = reading("a discard of \(writer.peer)") { () throws(VolumeError) in
+    let made: Void? = reading("a discard of \(writer.peer)", on: writer) { () throws(VolumeError) in
       try inheritedState.inheritance.ownAll(of: object, into: &transaction, rawRead(writer.view))
     }
     guard made != nil, commitRaw(writes(of: transaction), showing: showing, on: writer) else { return false }
@@ -141,7 +141,7 @@ extension Simulation {
       return retire(inheritedState.origin)
     }
     var transaction = MiniTransaction(pageSize: options.pageSize)
-    let rest: [PageID]?? = reading("the copy of \(writer.peer)") { () throws(VolumeError) -> [PageID]? in
+    let rest: [PageID]?? = reading("the copy of \(writer.peer)", on: writer) { () throws(VolumeError) -> [PageID]? in
       if inheritedState.toCopy == nil { inheritedState.toCopy = try differing(from: inheritedState, on: writer) }
       let left = inheritedState.toCopy ?? []
       guard !left.isEmpty else {
@@ -187,7 +187,9 @@ extension Simulation {
     let view = point.map { .at($0) } ?? writer.view
     for index in 0..<shown.pageCount where !isBeingDeleted(shown.page(index).object, view) {
       guard point != nil || !isUndecided(index, on: writer) else { continue }
-      let found = reading("\(writer.peer)") { () throws(VolumeError) in try read(index, on: writer, at: point) }
+      let found = reading("\(writer.peer)", on: writer) { () throws(VolumeError) in
+        try read(index, on: writer, at: point)
+      }
       guard let found else { return }
       let who = "\(writer.peer) at \(point?.description ?? "its head")"
       archives.shows(index, found, as: who, view, shown: shown, invariant, &verdicts)
@@ -224,9 +226,12 @@ extension Simulation {
     return writes
   }
   /// Runs `body`, which reads backup objects that must still exist, and reports a violation if it throws.
+  ///
+  /// Objects may be missing for a `writer` that has been replaced, because its successor lets the holds expire.
   @discardableResult
-  func reading<T>(_ who: String, _ body: () throws(VolumeError) -> T) -> T? {
+  func reading<T>(_ who: String, on writer: SimulatedWriter? = nil, _ body: () throws(VolumeError) -> T) -> T? {
     do { return try body() } catch {
+      if error.code == .notFound, let writer, oracle.isReplaced(writer.epoch) { return nil }
       verdicts.report(error.code == .notFound ? .i20 : .machine, "\(who): \(error.detail)")
       return nil
     }

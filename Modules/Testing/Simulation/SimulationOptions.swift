@@ -52,7 +52,7 @@ public struct SimulationOptions: Sendable {
   public var thinkTime: UInt64
   /// Whether the zones take turns in receiving a batch together with the next one.
   ///
-  /// Half of the large seeds, which the campaigns use, enable this option. The seeds that tests have pinned do not.
+  /// Half of the large seeds, which the campaigns use, enable this option.
   package var rotatesZones: Bool
   /// Whether group commit briefly delays a batch, to include the next commits of clients that were just acknowledged.
   public var holdsForWoken: Bool
@@ -106,7 +106,7 @@ public struct SimulationOptions: Sendable {
   ///
   /// The seed never enables this option.
   var crashesDuringSyncs = false
-  /// Whether nodes treat the small workload of a run as a sustained load, which postpones coalescing and cleaning.
+  /// Whether nodes treat the small workload of a run as a sustained load, which postpones coalescing.
   ///
   /// This is true for a quarter of the seeds above one million, among which is no seed that a test names.
   package var hasSustainedLoads: Bool

@@ -26,11 +26,10 @@ import Testing
   }
 
   @Test("A recovery that does not know the only node of a new group times out, and the next one succeeds")
-  func nodeAddedDuringRecovery() {
-    var options = SimulationOptions(seed: 244_628_733_370_243)
-    options.isBackedUp = true
-    #expect(Simulation.run(options).violations.isEmpty)
-  }
+  func nodeAddedDuringRecovery() { #expect(violations(seed: 244_628_733_370_243).isEmpty) }
+
+  @Test("I20: a replaced writer may lose the inherited pages that its successor has copied")
+  func replacedWriter() { #expect(violations(seed: 128_188_034_068_680).isEmpty) }
 
   @Test("I20: a backup whose only commit has no time shows no window")
   func untimedCommit() { #expect(violations(seed: 273_554_634_931_630).isEmpty) }
@@ -40,7 +39,8 @@ import Testing
 
   private func violations(seed: UInt64) -> [String] {
     var options = SimulationOptions(seed: seed)
-    options.isBackedUp = true
+    // These seeds reach their situations only without the rotation.
+    (options.isBackedUp, options.rotatesZones) = (true, false)
     return Simulation.run(options).violations.map { "\($0)" }
   }
 
