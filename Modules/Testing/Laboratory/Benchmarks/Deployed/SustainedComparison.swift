@@ -47,12 +47,12 @@ struct SustainedComparison: Sendable {
   ]
   .map { "sustained-" + $0 }
   private static let targets = [
-    "sustained-tps": "ratio >= 1, and at least 0.8", "sustained-p99": "ratio <= 1.3",
+    "sustained-tps": "ratio >= 1.1, and at least 0.95", "sustained-p99": "ratio <= 1.1",
     "sustained-slowest-interval": ">= 0.7", "sustained-disk-writes": "ratio <= 0.6", "sustained-space": "ratio <= 0.6",
     "sustained-writer-reads": "ratio >= 0.5", "sustained-reader-reads": "ratio >= 0.8",
-    "sustained-reader-warming": "<= 15",
-    "sustained-load-copy": "ratio >= 0.5", "sustained-load-index": "ratio <= 2.5", "sustained-load-cpu": "ratio <= 3",
-    "sustained-load-disk-writes": "ratio <= 1.7", "sustained-load-space": "ratio <= 1",
+    "sustained-reader-warming": "<= 15", "sustained-cpu-writer-machine": "ratio <= 1",
+    "sustained-load-copy": "ratio >= 0.5", "sustained-load-index": "ratio <= 2", "sustained-load-cpu": "ratio <= 3",
+    "sustained-load-disk-writes": "ratio <= 1.3", "sustained-load-space": "ratio <= 1",
     "disks-limited-tps": "ratio >= 2", "disks-limited-log-per-wal": "<= 2",
     "zones-latency-beside-reads": "ratio <= 1.2",
   ]
@@ -107,9 +107,9 @@ struct SustainedComparison: Sendable {
     printToStderr("  transactions per second: " + run.rates.map { "\(Int($0))" }.joined(separator: " "))
     try await settle(deployment)
     let usage = MachineUsage.current(in: deployment.directory).since(before, per: run.count)
-    let (lastQuarter, reading) = (run.rates[(run.rates.count * 3 / 4)...], max(1, min(30, seconds / 4)))
+    let reading = max(1, min(30, seconds / 4))
     var values = [
-      (lastQuarter.reduce(0, +) / Double(lastQuarter.count), "tps"), (run.p99, "ms"),
+      (run.rates.reduce(0, +) / Double(run.rates.count), "tps"), (run.p99, "ms"),
       ((run.rates.min() ?? 0) / max(1, DeployedComparison.median(run.rates)), "of the median"),
       (usage.cpuMicroseconds, "us"), ((usage.diskBytes ?? 0) / 1000, "kB"),
       (try await spacePerByte(of: deployment), "bytes per byte"),
