@@ -1,9 +1,9 @@
 #!/bin/bash
 # run.sh BINARY [SECTION...]: opens the clusters and backups that released versions made, and tests the released commands.
 #
-# The sections are clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups and cli. The default is all of them. Different
+# The sections are clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups, cli and levels. The default is all of them. Different
 # sections can run at the same time. The exit code is 1 if anything that was released no longer works. Needs python3, zstd, psql
-# and PostgreSQL. The section clusters-1341bc83 also needs root, ip, MySQL 8.4 and the AWS CLI.
+# and PostgreSQL. The section clusters-1341bc83 also needs root, ip, MySQL 8.4 and the AWS CLI, and levels needs root and ip.
 # PORT: the first of the eleven ports of the section cli (24700). The stored clusters use the ports with which they were made.
 set -euo pipefail
 binary=$(realpath "${1:?usage: run.sh BINARY [SECTION...]}")
@@ -227,6 +227,49 @@ clusters-1341bc83() {
   echo "released: the encrypted cluster, the MySQL cluster and the service of $version are intact and accept writes"
 }
 
+finished() { # finished VERSION NAME: raises a cluster to the highest format level, and moves rows within their pages
+  version=$1
+  start "$2"
+  local before after
+  before=$(past "$dir" snapshot:small "$totals")
+  lite cluster "CREATE TABLE moved AS SELECT id, id || '$(printf %060d 0)' || random() AS b FROM t ORDER BY id LIMIT 1000" >/dev/null
+  [[ $("$binary" upgrade finish "$dir") = *"format level 4"* ]] || fail "$version: the level of $2 was not raised"
+  stop
+  run "$2"
+  for remainder in 0 1 2; do
+    lite cluster "DELETE FROM moved WHERE id % 40 = $remainder" >/dev/null
+    lite cluster "UPDATE moved SET b = b || b WHERE id % 40 = 2$remainder" >/dev/null
+    if [ "$2" = pg ]; then
+      for statement in 'VACUUM moved' CHECKPOINT; do lite cluster "$statement" >/dev/null; done
+    fi
+  done
+  local rows='SELECT id, b FROM moved ORDER BY id'
+  after=$(lite cluster "$rows" | cksum)
+  is "$(past "$dir" latest "$rows" | cksum)" "$after" "table moved in the backup of $2"
+  stop
+  run "$2"
+  is "$(lite cluster "$rows" | cksum)" "$after" "table moved of $2 after a restart"
+  is "$(past "$dir" snapshot:small "$totals")" "$before" "the snapshot small of $2"
+  "$binary" backups verify "$dir" >/dev/null || fail "$version: the backup of $2 is not verified"
+  stop
+  rm -rf "${folder:?}"/*
+}
+levels() {
+  if [ -z "${RELEASED_IS_ISOLATED:-}" ]; then
+    RELEASED_IS_ISOLATED=1 unshare --mount --net --propagation private "$here/run.sh" "$binary" levels
+    return
+  fi
+  ip link set lo up
+  place=/var/lib/borealis-released
+  mkdir -p $place
+  mount --bind "$folder" $place
+  finished 335734a pg
+  finished 1341bc83 secret
+  finished 6bff8be8 packs
+  finished 6bff8be8 pg
+  echo "released: clusters of the format levels 1, 2 and 3 work at the highest level"
+}
+
 backups() {
   version="backup-1"
   zstd -qdc --long=30 "$here/$version/backup.tar.zst" | tar xSC "$folder"
@@ -248,12 +291,12 @@ backups() {
   echo "released: the backups of $version are restored"
 }
 
-[ $# -gt 0 ] || set -- clusters-52eb01a clusters-335734a clusters-1341bc83 backups cli
+[ $# -gt 0 ] || set -- clusters-52eb01a clusters-335734a clusters-1341bc83 backups cli levels
 for section; do
   case $section in
-  clusters-52eb01a | clusters-335734a | clusters-1341bc83 | backups) "$section" ;;
+  clusters-52eb01a | clusters-335734a | clusters-1341bc83 | backups | levels) "$section" ;;
   cli) PORT=$port "$here/cli-compat.sh" "$binary" ;;
-  *) fail "there is no section '$section'; use clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups or cli" ;;
+  *) fail "there is no section '$section'; use clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups, cli or levels" ;;
   esac
   # The releases use the same names for their clusters, and the next section sets its own connection parameters.
   rm -rf "${folder:?}"/*

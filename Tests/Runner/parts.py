@@ -443,6 +443,7 @@ PARTS = [
     Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/EndToEnd/Containers/chart.py", needs=("helm",)),
     containers("image", 400, "compose", "mariadb"),
     containers("kubernetes", 1600, "helm", "kubernetes", "minio", "opentofu"),
+    Part("released-levels", LONG, 120, 1500, 'Tests/Released/run.sh "$BOREALIS" levels', needs_root=True),
     Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run"),
     Part("mixed-releases", LONG, 900, 3600, upgrade("6bff8be8", "mixed.py"), alone=True, needs=("etcd",)),
     Part("mixed-releases-0.2", LONG, 900, 3600, upgrade("335734a", "mixed.py"), alone=True, needs=("etcd",)),

@@ -36,6 +36,7 @@ package enum Format: CaseIterable, Sendable {
     case (.baseList, 1): 1
     case (.layerFoot, 2), (.recordHeader, 2): 2
     case (.baseList, 2): 3
+    case (.layerFoot, 3...4), (.recordHeader, 3): 4
     default: nil
     }
   }
@@ -55,7 +56,7 @@ package enum FormatLevel {
   /// The level of release 0.2.0, and of processes that do not report a level.
   package static let first = 1
   /// The highest level that this release can read and write.
-  package static let supported = 3
+  package static let supported = 4
   /// The release that is assumed for a process that does not report its own.
   package static let firstRelease = "0.2.0"
 

@@ -121,7 +121,7 @@ def finish_upgrade(trial: Trial) -> None:
     """Raises the format level, after which the package of release 0.2.0 is refused."""
     site = trial.site
     site.machines[1].run("borealis", "upgrade", "finish", DIRECTORY)
-    site.until("all hosts have level 3", lambda: all(one.status()["formatLevel"] == 3 for one in site.machines))
+    site.until("all hosts have level 4", lambda: all(one.status()["formatLevel"] == 4 for one in site.machines))
     if trial.old:
         refused = site.machines[0].attempt("dpkg", "--install", str(trial.old.path))
         expect(refused.returncode and "format level" in refused.stdout, f"a downgrade was accepted: {refused.stdout}")

@@ -151,7 +151,9 @@ def three_machines(binary: str, old: str) -> None:
             services.restart(previous := machine)
         ends(runs[previous], 0, "has caught up")
         ends(services.upgrade(previous), 0, "already runs")
-        expect("already runs at format level" in previous.ask("upgrade finish"), "a new cluster has the lowest level")
+        finished = "already runs at format level 4" if old == binary else "The cluster runs at format level 4"
+        fleet.whole()
+        expect(finished in previous.ask("upgrade finish"), f"`upgrade finish` did not say '{finished}'")
         ledger.check()
 
 

@@ -18,6 +18,8 @@ CASES: list[tuple[Package, int, Package, bool, bool]] = [
     (CURRENT, 2, ("0.3.0+914.1341bc83", ACCEPTS), True, False),
     (CURRENT, 3, ("0.3.0+914.1341bc83", ACCEPTS), True, True),
     (CURRENT, 3, ("0.3.0+1104.6bff8be8", ACCEPTS), True, False),
+    (CURRENT, 4, ("0.3.0+1104.6bff8be8", ACCEPTS), True, True),
+    (CURRENT, 4, ("0.5.0+1", ACCEPTS), True, False),
     (("0.6.0", REFUSES), 3, CURRENT, False, False),
     (("0.3.0+1104.6bff8be8", REFUSES), 3, CURRENT, True, False),
 ]

@@ -32,7 +32,7 @@ class Build(NamedTuple):
     @property
     def level(self) -> int:
         """The highest format level that the build supports."""
-        return 1 if self.release == "0.2.0" else 3
+        return {"0.2.0": 1, "0.3.0": 3}.get(self.release.split("+")[0], 4)  # Release 0.4.0 reports 0.3.0.
 
     @staticmethod
     def at(path: str) -> "Build":
