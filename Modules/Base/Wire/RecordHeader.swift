@@ -51,6 +51,8 @@ public struct RecordHeader: Hashable, Sendable {
   /// Such a record replaces the whole page, although its kind is `delta`. Its payload begins with a marker that
   /// distinguishes it from an ordinary delta.
   package var isCompressed = false
+  /// Whether the payload is a `CopyDelta`.
+  package var isCopyDelta = false
 
   /// Creates a header.
   public init(
@@ -77,11 +79,13 @@ public struct RecordHeader: Hashable, Sendable {
 
 extension RecordHeader {
   // Layout: 0 crc32c(4..<length) | 4 length | 8 lsn | 16 prevVolume | 24 prevGroup | 32 prevPage | 40 object
-  // | 48 page index | 56 epoch | 60 group | 64 kind | 65 flags (bit 0: consistency point) | 66 version (1 or 2)
+  // | 48 page index | 56 epoch | 60 group | 64 kind | 65 flags (bit 0: consistency point) | 66 version (1 to 3)
   // | 67 zero | 68 zero u32 | 72 timestamp | 80 payload.
   static let version: UInt8 = 1
   /// The version of records with a compressed image.
   package static let versionCompressed: UInt8 = 2
+  /// The version of records with a copy delta.
+  package static let versionCopyDelta: UInt8 = 3
 
   /// Appends header and payload to `buffer`; `payload.count` must equal `payloadSize`.
   public func encode(payload: UnsafeRawBufferPointer, into buffer: inout [UInt8]) {
@@ -94,6 +98,7 @@ extension RecordHeader {
   /// Appends the header only and returns its offset; the caller appends the payload, then calls `seal`.
   public func beginEncoding(into buffer: inout [UInt8]) -> Int {
     let start = buffer.count
+    let version = isCopyDelta ? Self.versionCopyDelta : isCompressed ? Self.versionCompressed : Self.version
     withUnsafeTemporaryAllocation(byteCount: RecordHeader.encodedSize, alignment: 8) { raw in
       raw.storeBytes(of: 0, as: UInt64.self)
       raw.storeBytes(of: lsn.value.littleEndian, toByteOffset: 8, as: UInt64.self)
@@ -106,7 +111,7 @@ extension RecordHeader {
       raw.storeBytes(of: group.value.littleEndian, toByteOffset: 60, as: UInt32.self)
       raw.storeBytes(of: kind.rawValue, toByteOffset: 64, as: UInt8.self)
       raw.storeBytes(of: isConsistencyPoint ? 1 : 0, toByteOffset: 65, as: UInt8.self)
-      raw.storeBytes(of: isCompressed ? Self.versionCompressed : Self.version, toByteOffset: 66, as: UInt8.self)
+      raw.storeBytes(of: version, toByteOffset: 66, as: UInt8.self)
       raw.storeBytes(of: 0, toByteOffset: 67, as: UInt8.self)
       raw.storeBytes(of: 0, toByteOffset: 68, as: UInt32.self)
       raw.storeBytes(of: timestamp.littleEndian, toByteOffset: 72, as: UInt64.self)
@@ -151,11 +156,11 @@ extension RecordHeader {
       let body = UnsafeRawBufferPointer(rebasing: bytes[(offset + 4)..<(offset + length)])
       guard CRC32C.checksum(body) == u32(0) else { throw DecodeError(.checksumMismatch, "record", offset: offset) }
     }
-    let isCompressed = bytes[offset + 66] == versionCompressed
-    guard isCompressed || bytes[offset + 66] == version else {
+    let found = bytes[offset + 66]
+    guard found >= version, found <= versionCopyDelta else {
       throw DecodeError(.unsupportedVersion, "record", offset: offset + 66)
     }
-    guard let kind = RecordKind(rawValue: bytes[offset + 64]), !isCompressed || kind == .delta else {
+    guard let kind = RecordKind(rawValue: bytes[offset + 64]), found == version || kind == .delta else {
       throw DecodeError(.invalidField, "record.kind", offset: offset + 64)
     }
     let flags = bytes[offset + 65]
@@ -172,7 +177,7 @@ extension RecordHeader {
       page: PageID(object: ObjectID(u64(40)), index: u64(48)), group: ProtectionGroupID(u32(60)),
       epoch: VolumeEpoch(u32(56)), kind: kind, isConsistencyPoint: flags & 1 != 0, timestamp: u64(72),
       payloadSize: length - encodedSize)
-    header.isCompressed = isCompressed
+    (header.isCompressed, header.isCopyDelta) = (found == versionCompressed, found == versionCopyDelta)
     return header
   }
 }

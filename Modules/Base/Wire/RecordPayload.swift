@@ -5,6 +5,7 @@ public import BorealisCore
 /// A delta is a sequence of ranges, each `u32 offset | u32 length | bytes`. The ranges are in ascending order, do not
 /// overlap, and are not empty. An image is the page's bytes with trailing zeros left out. A discard has no payload.
 /// From format level 2 on, a delta may instead hold a compressed image, which replaces the whole page.
+/// From level 4 on, it may also copy bytes within the page, and then applies only to the page's previous version.
 public enum RecordPayload {
   /// Bytes that a range of a delta costs besides its contents.
   public static let rangeOverhead = 8
@@ -24,6 +25,7 @@ public enum RecordPayload {
       guard LZ4.size(of: block, limit: pageSize) != nil else { throw DecodeError(.invalidField, "record.compressed") }
       return
     }
+    if CopyDelta.isOne(kind: kind, payload: payload) { return try CopyDelta.validate(payload, pageSize: pageSize) }
     switch kind {
     case .discard:
       guard payload.isEmpty else { throw DecodeError(.trailingBytes, "record.discard") }
@@ -47,6 +49,8 @@ public enum RecordPayload {
   }
 
   /// Applies a payload to `page`, whose count is the page size; a malformed one is refused before any byte changes.
+  ///
+  /// So is a delta that copies from another version of the page, with the code `checksumMismatch`.
   public static func apply(
     kind: RecordKind, payload: UnsafeRawBufferPointer, to page: UnsafeMutableRawBufferPointer
   ) throws(DecodeError) {
@@ -60,6 +64,7 @@ public enum RecordPayload {
       guard isApplied else { throw DecodeError(.invalidField, "record.compressed") }
       return
     }
+    if CopyDelta.isOne(kind: kind, payload: payload) { return try CopyDelta.apply(payload, to: page) }
     try validate(kind: kind, payload: payload, pageSize: page.count)
     switch kind {
     case .discard:

@@ -32,6 +32,7 @@ import Testing
       Fixture(name: "v1-message-36-baseline.hex", bytes: Self.withLists[1].encoded(Samples.header, with: Self.list)),
       Fixture(name: "v2-message-07-prepare.hex", bytes: Message.prepare.encoded(Samples.headerWithOpening)),
       Fixture(name: "v2-record-compressed.hex", bytes: Self.compressedRecord),
+      Fixture(name: "v3-record-copyDelta.hex", bytes: Self.copyDeltaRecord),
       Fixture(name: "v1-configuration-steady.hex", bytes: Samples.steady.encoded()),
       Fixture(name: "v1-configuration-transition.hex", bytes: Samples.transition.encoded()),
     ]
@@ -45,6 +46,14 @@ import Testing
     ]
     guard var header = Samples.record(.image).withUnsafeBytes({ try? RecordHeader.decode($0) }) else { return [] }
     (header.kind, header.isCompressed, header.payloadSize) = (.delta, true, payload.count)
+    var bytes: [UInt8] = []
+    payload.withUnsafeBytes { header.encode(payload: $0, into: &bytes) }
+    return bytes
+  }
+  private static var copyDeltaRecord: [UInt8] {
+    let payload: [UInt8] = [254, 255, 255, 255, 216, 155, 70, 23, 58, 32, 30, 195, 4, 2, 7, 7, 200, 1, 51, 0, 10, 0]
+    guard var header = Samples.record(.image).withUnsafeBytes({ try? RecordHeader.decode($0) }) else { return [] }
+    (header.kind, header.isCopyDelta, header.payloadSize) = (.delta, true, payload.count)
     var bytes: [UInt8] = []
     payload.withUnsafeBytes { header.encode(payload: $0, into: &bytes) }
     return bytes
@@ -120,6 +129,17 @@ import Testing
   @Test func envelopesWithAnOpeningDecode() throws {
     let (header, message) = try Message.decode(try load("v2-message-07-prepare.hex"))
     #expect(header == Samples.headerWithOpening && message == .prepare)
+  }
+
+  @Test func aCopyDeltaMovesBytes() throws {
+    var page = [UInt8](0...255)
+    try load("v3-record-copyDelta.hex").withUnsafeBytes { raw in
+      #expect(try RecordHeader.decode(raw).isCopyDelta)
+      let payload = UnsafeRawBufferPointer(rebasing: raw[RecordHeader.encodedSize...])
+      try page.withUnsafeMutableBytes { try RecordPayload.apply(kind: .delta, payload: payload, to: $0) }
+    }
+    let parts: [[UInt8]] = [[0, 1, 2, 3, 7, 7], Array(50..<250), Array(repeating: 0, count: 10), Array(216...255)]
+    #expect(page == Array(parts.joined()))
   }
 
   @Test func aCompressedImageReplacesTheWholePage() throws {

@@ -101,7 +101,7 @@ import Testing
     #expect(changed(64, 0, size: 1) == DecodeError(.invalidField, "record.kind", offset: 64))
     #expect(changed(64, 4, size: 1) == DecodeError(.invalidField, "record.kind", offset: 64))
     #expect(changed(65, 2, size: 1) == DecodeError(.invalidField, "record.flags", offset: 65))
-    #expect(changed(66, 3, size: 1) == DecodeError(.unsupportedVersion, "record", offset: 66))
+    #expect(changed(66, 4, size: 1) == DecodeError(.unsupportedVersion, "record", offset: 66))
     #expect(changed(67, 1, size: 1) == DecodeError(.invalidField, "record.flags", offset: 65))
     #expect(changed(71, 1, size: 1) == DecodeError(.invalidField, "record.flags", offset: 65))
     // lsn 1001, volume 999, group 990, page 900.
