@@ -53,10 +53,10 @@ package struct LostCommitFiles {
       throw ControlError("cannot restore the lost commits, because they include a backtrack or the end of a restore")
     }
     last = lastLSN
-    // Several nodes can have the same record, and applying it twice in a row is harmless.
-    changes = all.filter {
+    let restored = all.filter {
       $0.header.lsn <= lastLSN && $0.header.page.object != .catalog && $0.header.page.object < Inheritance.firstReserved
     }
+    changes = LostCommits.needed(of: restored.map(\.header)).map { restored[$0] }
   }
 
   private static func read(_ path: String, into changes: inout [Change]) throws(ControlError) -> LostCommits {

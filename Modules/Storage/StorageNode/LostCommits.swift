@@ -38,6 +38,22 @@ package struct LostCommits: Hashable, Sendable {
 }
 
 extension LostCommits {
+  /// Returns the positions of the records to apply, given those of all files in LSN order.
+  ///
+  /// A copy delta applies only to its base. A record that several nodes have is therefore used once, and a delta is
+  /// left out if an image or a discard replaces its result, because the changes before it may be in no file.
+  package static func needed(of records: [RecordHeader]) -> [Int] {
+    var reached: [PageID: LSN] = [:]
+    for record in records where record.kind != .delta || record.isCompressed { reached[record.page] = record.lsn }
+    return records.indices.filter { at in
+      let record = records[at]
+      guard record.kind == .delta, !record.isCompressed else { return true }
+      guard record.lsn > reached[record.page] ?? .zero else { return false }
+      reached[record.page] = record.lsn
+      return true
+    }
+  }
+
   /// Reads the header at the start of a file.
   package init(from r: inout ByteReader) throws(DecodeError) {
     guard try r.u32() == Self.magic else { throw DecodeError(.badMagic, "lostCommits") }

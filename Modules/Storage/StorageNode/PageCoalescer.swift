@@ -73,7 +73,7 @@ struct PageCoalescer: Sendable {
         if isChanged, !reader.isLacking, pins.contains(where: { lsn <= $0 && $0 < entry.lsn }) {
           guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins, &store, reader) else { return .jobFull }
         }
-        guard reader.apply(entry, &store) else { return .failed }
+        guard reader.apply(entry, state, &store) else { return .failed }
         (lsn, isAbsent, isChanged) = (entry.lsn, entry.kind == .discard, true)
       }
     }

@@ -140,7 +140,7 @@ struct PageReader: Sendable {
     return pageState
   }
 
-  /// Applies the visible records in `entries` to `page` and updates `pageState`; returns false if one cannot be read.
+  /// Applies the visible records in `entries` to `page` and updates `pageState`; returns false if one fails.
   mutating func applyEntries(_ pageState: inout PageState, _ state: ProtocolState, _ store: inout NodeStore) -> Bool {
     if entries.contains(where: { !state.isVisibleToReads($0) }) {
       entries = entries.filter { state.isVisibleToReads($0) }
@@ -153,10 +153,10 @@ struct PageReader: Sendable {
     while next < entries.count {
       let end = endOfRead(from: next, store)
       if end == next + 1 {
-        guard apply(entries[next], &store) else { return false }
+        guard apply(entries[next], state, &store) else { return false }
         next = end
       } else {
-        guard let count = applyTogether(entries[next..<end], &store) else { return false }
+        guard let count = applyTogether(entries[next..<end], state, &store) else { return false }
         next += count
       }
     }
@@ -187,8 +187,10 @@ struct PageReader: Sendable {
     ).end
   }
 
-  /// Reads several records synchronously and applies them; returns their number, or nil if the first cannot be read.
-  private mutating func applyTogether(_ some: ArraySlice<RecordEntry>, _ store: inout NodeStore) -> Int? {
+  /// Reads several records synchronously and applies them; returns their number, or nil if that fails.
+  private mutating func applyTogether(_ some: ArraySlice<RecordEntry>, _ state: ProtocolState, _ store: inout NodeStore)
+    -> Int?
+  {
     record.removeAll(keepingCapacity: true)
     let count: Int
     do throws(StoreReadError) {
@@ -199,17 +201,16 @@ struct PageReader: Sendable {
     }
     var at = 0
     for entry in some.prefix(count) {
-      applyPayload(entry, at: at)
+      guard applyPayload(entry, at: at) || handleWrongBase(of: entry, state, &store) else { return nil }
       at += Int(entry.length)
     }
     return count
   }
 
-  /// Applies one record to `page`, or returns false if it cannot be read.
-  mutating func apply(_ entry: RecordEntry, _ store: inout NodeStore) -> Bool {
+  /// Applies one record to `page`, or returns false if it cannot be read or does not find its base.
+  mutating func apply(_ entry: RecordEntry, _ state: ProtocolState, _ store: inout NodeStore) -> Bool {
     guard readRecord(entry, &store) else { return false }
-    if !isLacking { applyPayload(entry, at: 0) }
-    return true
+    return isLacking || applyPayload(entry, at: 0) || handleWrongBase(of: entry, state, &store)
   }
 
   /// Reads a record into `record` unless it has yet to be fetched; returns false if it is corrupt or unreadable.
@@ -222,21 +223,53 @@ struct PageReader: Sendable {
     return true
   }
 
-  /// Applies the record at `offset` of the buffer `record` to `page`.
-  private mutating func applyPayload(_ entry: RecordEntry, at offset: Int) {
+  /// Applies the record at `offset` of the buffer `record` to `page`; returns false for a copy delta that fails.
+  private mutating func applyPayload(_ entry: RecordEntry, at offset: Int) -> Bool {
     recordsApplied += 1
+    var isCopyDelta = false
     let isApplied = page.withUnsafeMutableBytes { target in
       record.withUnsafeBytes { raw in
         let payload = UnsafeRawBufferPointer(
           rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + Int(entry.length))])
+        isCopyDelta = CopyDelta.isOne(kind: entry.kind, payload: payload)
         do throws(DecodeError) {
           try RecordPayload.apply(kind: entry.isCompressed ? .delta : entry.kind, payload: payload, to: target)
           return true
         } catch { return false }
       }
     }
+    if isCopyDelta { return isApplied }
     // The checksum is valid, so the writer produced this malformed payload. Every copy skips it in the same way.
     if !isApplied { malformedPayloads += 1 }
+    return true
+  }
+
+  /// Handles a copy delta that does not apply to `page`, and returns whether the caller may continue without it.
+  ///
+  /// Normally the stored version is wrong, and it is then repaired like a corrupt one. However, a discarded page is
+  /// removed before its last records leave the log, and a page copy passes that state on. Those records have no base,
+  /// and no read needs their result once PGMRPL has reached the discard.
+  private mutating func handleWrongBase(of entry: RecordEntry, _ state: ProtocolState, _ store: inout NodeStore) -> Bool
+  {
+    guard let segment = state.index(of: entry.group).map({ state.segments[$0] }) else { return false }
+    var later: [RecordEntry] = []
+    do throws(StorageBackendError) {
+      try store.log.records(
+        of: entry.group, page: entry.page, after: entry.lsn, through: .max, into: &later, from: &reads.fetched)
+    } catch { return false }
+    guard !isLacking else { return false }
+    if state.retention.pins.isEmpty,
+      let discard = later.first(where: { $0.kind == .discard && state.isVisibleToReads($0) })
+    {
+      return discard.lsn <= segment.minReadPoint && state.isCurrent(segment.readPointEpoch, segment)
+    }
+    let stored = store.pages.version(entry.group, entry.page)
+    // A segment that is catching up may have yet to receive the discard.
+    if stored == nil, segment.peers.contains(where: { $0.scl > segment.scl }) { return false }
+    store.pages.stageAheadDrop(PageStore.Key(group: entry.group, page: entry.page), .zero...LSN.max)
+    // A missing version is listed with the lowest LSN that a version can have.
+    damages.foundDamage(page: entry.page, lsn: stored ?? LSN(1), group: entry.group, store)
+    return false
   }
 
   /// Frees the lookup buffer if an unusually large result has grown it.

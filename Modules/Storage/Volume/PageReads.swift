@@ -214,17 +214,30 @@ struct PageReads: ~Copyable, Sendable {
       let target = cache.bytes(frame)
       target.copyMemory(from: image)
       UnsafeMutableRawBufferPointer(rebasing: target[image.count...]).initializeMemory(as: UInt8.self, repeating: 0)
-      page.lsn = PendingPages.merge(lsn: lsn, readPoint: readPoint, changes: waiting.changes, into: target)
+      guard let last = PendingPages.merge(lsn: lsn, readPoint: readPoint, changes: waiting.changes, into: target) else {
+        cache.remove(waiting.page)
+        return failForWrongBase(waiting, into: &e)
+      }
+      page.lsn = last
       cache.setLSN(frame, page.lsn)
       forgetBlindWrites(of: waiting.page)
       if !waiting.ids.isEmpty { page.bytes = Array(target) }
     } else if !waiting.ids.isEmpty {
       page.bytes = padded(Array(image))
-      page.lsn = page.bytes.withUnsafeMutableBytes {
+      let last = page.bytes.withUnsafeMutableBytes {
         PendingPages.merge(lsn: lsn, readPoint: readPoint, changes: waiting.changes, into: $0)
       }
+      guard let last else { return failForWrongBase(waiting, into: &e) }
+      page.lsn = last
     }
     for id in waiting.ids { e.finish(id, with: page) }
+  }
+  private func failForWrongBase(_ waiting: PendingPages.Page, into e: inout VolumeEffects) {
+    let error = VolumeError(
+      .damaged, operation: "read", page: waiting.page,
+      detail: "a storage node returned a version of the page to which the writer's next change does not apply",
+      advice: "repeat the read, which makes that node repair its copy")
+    for id in waiting.ids { e.fail(id, with: error) }
   }
   /// Restores the trailing zeros that storage nodes omit from a page image.
   private func padded(_ image: [UInt8]) -> [UInt8] {

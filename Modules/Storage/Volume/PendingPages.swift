@@ -134,16 +134,18 @@ struct PendingPages: Sendable {
     return all
   }
   /// Applies the changes above `readPoint` to `page`, and returns the page's resulting LSN.
+  ///
+  /// The result is nil if a copy delta does not find its base, and `page` must then not be used.
   static func merge(
     lsn: LSN, readPoint: LSN, changes: [Change], into page: UnsafeMutableRawBufferPointer
-  ) -> LSN {
+  ) -> LSN? {
     var last = lsn
     for change in changes where change.lsn > readPoint {
       // This instance created or validated every queued change, so none can be malformed.
       let applied: Void? = change.payload.withUnsafeBytes {
         try? RecordPayload.apply(kind: change.kind, payload: $0, to: page)
       }
-      precondition(applied != nil, "a queued change of a page is malformed")
+      guard applied != nil else { return nil }
       last = change.lsn
     }
     return last

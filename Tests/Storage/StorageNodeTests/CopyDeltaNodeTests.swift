@@ -1,0 +1,52 @@
+import BorealisCore
+import BorealisWire
+import Testing
+
+@testable import BorealisStorageNode
+
+@Suite("Copy deltas on storage nodes") struct CopyDeltaNodeTests {
+  private static let base: [UInt8] = (0..<512).map { UInt8($0 % 251) }
+  private static let moved: [UInt8] = [9] + base.dropLast()
+
+  private func log(firstImage: [UInt8]) -> TestLog {
+    var log = TestLog()
+    log.append(0, .image, firstImage)
+    log.append(0, .delta, CopyDelta.payload(from: Self.base, to: Self.moved))
+    return log
+  }
+  private func send(_ log: TestLog, to node: Int, minReadPoint: LSN, _ c: TestCluster) {
+    c.give(.append(vdl: .zero, minReadPoint: .zero, log.batch()), c.header(), to: node)
+    c.settle()
+    c.give(.advance(vdl: log.last, minReadPoint: minReadPoint), c.header(), to: node)
+  }
+
+  @Test func aCopyWithAWrongBaseIsRefusedAndRepaired() throws {
+    let c = try TestCluster(2)
+    c.create()
+    send(log(firstImage: [1]), to: 0, minReadPoint: LSN(2), c)
+    send(log(firstImage: Self.base), to: 1, minReadPoint: LSN(2), c)
+    #expect(c.read(0, testPage(0), at: LSN(2), requiredSCL: LSN(2)) == .refused(.damaged))
+    c.pass(milliseconds: 500)
+    #expect(c.read(0, testPage(0), at: LSN(2), requiredSCL: LSN(2)) == .page(LSN(2), Self.moved))
+    c.check()
+  }
+
+  @Test(arguments: [UInt64(2), 3]) func aMissingBaseBeforeADiscardIsNoDamage(minReadPoint: UInt64) throws {
+    let c = try TestCluster(1)
+    c.create()
+    var log = log(firstImage: [])
+    log.append(0, .discard, [])
+    send(log, to: 0, minReadPoint: LSN(minReadPoint), c)
+    let reason: RejectReason = minReadPoint == 2 ? .damaged : .readPointTooOld
+    #expect(c.read(0, testPage(0), at: LSN(2), requiredSCL: LSN(2)) == .refused(reason))
+    c.pass(milliseconds: 100)
+    #expect(c.nodes[0].machine.statistics.damageFound == 0)
+  }
+
+  @Test func lostCommitsApplyEachDeltaOnceAndOnlyAfterTheLastImage() {
+    var log = TestLog()
+    for kind in [RecordKind.delta, .image, .delta] { log.append(0, kind, []) }
+    log.append(1, .delta, [])
+    #expect(LostCommits.needed(of: log.entries.flatMap { [$0.header, $0.header] }) == [2, 3, 4, 6])
+  }
+}
