@@ -18,6 +18,8 @@ package struct LayerWriter: Sendable {
   private var data: [UInt8] = []
   private var index: [UInt8] = []
   private var open: (page: PageID, start: Int)?
+  /// Whether a change is a `CopyDelta`, which needs a later version of the format.
+  fileprivate var hasCopyDeltas = false
   private let pageSize: Int
   private let compressor: Zstandard?
   /// The finished frames, the table of their end offsets, their count, and their total size before compression.
@@ -40,6 +42,7 @@ package struct LayerWriter: Sendable {
   package mutating func add(_ page: PageID, lsn: LSN, kind: RecordKind, payload: UnsafeRawBufferPointer) {
     ensure(payload.count < 1 << 24, "a change is too large for its length field in a log file")
     begin(page)
+    if CopyDelta.isOne(kind: kind, payload: payload) { hasCopyDeltas = true }
     data.append(lsn)
     data.appendInteger(UInt32(payload.count) << 8 | UInt32(kind.rawValue))
     data.append(contentsOf: payload)
@@ -88,6 +91,7 @@ package struct LayerWriter: Sendable {
       index += frames.table
       index.appendInteger(frames.count)
     }
+    if hasCopyDeltas { version += 2 }
     var table: [UInt8] = []
     for commit in commits {
       table.append(commit.lsn)
@@ -114,6 +118,7 @@ package struct LayerFooter: Sendable {
   package static let size = 36
   static let magic: UInt32 = 0x594C_5242
   package let isCompressed: Bool
+  package let hasCopyDeltas: Bool
   package let pageSize: Int
   package let commitRange: Range<Int>
   package let indexRange: Range<Int>
@@ -129,8 +134,8 @@ package struct LayerFooter: Sendable {
     }
     guard n[0] == Self.magic else { throw DecodeError(.badMagic, "layer.foot") }
     guard n[8] == CRC32C.checksum(bytes.dropLast(4)) else { throw DecodeError(.checksumMismatch, "layer.foot") }
-    guard n[1] == 1 || n[1] == 2 else { throw DecodeError(.unsupportedVersion, "layer.foot", offset: 4) }
-    (pageSize, isCompressed) = (Int(n[2]), n[1] == 2)
+    guard (1...4).contains(n[1]) else { throw DecodeError(.unsupportedVersion, "layer.foot", offset: 4) }
+    (pageSize, isCompressed, hasCopyDeltas) = (Int(n[2]), n[1] % 2 == 0, n[1] > 2)
     commitRange = Int(n[3])..<(Int(n[3]) + Int(n[4]))
     indexRange = commitRange.upperBound..<(commitRange.upperBound + Int(n[6]))
     (commitChecksum, indexChecksum) = (n[5], n[7])
@@ -240,6 +245,19 @@ package struct PageChange: Sendable {
   package let kind: RecordKind
   package let payload: ArraySlice<UInt8>
 
+  /// Returns the changes that produce a page, newest first, from its logged changes and its image in a base backup.
+  ///
+  /// The image already contains the changes up to `begin`, at which the base backup began, and up to its own LSN.
+  /// They are left out, because a copy delta must be applied exactly once. Images of earlier releases all have the LSN
+  /// 0, but they contain no copy delta, and other changes can be applied again.
+  ///
+  /// - Parameter logged: The changes in the log files, newest first.
+  package static func needed(of logged: [PageChange], base image: PageChange?, begin: LSN) -> [PageChange] {
+    if let whole = logged.firstIndex(where: { $0.kind != .delta }) { return Array(logged[...whole]) }
+    guard let image else { return logged }
+    return logged.filter { $0.lsn > max(begin, image.lsn) } + [image]
+  }
+
   /// Applies `changes`, given newest first, to a page of zeros.
   ///
   /// It returns nil for an absent page: either the newest change is a discard, or there are no changes.
@@ -266,12 +284,13 @@ package struct WholeLayer: Sendable {
   package let commits: [ArchivedCommit]
   package let index: LayerIndex
   private let pageSize: Int
+  private let hasCopyDeltas: Bool
   /// The bytes to which the index refers.
   private let bytes: [UInt8]
 
   package init(_ object: [UInt8]) throws(DecodeError) {
     let foot = try LayerFooter(tail: object, objectSize: object.count)
-    pageSize = foot.pageSize
+    (pageSize, hasCopyDeltas) = (foot.pageSize, foot.hasCopyDeltas)
     commits = try foot.commits(Array(object[foot.commitRange]))
     index = try foot.index(Array(object[foot.indexRange]))
     var changes = foot.isCompressed ? [] : object
@@ -295,6 +314,7 @@ package struct WholeLayer: Sendable {
     let entries = layers.indices.flatMap { n in (0..<layers[n].index.count).map { (n, layers[n].index[$0]) } }
     let capacity = layers.reduce(0) { $0 + $1.bytes.count }
     var writer = LayerWriter(pageSize: layers[0].pageSize, capacity: capacity, compresses: compresses)
+    writer.hasCopyDeltas = layers.contains(where: \.hasCopyDeltas)
     for (n, entry) in entries.sorted(by: { ($0.1.page, $0.0) < ($1.1.page, $1.0) }) {
       writer.add(entry.page, changes: layers[n].bytes[entry.range])
     }

@@ -86,8 +86,10 @@ package struct PartRepair: Sendable {
 
 extension LayerWriter {
   /// Adds a page of a base backup.
-  package mutating func add(_ page: PageID, image: [UInt8]) {
-    image.withoutTrailingZeros.withUnsafeBytes { add(page, lsn: .zero, kind: .image, payload: $0) }
+  ///
+  /// `lsn` is that of the page's last change if it came after the beginning of the base backup, and otherwise zero.
+  package mutating func add(_ page: PageID, image: [UInt8], lsn: LSN = .zero) {
+    image.withoutTrailingZeros.withUnsafeBytes { add(page, lsn: lsn, kind: .image, payload: $0) }
   }
 }
 

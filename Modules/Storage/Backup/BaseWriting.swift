@@ -16,6 +16,8 @@ package protocol PageSource: Sendable {
   func span(from page: PageID) throws(BackupError) -> PageSpan?
   /// Returns a page, or nil if it is absent.
   func read(_ page: PageID) throws(BackupError) -> [UInt8]?
+  /// Returns a page with the LSN of its last change, which may be zero if the pages never change.
+  func version(of page: PageID) throws(BackupError) -> (bytes: [UInt8], lsn: LSN)?
 }
 
 extension PastVolume: PageSource {}
@@ -71,7 +73,7 @@ extension BackupHistory {
     while let first = next {
       guard !Task.isCancelled else { throw BackupError(.cluster, "the base backup was cancelled") }
       let part = try await onThread(throwing: { () throws(BackupError) in
-        try source.part(from: first, through: range.upperBound, compresses)
+        try source.part(from: first, through: range.upperBound, begin: base.begin, compresses)
       })
       next = part.next
       guard let last = part.last else { continue }
@@ -89,6 +91,9 @@ extension BackupHistory {
 
 extension PageSource {
   package var partBytes: Int { LogArchiver.layerBytes / 2 }
+  package func version(of page: PageID) throws(BackupError) -> (bytes: [UInt8], lsn: LSN)? {
+    try read(page).map { ($0, .zero) }
+  }
 
   /// Reads all pages, and returns the size in bytes that a base backup of them would have.
   func bytesOfBase(compresses: Bool) async throws(BackupError) -> UInt64 {
@@ -96,16 +101,18 @@ extension PageSource {
     while let first = next {
       guard !Task.isCancelled else { throw BackupError(.cluster, "the size estimate of the base backup was cancelled") }
       let part = try await onThread(throwing: { () throws(BackupError) in
-        try self.part(from: first, through: PageID.backedUp.upperBound, compresses)
+        try self.part(from: first, through: PageID.backedUp.upperBound, begin: .max, compresses)
       })
       (bytes, next) = (bytes + UInt64(part.bytes.count), part.next)
     }
     return bytes
   }
   /// Encodes one part from `first` on, and returns it with its last page and the page at which to continue.
-  fileprivate func part(from first: PageID, through end: PageID, _ compresses: Bool) throws(BackupError) -> (
-    bytes: [UInt8], last: PageID?, next: PageID?
-  ) {
+  fileprivate func part(from first: PageID, through end: PageID, begin: LSN, _ compresses: Bool) throws(BackupError)
+    -> (
+      bytes: [UInt8], last: PageID?, next: PageID?
+    )
+  {
     var writer = LayerWriter(pageSize: pageSize, compresses: compresses)
     var (last, next, looked): (PageID?, PageID?, Int) = (nil, first, 0)
     // Cancellation is checked only between parts, so a part must not take long. Absent pages add nothing to its size,
@@ -120,8 +127,8 @@ extension PageSource {
       next = span.flatMap { $0.end <= end ? $0.end : nil }
       for page in span?.pages ?? [] where page <= end {
         looked += 1
-        guard let bytes = try read(page) else { continue }
-        writer.add(page, image: bytes)
+        guard let (bytes, lsn) = try version(of: page) else { continue }
+        writer.add(page, image: bytes, lsn: lsn > begin ? lsn : .zero)
         last = page
       }
     }

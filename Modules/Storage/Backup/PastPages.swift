@@ -21,6 +21,8 @@ final class PastPages: Sendable {
     var log: [(source: Source, index: LayerIndex, upTo: LSN)] = []
     var lookup = LayerLookup([])
     var base: [(source: Source, last: PageID)] = []
+    /// The LSN at which the base backup began.
+    var begin = LSN.zero
   }
   private struct Chunk: Hashable, Sendable {
     let name: String
@@ -84,6 +86,7 @@ final class PastPages: Sendable {
     }
     var layers = Layers()
     layers.base = parts(of: plan.base, list)
+    layers.begin = plan.base.begin
     do throws(BackupError) {
       let indexes = try await concurrentMap(plan.steps) { step async throws(BackupError) in
         try await history.index(of: step.layer.name, size: step.layer.size)
@@ -121,7 +124,9 @@ final class PastPages: Sendable {
       }
       if !isWhole, let part = part(from: page, layers) {
         name = part.name
-        _ = try add(part, try index(of: part), upTo: .max)
+        if try add(part, try index(of: part), upTo: .max) {
+          found = PageChange.needed(of: found.dropLast(), base: found.last, begin: layers.begin)
+        }
       }
       return try history.decoding(name) { () throws(DecodeError) in try PageChange.page(from: found, size: pageSize) }
     }

@@ -35,6 +35,7 @@ package final class DamageSimulation {
   private init(seed: UInt64, bug: DamageBug?) {
     var chance = DeterministicGenerator(seed: seed)
     let (volume, days) = (ModelVolume(chance.fork()), [1, 1, 2, 4, 9][chance.index(5)] as UInt64)
+    volume.logsCopyDeltas = seed % 3 == 0
     archiver = ModelArchiver(volume, retention: days * ArchiveScrub.day, bug: bug, chance.fork())
     (self.volume, self.chance) = (volume, chance)
   }

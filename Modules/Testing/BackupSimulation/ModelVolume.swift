@@ -22,6 +22,8 @@ final class ModelVolume: CurrentPages, @unchecked Sendable {
   private var unarchived: [(page: PageID, lsn: LSN, kind: RecordKind, payload: [UInt8])] = []
   private var commits: [LSN] = []
   private var chance: DeterministicGenerator
+  /// Whether two thirds of the changes of existing pages are logged as copy deltas.
+  var logsCopyDeltas = false
   var inherited: (inheritance: Inheritance, source: PastVolume)?
 
   init(_ chance: DeterministicGenerator) { self.chance = chance }
@@ -51,9 +53,12 @@ final class ModelVolume: CurrentPages, @unchecked Sendable {
   private func commit(_ transaction: MiniTransaction) {
     transaction.forEach { page, offset, bytes in
       lsn = LSN(lsn.value + 1)
-      let new = Self.changing(read(page), at: offset, bytes)
+      let old = read(page)
+      let new = Self.changing(old, at: offset, bytes)
       stored[page] = (new, lsn)
-      if let bytes, bytes.count < pageSize {
+      if logsCopyDeltas, let old, let new, lsn.value % 3 != 0, Self.pages.contains(page) {
+        unarchived.append((page, lsn, .delta, CopyDelta.payload(from: old, to: new)))
+      } else if let bytes, bytes.count < pageSize {
         var delta: [UInt8] = []
         RecordPayload.appendRange(offset: offset, bytes: bytes, to: &delta)
         unarchived.append((page, lsn, .delta, delta))
