@@ -38,6 +38,7 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case wakeOnVCLNotVDL
   case ignoreAllocationLimit
   case vdlAtNonConsistencyPoint
+  case copyDeltaKeepsOldBase
   // Reader
   case readerAppliesAboveVDL
   case partialMiniTransactionVisible
@@ -63,6 +64,7 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case archiveVoidRecord
   case timeRoundsUp
   case restoreStalePage
+  case baseOmitsPageLSN
   // Snapshots and holds
   case collectWithoutSecondLook
   case holdAfterPlan

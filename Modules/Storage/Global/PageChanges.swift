@@ -5,7 +5,8 @@ import BorealisWire
 /// The encoding of the page changes that the primary Region sends, and that a secondary may stage on its volume.
 ///
 /// Each change sets bytes regardless of the page's previous contents. Replay is therefore idempotent: going back to an
-/// entry that was already applied and replaying everything from there produces the same pages.
+/// entry that was already applied and replaying everything from there produces the same pages. A `CopyDelta` lacks
+/// that property, and is refused.
 package enum PageChanges {
   package enum Entry {
     /// A record of the primary's log without its back-links, or a page image.
@@ -69,6 +70,7 @@ package enum PageChanges {
         let payload = try r.raw(count)
         end = r.offset
         if let kind = RecordKind(rawValue: kind) {
+          guard !CopyDelta.isOne(kind: kind, payload: payload) else { throw invalid }
           try RecordPayload.validate(kind: kind, payload: payload, pageSize: pageSize)
           body(.change(page, kind, payload: payload), end)
         } else if isLSN {

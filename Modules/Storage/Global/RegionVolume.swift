@@ -159,4 +159,6 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case shipAboveVDL
   /// The primary does not make its nodes retain the log that a secondary still needs.
   case foldAboveFloor
+  /// The primary omits a copy delta from the replicated log without starting a comparison.
+  case omitCopyDelta
 }

@@ -145,7 +145,14 @@ struct ReplicationSource {
     let log = log
     log.read { record, payload in
       ensure(record.lsn > sent || limits.plantedBug != nil, "the log would be sent to a secondary Region out of order")
-      if record.page.object.isShared {
+      if record.page.object.isShared, CopyDelta.isOne(kind: record.kind, payload: payload) {
+        // The volume was written while it was not open as a Region. A secondary may have a lower format level, and may
+        // apply a change twice, so it receives the resulting page from a comparison instead.
+        if limits.plantedBug != .omitCopyDelta {
+          reset(needsComparison: true)
+          return false
+        }
+      } else if record.page.object.isShared {
         if record.lsn != expected { PageChanges.append(.next(record.lsn), to: &changes) }
         CompressedImage.expanding(kind: record.kind, payload: payload) {
           PageChanges.append(.change(record.page, $0, payload: $1), to: &changes)

@@ -23,6 +23,15 @@ struct DeltaEncoder: Sendable {
     for span in spans { size += Int(span.count) + RecordPayload.rangeOverhead }
     return size
   }
+  /// Returns the page offset of the byte in the middle of one of `count` equal shares of the bytes in `spans`.
+  func sample(_ share: Int, of count: Int) -> Int {
+    var rest = (payloadSize - spans.count * RecordPayload.rangeOverhead) * (2 * share + 1) / (2 * count)
+    for span in spans {
+      if rest < span.count { return Int(span.offset) + rest }
+      rest -= Int(span.count)
+    }
+    preconditionFailure("a sample of a delta without bytes was requested")
+  }
   mutating func set(offset: Int, count: Int) {
     spans.removeAll(keepingCapacity: true)
     spans.append(Span(offset: Int32(offset), count: Int32(count)))

@@ -80,6 +80,8 @@ public struct VolumeWriterConfiguration: Sendable {
   public var readAheadPages = 0
   /// Whether page images are compressed, which needs format level 2.
   package var compressesImages = false
+  /// Whether bytes that move within a cached page are logged as a `CopyDelta`, which needs format level 4.
+  package var logsCopyDeltas = false
   /// The base length of the LSN gap before a mini-transaction that writes to an extent for the first time.
   ///
   /// Each such extent of the mini-transaction adds two LSNs to the base length. A secondary Region uses the gap to log

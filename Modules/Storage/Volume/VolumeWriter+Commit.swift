@@ -302,6 +302,8 @@ extension VolumeWriter {
       return
     }
     if isWhole, DeltaEncoder.areUnlike(old, new, count: bytes.count) {
+      delta.set(offset: 0, count: bytes.count)
+      if emitCopyDelta(page, at: 0, bytes, entry: entry, frame: frame, now: now, into: &e) { return }
       pages.ahead.noteOverwrite(page, .unlike)
       return emitImage(page, bytes, entry: entry, frame: frame, now: now, into: &e)
     }
@@ -314,6 +316,7 @@ extension VolumeWriter {
       guard configuration.gap > 0, !catalog.entries[entry].hasRecords else { return }
       delta.set(offset: offset, count: 1)
     }
+    if emitCopyDelta(page, at: offset, bytes, entry: entry, frame: frame, now: now, into: &e) { return }
     // Prefer an image that is up to a third larger than the delta, because nodes need no earlier version to apply it.
     let isImage = isWhole && 4 * delta.payloadSize >= 3 * DeltaEncoder.trimmedCount(bytes)
     if isWhole { pages.ahead.noteOverwrite(page, isImage ? .unlike : .similar) }
@@ -322,6 +325,38 @@ extension VolumeWriter {
     } else {
       emitDelta(page, at: offset, bytes, entry: entry, frame: frame, now: now, into: &e)
     }
+  }
+
+  /// Logs the change of the ranges in `delta` as a copy delta, or returns false if that would save too little.
+  private mutating func emitCopyDelta(
+    _ page: PageID, at offset: Int, _ bytes: UnsafeRawBufferPointer, entry: Int, frame: Int, now: Instant,
+    into e: inout VolumeEffects
+  ) -> Bool {
+    let (pageSize, size) = (configuration.pageSize, delta.payloadSize)
+    guard configuration.logsCopyDeltas, size >= min(256, pageSize / 8), let first = delta.spans.first,
+      let last = delta.spans.last
+    else { return false }
+    let (target, changed) = (pages.cache.bytes(frame), Int(first.offset)..<Int(last.offset + last.count))
+    let new = UnsafeRawBufferPointer(rebasing: bytes[(changed.lowerBound - offset)..<(changed.upperBound - offset)])
+    let isWhole = bytes.count == pageSize
+    // The limit of a quarter of a page bounds the time of an attempt that fails.
+    let limit = min(min(size, isWhole ? DeltaEncoder.trimmedCount(bytes) : size) * 3 / 4, pageSize / 4)
+    let ranges = delta
+    let isEncoded = copies?.encode(new, at: changed.lowerBound, base: .init(target), limit: limit) {
+      ranges.sample($0, of: $1)
+    }
+    guard isEncoded == true, let payload = copies?.payload else { return false }
+    let group = Int(catalog.entries[entry].group)
+    let previous = pages.cache.lsn(frame)
+    _ = beginRecord(page, group: group, kind: .delta, isCopyDelta: true, previous: previous, now: now, into: &e)
+    groups[group].open.append(contentsOf: payload)
+    catalog.touch(page, entry: entry)
+    if configuration.plantedBug != .copyDeltaKeepsOldBase {
+      UnsafeMutableRawBufferPointer(rebasing: target[changed]).copyMemory(from: new)
+    }
+    pages.cache.setLSN(frame, lastRecord)
+    if isWhole { pages.ahead.noteOverwrite(page, .similar) }
+    return true
   }
 
   /// Logs a delta record with the ranges in `delta`; `bytes` is the new content at `offset` in the page.
@@ -401,8 +436,8 @@ extension VolumeWriter {
 
   /// Starts a record with the next LSN in the group's open batch, and returns its offset in the batch.
   mutating func beginRecord(
-    _ page: PageID, group: Int, kind: RecordKind, isCompressed: Bool = false, previous: LSN, now: Instant,
-    into e: inout VolumeEffects
+    _ page: PageID, group: Int, kind: RecordKind, isCompressed: Bool = false, isCopyDelta: Bool = false,
+    previous: LSN, now: Instant, into e: inout VolumeEffects
   ) -> Int {
     seal()
     if groups[group].open.count >= configuration.batchBytesMax { sendBatch(group, now: now, into: &e) }
@@ -417,7 +452,7 @@ extension VolumeWriter {
       lsn: lsn, previousInVolume: lastRecord, previousInGroup: groups[group].lastIssued, previousOfPage: previousOfPage,
       page: page, group: ProtectionGroupID(UInt32(group)), epoch: epoch, kind: kind, isConsistencyPoint: false,
       payloadSize: 0)
-    header.isCompressed = isCompressed
+    (header.isCompressed, header.isCopyDelta) = (isCompressed, isCopyDelta)
     let start = header.beginEncoding(into: &groups[group].open)
     groups[group].lastIssued = lsn
     lastRecord = lsn

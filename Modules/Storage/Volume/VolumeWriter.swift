@@ -53,6 +53,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   let wholePages: Bool
   /// The compressor of page images, or nil if they are sent as they are.
   var images: CompressedImage?
+  /// The encoder of copy deltas, or nil if the writer logs none.
+  var copies: CopyDelta?
   /// The first LSN that this writer may issue, from which the LAL is counted until the VDL has passed it.
   let firstLSN: LSN
 
@@ -168,6 +170,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
     openedIsNew = opened.isNew
     wholePages = configuration.payload == .pageImages
     if configuration.compressesImages, !wholePages { images = CompressedImage(pageSize: configuration.pageSize) }
+    if configuration.logsCopyDeltas { copies = CopyDelta(pageSize: configuration.pageSize) }
     isMirroring = configuration.isMirroring
     firstLSN = opened.nextLSN
     nextLSN = opened.nextLSN

@@ -272,6 +272,9 @@ struct VolumeOpener: Sendable {
     configuration.readTimeout = access.readTimeout ?? configuration.readTimeout
     let level = max(metadata.formatLevel, (access.transport as? any FormatLevelSource)?.formatLevel ?? 0)
     configuration.compressesImages = Format.recordHeader.allows(RecordHeader.versionCompressed, at: level)
+    // Only the volumes of a global database have a gate, and copy deltas are not replicated between Regions.
+    configuration.logsCopyDeltas =
+      options.gate == nil && Format.recordHeader.allows(RecordHeader.versionCopyDelta, at: level)
     configuration.policy = options.policy
     configuration.topology = access.topology
     configuration.repair = options.repair

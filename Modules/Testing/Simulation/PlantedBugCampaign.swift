@@ -64,6 +64,8 @@ public enum PlantedBugCampaign {
     case .wakeOnVCLNotVDL: [.i1]
     case .ignoreAllocationLimit: [.i5]
     case .vdlAtNonConsistencyPoint: [.i2]
+    // A node that finds the wrong base reports damage on a healthy disk (`.machine`).
+    case .copyDeltaKeepsOldBase: [.i11, .i9, .i8, .machine]
     case .readerAppliesAboveVDL: [.i8]
     case .partialMiniTransactionVisible: [.i8]
     case .dropPendingMissRecords: [.i8]
@@ -91,6 +93,8 @@ public enum PlantedBugCampaign {
     // restore, a clone or a backtrack reads those pages first.
     case .baseGoodFromItsBegin: [.i13, .i12, .i14]
     case .timeRoundsUp: [.i13]
+    // A restore applies a copy delta to a page that already contains it, and fails.
+    case .baseOmitsPageLSN: [.machine, .i13, .i12, .i14, .i20, .i21]
     case .collectLogOfBase, .collectWithoutSecondLook, .holdAfterPlan, .collectLogOfSnapshot: [.i20]
     case .deltaOnInheritedPage, .discardFallsThrough, .hydrateOverNewer, .hydratedForOldReadPoint, .ghostShows:
       [.i21, .i13]
@@ -157,6 +161,8 @@ public enum PlantedBugCampaign {
       .timeRoundsUp, .collectWithoutSecondLook, .holdAfterPlan, .collectLogOfSnapshot, .deltaOnInheritedPage,
       .discardFallsThrough, .hydrateOverNewer, .hydratedForOldReadPoint, .rewindKeepsMaps, .ghostShows:
       options.isBackedUp = true
+    case .copyDeltaKeepsOldBase: options.logsCopyDeltas = true
+    case .baseOmitsPageLSN: (options.logsCopyDeltas, options.isBackedUp) = (true, true)
     case .archiveVoidRecord:
       // A node that missed a recovery must be asked for records before it receives the truncation list.
       options.isBackedUp = true

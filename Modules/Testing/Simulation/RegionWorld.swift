@@ -67,6 +67,7 @@ final class RegionWorld {
     (self.chance, digest, story) = (chance, TraceDigest(seed: seed), EventTrace(capacity: 40, isVerbose: isVerbose))
     for name in ["a", "b", "c"].prefix(2 + self.chance.index(2)) {
       let region = SimulatedRegion(name, on: makeVolume(), hosts: self.chance.chance(1, in: 2) ? 3 : 1)
+      region.volume.logsCopyDeltas = bug == .omitCopyDelta || SimulationOptions.logsCopyDeltas(seed: seed)
       for host in region.hosts { restart(host) }
       watch(region)
       regions.append(region)

@@ -14,6 +14,8 @@ final class SimulatedPast {
   private(set) var activeInheritance: (inheritance: Inheritance, origin: VolumeOrigin)?
   private var inherited: SimulatedPast?
   private let sinks: SimulatedSinks
+  /// The LSN at which the base backup in `files` began.
+  private var begin = LSN.zero
 
   init(_ sink: SimulatedSink, at position: ArchivePosition, _ sinks: SimulatedSinks) throws(VolumeError) {
     (self.sink, self.position, self.sinks) = (sink, position, sinks)
@@ -45,13 +47,15 @@ final class SimulatedPast {
     // production code waits until the collection has decided. The simulator instead plans again with all objects that
     // still exist, including the announced ones.
     let plan = sink.map.plan(to: position) ?? sink.all.plan(to: position)
+    begin = plan?.base.begin ?? .zero
     files = plan.map { plan in plan.steps.map { ($0.layer.name, $0.upTo) } + [(plan.base.partName(0), .max)] }
     if let found = files.flatMap(layers) { return found }
     throw VolumeError(.notFound, operation: "read", detail: "backup \(sink.history) no longer has \(position.lsn)")
   }
   /// Returns a page as the volume's own nodes stored it, or nil if it is absent.
   func own(_ page: PageID) throws(VolumeError) -> [UInt8]? {
-    let changes = try layers().flatMap { layer, upTo in layer.changes(of: page).reversed().filter { $0.lsn <= upTo } }
+    let found = try layers().map { layer, upTo in layer.changes(of: page).reversed().filter { $0.lsn <= upTo } }
+    let changes = PageChange.needed(of: Array(found.dropLast().joined()), base: found.last?.first, begin: begin)
     do { return try PageChange.page(from: changes, size: sink.pageSize) } catch {
       throw VolumeError(.damaged, operation: "read", page: page, detail: "\(error)")
     }

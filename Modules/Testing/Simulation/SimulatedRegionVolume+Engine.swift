@@ -9,11 +9,19 @@ extension SimulatedRegionVolume {
   func issueAtRandom() -> LSN? {
     switch chance.below(400) {
     case 0: issueBacktrack()
+    case 1 where logsCopyDeltas: return issueCopyDelta()
     case 1..<40: issueRelease(ofExtent: chance.index(head.isMapped.count))
     case 390...: issue([drawChange()], mapsOnly: true)
     case let kind: return issue((0...chance.index(kind < 55 ? 60 : 4)).map { _ in drawChange() })
     }
     return nil
+  }
+  private func issueCopyDelta() -> LSN {
+    let place = chance.index(Self.sharedPages.count)
+    let old = head.pages[place]
+    counts.breaks += 1
+    let payload = CopyDelta.payload(from: old, to: [9] + old.dropLast())
+    return issue([Change(page: Self.sharedPages[place], kind: .delta, payload: payload)])
   }
   private func drawChange() -> Change {
     let pages = Self.sharedPages

@@ -44,7 +44,7 @@ final class SimulatedRegionVolume: RegionVolume {
     var (releases, repeats) = (0, 0)
     /// Recoveries that ended inside an LSN gap.
     var openingsInGaps = 0
-    /// Backtracks and overruns of the log retention limit, both of which force a page comparison.
+    /// Backtracks, copy deltas and overruns of the log retention limit, all of which force a page comparison.
     var breaks = 0
   }
   static let (extentPages, objectPages) = (4, 24)
@@ -83,6 +83,8 @@ final class SimulatedRegionVolume: RegionVolume {
   var (needsOpening, hasReopened) = (false, false)
   /// Whether a planted bug leaves readers on other hosts running when they should be stopped.
   var ignoresOtherReaders = false
+  /// Whether the log occasionally has a copy delta.
+  var logsCopyDeltas = false
   var counts = Counts()
   var chance: DeterministicGenerator
   var records: [Record] = []

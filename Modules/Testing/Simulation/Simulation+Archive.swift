@@ -160,9 +160,12 @@ extension Simulation {
     }
     guard var copy = archiver.base else { return }
     for index in copy.nextPage..<min(oracle.indices.count, copy.nextPage + 4) {
-      let bytes = oracle.contents(index, at: writer.vdl)
-      if bytes.contains(where: { $0 != 0 }) {
-        bytes.withUnsafeBytes { copy.images.add(oracle.page(index), lsn: .zero, kind: .image, payload: $0) }
+      let (bytes, changed) = oracle.version(index, .at(writer.vdl))
+      // Without copy deltas, the base backup is that of an earlier release, whose images have no LSNs.
+      let hasLSN = options.logsCopyDeltas && changed > copy.base.begin && options.plantedBug != .baseOmitsPageLSN
+      let lsn = hasLSN ? changed : .zero
+      if bytes.contains(where: { $0 != 0 }) || options.logsCopyDeltas && changed > .zero {
+        bytes.withUnsafeBytes { copy.images.add(oracle.page(index), lsn: lsn, kind: .image, payload: $0) }
       }
       copy.nextPage += 1
       (copy.base.end, copy.base.time) = (writer.vdl, wallClock)

@@ -29,6 +29,7 @@ extension Simulation {
   /// With `options.commitsLater`, one third of the commits skip that wait.
   private func commit(on writer: SimulatedWriter) {
     var writes = drawWrites()
+    if options.logsCopyDeltas { writes = drawMoves(on: writer) + writes.dropFirst() }
     if options.hotChanges > 0 {
       if writer.points.isEmpty, let process = writer.writer { writer.points.append(process.machine.openReadPoint()) }
       for _ in 0..<options.hotChanges { writes.append(drawWrite(0, bytes: Int(clientChance.within(1...16)))) }
@@ -51,6 +52,19 @@ extension Simulation {
       }
     }
     return writes
+  }
+
+  /// Returns writes that move bytes within pages, as the removal of a row does.
+  private func drawMoves(on writer: SimulatedWriter) -> [Oracle.Write] {
+    (0...clientChance.index(2)).map { _ in
+      let page = clientChance.index(clientChance.chance(1, in: 2) ? min(4, oracle.pageCount) : oracle.pageCount)
+      var bytes = oracle.contents(page, at: writer.vdl)
+      let (start, count) = (clientChance.index(bytes.count / 2), 1 + clientChance.index(40))
+      bytes.removeSubrange(start..<(start + count))
+      bytes += drawWrite(page, bytes: count).bytes
+      let offset = clientChance.chance(1, in: 4) ? start : 0
+      return Oracle.Write(page: page, offset: offset, bytes: Array(bytes[offset...]), isDiscard: false)
+    }
   }
 
   /// A write of `bytes` random bytes somewhere in a page.

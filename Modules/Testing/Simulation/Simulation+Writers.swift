@@ -227,6 +227,7 @@ extension Simulation {
     c.rotatesZones = options.rotatesZones
     c.holdsForWoken = options.holdsForWoken
     c.compressesImages = options.compressesImages
+    c.logsCopyDeltas = options.logsCopyDeltas
     c.pageSize = options.pageSize
     c.extentPages = options.extentPages
     c.firstExtentPages = options.firstExtentPages

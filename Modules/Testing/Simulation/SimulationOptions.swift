@@ -58,6 +58,8 @@ public struct SimulationOptions: Sendable {
   public var holdsForWoken: Bool
   /// Whether writers compress page images, and clients write pages that compress.
   package var compressesImages: Bool
+  /// Whether writers log copy deltas, and clients move bytes within pages.
+  package var logsCopyDeltas: Bool
   /// Whether records are sent only when a client waits for durability.
   ///
   /// Some commits then skip that wait, like file writes that are not followed by a sync.
@@ -177,9 +179,13 @@ public struct SimulationOptions: Sendable {
     commitsLater = g.chance(1, in: 4)
     baselinePages = apart.chance(1, in: 2) ? Int(apart.within(2...8)) : 256
     if !faults.isEmpty, apart.chance(1, in: 4) { self.faults.insert(.metadataAmnesia) }
+    logsCopyDeltas = Self.logsCopyDeltas(seed: seed)
     disksVanish = apart.chance(1, in: 2)
     fullDisksAtStart = apart.chance(1, in: 4) && faults.contains(.fullDisk) ? Int(apart.within(1...6)) : 0
   }
+
+  /// Returns whether a seed has copy deltas, which about a third of the large seeds of the campaigns do.
+  static func logsCopyDeltas(seed: UInt64) -> Bool { seed > UInt32.max && [1, 4, 7, 9].contains(seed % 11) }
 
   /// A one-line summary.
   public var summary: String {
@@ -188,7 +194,7 @@ public struct SimulationOptions: Sendable {
       + " extent \(extentPages) (first \(firstExtentPages)), group \(groupPages), chunk \(chunkBytes >> 10) KiB,"
       + " cache \(cachePages), LAL \(allocationLimit), readers \(readers), clients \(clients), faults \(faults.names)"
       + (holdsForWoken ? ", group commit waits for woken clients" : "") + (commitsLater ? ", deferred sending" : "")
-      + (compressesImages ? ", compressed images" : "")
+      + (compressesImages ? ", compressed images" : "") + (logsCopyDeltas ? ", copy deltas" : "")
       + (fullDisksAtStart > 0 ? ", \(fullDisksAtStart) disks full at the start" : "")
       + (disksVanish ? ", node files are deleted" : "") + (isBackedUp ? ", backup enabled" : "")
       + (losesBackupObjects ? ", backup objects are lost" : "")

@@ -33,25 +33,36 @@ import Testing
     try await eventually("the nodes reserve the space") { again.access.reservedBytes() > size * 9 / 10 }
   }
 
-  @Test func aVolumeAtTheFirstFormatLevelIsNotCompressed() throws {
+  @Test(arguments: FormatLevel.first...FormatLevel.supported) func aVolumeWritesOnlyTheRecordsOfItsLevel(level: Int)
+    throws
+  {
     let directory = try TemporaryDirectory()
     let fleet = try StorageFleet.files(at: directory.path)
     defer { fleet.stop() }
     var access = fleet.access
-    // A volume over a network gets its level from the machines, and this transport reports the first.
+    // A volume over a network gets its level from the machines, for which this transport stands.
     access = VolumeAccess(
-      volume: access.volume, topology: access.topology, transport: FirstLevel(base: access.transport),
+      volume: access.volume, topology: access.topology, transport: FixedLevel(level, base: access.transport),
       metadataStore: access.metadataStore, limits: access.limits)
     let volume = try Volume.create(on: access)
     defer { volume.close() }
-    #expect(try load(volume) > UInt64(Self.pages.count * volume.pageSize))
+    let isPlain = try load(volume) > UInt64(Self.pages.count * volume.pageSize)
+    #expect(isPlain == (level == 1))
+
+    var chance = DeterministicGenerator(seed: 1)
+    let bytes = (0...volume.pageSize).map { _ in UInt8(chance.below(256)) }
+    try volume.waitUntilDurable(volume.write { $0.write(page(0), at: 0, Array(bytes.dropLast())) })
+    let before = volume.statistics.recordBytes
+    try volume.waitUntilDurable(volume.write { $0.write(page(0), at: 0, Array(bytes.dropFirst())) })
+    let isCopyDelta = volume.statistics.recordBytes - before < 200
+    #expect(isCopyDelta == (level >= 4))
   }
 
-  private final class FirstLevel: Transport, FormatLevelSource {
+  private final class FixedLevel: Transport, FormatLevelSource {
     let base: any Transport
-    let formatLevel = FormatLevel.first
+    let formatLevel: Int
 
-    init(base: any Transport) { self.base = base }
+    init(_ level: Int, base: any Transport) { (formatLevel, self.base) = (level, base) }
     var statistics: TransportStatistics { base.statistics }
     func register(_ peer: PeerID, _ receiver: any MessageReceiver) { base.register(peer, receiver) }
     func unregister(_ peer: PeerID) { base.unregister(peer) }

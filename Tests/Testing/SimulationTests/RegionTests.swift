@@ -31,7 +31,7 @@ import Testing
       case .promoteWithSpool: "wrong initial state"
       case .gateForgetsEarliest: "lost too much"
       case .openGapAtWill, .voidNothingInGap, .promoteWithoutJump, .rejoinWithoutOwnRanges: "conflicting logs"
-      case .shipAboveVDL: "not a prefix"
+      case .shipAboveVDL, .omitCopyDelta: "not a prefix"
       case .foldAboveFloor: "log lost"
       case .followerVoidsAboveVDL: "diverged log"
       }
