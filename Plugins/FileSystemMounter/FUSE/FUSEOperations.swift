@@ -124,11 +124,8 @@ enum FUSEOperations {
       request.fail(0)
     }
     table.pointee.read = { request, _, count, offset, information in
-      FUSERequest(request).query(counted: false) { mount, context throws(FileSystemError) in
-        try mount.reading { () throws(FileSystemError) in
-          try mount.read(information?.pointee.fh ?? 0, at: UInt64(max(0, offset)), context.buffer(count))
-        }
-      }
+      FUSERequest(request).read(
+        .init(handle: information?.pointee.fh ?? 0, offset: UInt64(max(0, offset)), count: count))
     }
     table.pointee.write = { request, _, bytes, count, offset, information in
       guard let information else { return }

@@ -42,6 +42,27 @@ extension FUSERequest {
     default: break
     }
   }
+  /// The arguments of a read.
+  struct Read: Sendable {
+    let handle: UInt64
+    let offset: UInt64
+    let count: Int
+  }
+  /// Serves a read and then those that wait for a thread, or lets it wait if too many threads are reading.
+  func read(_ read: Read) {
+    let mount = mount
+    // A waiting read is in `pending`, where it is interrupted if its caller is killed.
+    guard mount.reads.withLock({ $0.admit { (mount.pending.add(self), read) } }) else { return }
+    serve(read)
+    while let next = mount.reads.withLock({ $0.next() }) { mount.pending.end(next.ticket) { $0.serve(next.read) } }
+  }
+  private func serve(_ read: Read) {
+    query(counted: false) { mount, context throws(FileSystemError) in
+      try mount.reading { () throws(FileSystemError) in
+        try mount.read(read.handle, at: read.offset, context.buffer(read.count))
+      }
+    }
+  }
   /// Serves a write.
   ///
   /// With O_SYNC or O_DSYNC, the reply is sent when the write is durable.

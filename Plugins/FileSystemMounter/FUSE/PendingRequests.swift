@@ -1,7 +1,7 @@
 import BorealisSystem
 import Synchronization
 
-/// Holds FUSE requests that wait for durability without occupying a thread, and ensures that each gets one reply.
+/// Holds FUSE requests that wait without occupying a thread, and ensures that each gets one reply.
 final class PendingRequests: Sendable {
   private struct Entry: Sendable {
     let ticket: UInt64

@@ -26,6 +26,29 @@ struct ThreadTests {
     #expect(counts == [2, 3, 4, 5, 5, 5, 5, 4, 3, 2])
   }
 
+  @Test func readsBeyondTheLimitWaitInOrder() {
+    var admission = ReadAdmission<Int>(threadsMax: 64)
+    let admitted = (0..<58).filter { number in admission.admit { number } }
+    let served = (0..<3).map { _ in admission.next() }
+    let later = (0..<2).map { number in admission.admit { number } }
+    #expect(admitted == Array(0..<56))
+    #expect(served == [56, 57, nil])
+    #expect(later == [true, false])
+  }
+
+  @Test func moreDirectReadsThanThreadsAreAllServed() throws {
+    let mounted = try Mounted {
+      $0.bypassesKernelCache = true
+      ($0.threads, $0.threadsMax) = (2, 2)
+    }
+    let file = try mounted.files.open(try mounted.files.create("f", in: .root))
+    try mounted.files.write(file, at: 0, [UInt8](repeating: 1, count: 1 << 20))
+    let readers = try (0..<8).map { _ in try Started(["cksum", mounted.path("f")]) }
+    for reader in readers { #expect(reader.wait() == 0) }
+    #expect(mounted.mount.statistics.bytesRead == 8 << 20)
+    try mounted.unmount()
+  }
+
   /// The read is served from the cache, so the watcher has no reason to add the thread.
   @Test func aReadNeverTakesTheLastThreadAndSparesEndWithTheMount() throws {
     let mounted = try Mounted {
