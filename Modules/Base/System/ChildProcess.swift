@@ -13,6 +13,8 @@ package struct Program: Sendable {
   package var directory = "/"
   /// Environment variables as `NAME=value`, which override the default `PATH`, `LC_ALL` and `TZ`; none are inherited.
   package var environment: [String] = []
+  /// The descriptors that it gets as 3, 4 and so on, at most 8.
+  package var inheritedDescriptors: [Int32] = []
   /// The signal that it receives when this process dies (Linux only), or 0 to let it outlive this process.
   package var signalAtDeath = SIGKILL
   /// The control group in which it runs, or nil for that of this process.
@@ -140,6 +142,9 @@ package final class ChildProcess: Sendable {
     // A later entry must override an earlier one, but the C library uses the first, so duplicates are removed.
     var names: Set<Substring> = []
     let environment = Array(entries.reversed().filter { names.insert($0.prefix { $0 != "=" }).inserted }.reversed())
+    let inherited = UnsafeMutableBufferPointer<Int32>.allocate(capacity: program.inheritedDescriptors.count)
+    defer { inherited.deallocate() }
+    _ = inherited.initialize(from: program.inheritedDescriptors)
     return withCStrings([program.path] + program.arguments) { arguments in
       withCStrings(environment) { environment in
         program.path.withCString { path in
@@ -152,6 +157,8 @@ package final class ChildProcess: Sendable {
             child.input = program.files?.input ?? nothing
             child.output = program.files?.output ?? output
             child.error = program.files?.error ?? output
+            child.inherited = UnsafePointer(inherited.baseAddress)
+            child.inherited_count = Int32(inherited.count)
             child.keeps_session = program.keepsTerminal ? 1 : 0
             if let user = program.user {
               child.changes_user = 1

@@ -27,25 +27,27 @@ int borealis_pipe(int ends[2]) {
 
 // The code between `fork` and `execve` must be async-signal-safe, because other threads may have held any lock.
 
-static void close_others(int kept) {
+static void close_others(int first, int kept) {
   // A descriptor that the child inherits would hold a mount, a socket or a pipe open for as long as the server runs.
 #if defined(__linux__) && defined(SYS_close_range)
-  if (syscall(SYS_close_range, 3u, (unsigned)kept - 1, 0u) == 0 &&
+  if (syscall(SYS_close_range, (unsigned)first, (unsigned)kept - 1, 0u) == 0 &&
       syscall(SYS_close_range, (unsigned)kept + 1, ~0u, 0u) == 0)
     return;
 #endif
-  for (int fd = 3; fd < 65536; fd++)
+  for (int fd = first; fd < 65536; fd++)
     if (fd != kept) close(fd);
 }
 
-// Puts the three descriptors at 0, 1 and 2, whatever their numbers are.
+// Puts the descriptors at 0, 1, 2 and so on, whatever their numbers are.
 static int place(const borealis_child *child) {
-  int given[3] = {child->input, child->output, child->error};
-  for (int i = 0; i < 3; i++) {
-    given[i] = fcntl(given[i], F_DUPFD, 3);
+  enum { COUNT_MAX = 3 + 8 };
+  int given[COUNT_MAX] = {child->input, child->output, child->error}, count = 3 + child->inherited_count;
+  if (count > COUNT_MAX) return errno = EINVAL, -1;
+  for (int i = 0; i < count; i++) {
+    given[i] = fcntl(i < 3 ? given[i] : child->inherited[i - 3], F_DUPFD, count);
     if (given[i] < 0) return -1;
   }
-  for (int i = 0; i < 3; i++)
+  for (int i = 0; i < count; i++)
     if (dup2(given[i], i) < 0) return -1;
   return 0;
 }
@@ -79,7 +81,7 @@ static void run_child(const borealis_child *child, pid_t parent, int report) {
     if (getppid() != parent) _exit(127);
   }
 #endif
-  close_others(report);
+  close_others(3 + child->inherited_count, report);
   execve(child->path, child->arguments, child->environment);
 failed:;
   int code = errno;

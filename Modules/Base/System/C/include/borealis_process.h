@@ -13,8 +13,11 @@ typedef struct borealis_child {
   char *const *environment;
   /// Its working directory.
   const char *directory;
-  /// The descriptors that become the child's standard input, output and error. All others are closed in the child.
+  /// The descriptors that become the child's standard input, output and error.
   int input, output, error;
+  /// The descriptors that the child gets as 3, 4 and so on, at most 8. All others are closed in the child.
+  const int *inherited;
+  int inherited_count;
   /// If `changes_user` is not 0, the child runs as this user and group, without supplementary groups.
   int changes_user;
   uid_t user;
