@@ -15,6 +15,7 @@ package final class InstanceResources: Sendable {
     var servers = 0
     var memoryKills: UInt64 = 0
     var cacheBytes: UInt64 = 0
+    var replacesKernelCache = false
     var problem: String?
 
     var memoryLimit: UInt64 { memoryBytes * UInt64(max(1, servers)) }
@@ -39,14 +40,17 @@ package final class InstanceResources: Sendable {
     CacheBudget.own.withLock { $0.reserveBuffers(wanted, for: ObjectIdentifier(self)) }
   }
   /// Returns the size of the volume page cache for an instance of this capacity, if no other instance needs memory.
-  package static func cacheBytes(of capacity: InstanceCapacity) -> ByteCount {
-    ByteCount(max(CacheBudget.pagesMin, min(capacity.cacheBytes.value, max(64 << 20, SystemInfo.memoryBytes / 4))))
+  package static func cacheBytes(of capacity: InstanceCapacity, replacesKernelCache: Bool = false) -> ByteCount {
+    let machineShare = max(64 << 20, SystemInfo.memoryBytes / (replacesKernelCache ? 2 : 4))
+    return ByteCount(max(CacheBudget.pagesMin, min(capacity.cacheBytes.value, machineShare)))
   }
+  /// Records whether the server reads the volume's page cache instead of the kernel's, which lets that cache be larger.
+  package func setReplacesKernelCache(_ replaces: Bool) { state.withLock { $0.replacesKernelCache = replaces } }
   /// Returns the size that the instance's page cache should have, or nil if that is unchanged since the last call.
   package func takeCacheChange() -> ByteCount? {
     CacheBudget.review()
     return state.withLock { state in
-      let wanted = Self.cacheBytes(of: state.capacity).value
+      let wanted = Self.cacheBytes(of: state.capacity, replacesKernelCache: state.replacesKernelCache).value
       let share = CacheBudget.own.withLock { $0.sharePages(wanted, for: ObjectIdentifier(self)) }
       return exchange(&state.cacheBytes, with: share) == share ? nil : ByteCount(share)
     }

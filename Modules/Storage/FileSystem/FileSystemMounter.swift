@@ -52,6 +52,8 @@ public struct MountOptions: Sendable {
   public var wholeBlocks: WholeBlocks?
   /// Returns whether random reads of `wholeBlocks` files may prefetch nearby blocks; it must not block.
   package var prefetches: (@Sendable () -> Bool)?
+  /// The files that a server may read and overwrite through shared memory, or nil for none; see `MemorySharingMount`.
+  package var sharedFiles: [WholeBlocks]?
   /// The files that are kept on the local disk because they are not needed after a crash, or nil for none.
   public var scratch: ScratchFiles?
   /// Returns the capacity that `statfs` reports, and must not block.

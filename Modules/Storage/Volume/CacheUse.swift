@@ -16,6 +16,7 @@ package struct CacheUse: Hashable, Sendable {
 
 extension PageReads {
   mutating func use(now: Instant) -> CacheUse {
+    cache.noteSharedReads(in: &workingSet)
     var use = CacheUse()
     use.cachedBytes = UInt64(cache.count * cache.pageSize)
     use.workingSetBytes = UInt64(workingSet.pages(at: now)) * UInt64(cache.pageSize)

@@ -3,7 +3,7 @@ import BorealisCore
 /// The buffer pool of a writer or a reader.
 ///
 /// Each page occupies a frame. Frames are allocated in large blocks (slabs), located through an open-addressing hash
-/// table, and evicted by a clock sweep.
+/// table, and evicted by a clock sweep. After `share`, the frames are in a `FrameMemory` instead of slabs.
 ///
 /// Invariant I11: A page is evicted only if its LSN is at or below the VDL, so that all its changes are durable and it
 /// can be fetched again. A page above the VDL is *dirty*; pages are never written back. If no page can be evicted, the
@@ -30,6 +30,11 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private var freeFrames: [Int32]
   /// The VDL at which a full sweep found no evictable page; further sweeps are skipped until the VDL changes.
   private var failedSweepVDL: LSN?
+  private(set) var memory: (any FrameMemory)?
+  private var sharedStart: UnsafeMutableRawPointer?
+  private var directory: (any FrameDirectory)?
+  /// The frame at which `noteSharedReads` continues.
+  private var sampledFrame = 0
 
   let pageSize: Int
   private(set) var capacity: Int
@@ -52,7 +57,11 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     freeFrames = []
     slots = [UInt32](repeating: 0, count: 32)
   }
-  deinit { for slab in slabs { slab.deallocate() } }
+  deinit {
+    for slab in slabs { slab.deallocate() }
+    directory?.close()
+    memory?.release(from: 0)
+  }
   /// Returns the number of pages that a cache of `bytes` holds.
   static func capacity(_ bytes: Int, pageSize: Int) -> Int { max(8, bytes / pageSize) }
 
@@ -87,10 +96,18 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     return false
   }
   /// Returns the memory of a frame, which is valid until its page is evicted, removed or moved.
+  ///
+  /// The caller may change it, so other processes can no longer read the frame until it is published again.
   func bytes(_ frame: Int) -> UnsafeMutableRawBufferPointer {
+    directory?.withdraw(frame)
+    return UnsafeMutableRawBufferPointer(mutating: contents(frame))
+  }
+  /// Returns the memory of a frame for reading, which leaves it published.
+  func contents(_ frame: Int) -> UnsafeRawBufferPointer {
     precondition(frame >= 0 && frame < frames.count)
+    if let sharedStart { return UnsafeRawBufferPointer(start: sharedStart + frame * pageSize, count: pageSize) }
     let start = slabs[frame &>> slabShift] + (frame & (1 &<< slabShift - 1)) * pageSize
-    return UnsafeMutableRawBufferPointer(start: start, count: pageSize)
+    return UnsafeRawBufferPointer(start: start, count: pageSize)
   }
   /// LSN of the last record applied to the page.
   func lsn(_ frame: Int) -> LSN { frames[frame].lsn }
@@ -104,7 +121,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     } else if frames.count < capacity {
       frame = frames.count
       frames.append(Frame())
-      if frame >> slabShift == slabs.count {
+      if sharedStart == nil, frame >> slabShift == slabs.count {
         slabs.append(.allocate(byteCount: pageSize << slabShift, alignment: 4096))
       }
       if frames.count * 2 > slots.count { rehash() }
@@ -133,6 +150,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     if frame < capacity { freeFrames.append(Int32(frame)) }
   }
   mutating func removeAll() {
+    closeDirectory()
     for at in slots.indices { slots[at] = 0 }
     frames.removeAll(keepingCapacity: true)
     freeFrames.removeAll(keepingCapacity: true)
@@ -148,12 +166,59 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     failedSweepVDL = nil
   }
 
+  // MARK: Sharing with other processes
+
+  /// Moves the frames into `new` and replaces the directory.
+  ///
+  /// - Returns: False if the frames do not fit, or if they are already in other shared memory.
+  mutating func share(in new: any FrameMemory, _ newDirectory: any FrameDirectory) -> Bool {
+    if let memory {
+      guard memory === new else { return false }
+    } else {
+      guard let start = new.bytes.baseAddress, max(capacity, frames.count) <= new.bytes.count / pageSize else {
+        return false
+      }
+      for frame in frames.indices where frames[frame].isUsed {
+        UnsafeMutableRawBufferPointer(start: start + frame * pageSize, count: pageSize).copyMemory(
+          from: contents(frame))
+      }
+      for slab in slabs { slab.deallocate() }
+      slabs = []
+      memory = new
+      sharedStart = start
+    }
+    closeDirectory()
+    directory = newDirectory
+    return true
+  }
+  /// Ends the access of other processes.
+  mutating func closeDirectory() {
+    directory?.close()
+    directory = nil
+  }
+  /// Lets other processes read a page if it is cached with the given contents.
+  mutating func publish(_ page: PageID, matching expected: UnsafeRawBufferPointer) {
+    guard let frame = find(page) else { return }
+    directory?.publish(frame, as: page, if: contents(frame), equal: expected)
+  }
+  /// Adds the pages that other processes have read to a working set, for a bounded number of frames in each call.
+  mutating func noteSharedReads(in workingSet: inout WorkingSet) {
+    guard let directory else { return }
+    for _ in 0..<min(frames.count, max(8192, frames.count / 128)) {
+      sampledFrame = sampledFrame + 1 < frames.count ? sampledFrame + 1 : 0
+      if frames[sampledFrame].isUsed, directory.takeReference(sampledFrame, for: .workingSet) {
+        workingSet.note(frames[sampledFrame].page)
+      }
+    }
+  }
+
   // MARK: Changing the size
 
   /// Sets the capacity to the number of pages that fit in `bytes`; `trim` releases any excess memory.
   mutating func resize(bytes: Int) {
     let old = capacity
-    capacity = PageCache.capacity(bytes, pageSize: pageSize)
+    let bytesMax = memory?.bytes.count ?? .max
+    capacity = PageCache.capacity(min(bytes, bytesMax), pageSize: pageSize)
     if capacity < old {
       freeFrames.removeAll { [capacity] in $0 >= capacity }
     } else if old < frames.count {
@@ -167,6 +232,13 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   /// A dirty page cannot be evicted (I11), so it is moved to a frame within the capacity. Waiting for the VDL to reach
   /// the page's LSN would not work, because a page that changes constantly might always be dirty.
   mutating func trim(vdl: LSN, plantedBug: PlantedBug?) -> CacheTrim {
+    let before = frames.count
+    let step = trimFrames(vdl: vdl, plantedBug: plantedBug)
+    // Unlike a slab, shared memory cannot be released later, because the cache may have grown into it again by then.
+    if frames.count < before { memory?.release(from: frames.count * pageSize) }
+    return step
+  }
+  private mutating func trimFrames(vdl: LSN, plantedBug: PlantedBug?) -> CacheTrim {
     for _ in 0..<PageCache.scanMax {
       if let last = slabs.last, frames.count <= (slabs.count - 1) << slabShift {
         slabs.removeLast()
@@ -196,6 +268,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private mutating func evict(vdl: LSN) -> Int? {
     if let failedSweepVDL, failedSweepVDL == vdl { return nil }
     var looked = 0
+    var firstSpared: Int?
     // Two full sweeps find an evictable page if there is one, because the first clears the reference bits of all such
     // pages. In a large cache, `scanMax` ends the search earlier.
     while looked < min(2 * capacity, PageCache.scanMax) {
@@ -203,7 +276,9 @@ struct PageCache: ~Copyable, @unchecked Sendable {
       hand = hand + 1 == capacity ? 0 : hand + 1
       looked += 1
       guard frames[frame].isUsed, frames[frame].lsn <= vdl else { continue }
-      if frames[frame].isReferenced {
+      let wasReadElsewhere = directory?.takeReference(frame, for: .eviction) == true
+      if frames[frame].isReferenced || wasReadElsewhere {
+        if firstSpared == nil { firstSpared = frame }
         frames[frame].isReferenced = false
         continue
       }
@@ -211,10 +286,17 @@ struct PageCache: ~Copyable, @unchecked Sendable {
       evictions += 1
       return frame
     }
+    // A shared cache is the only one, so a page that is not cached would be fetched again for each read.
+    if directory != nil, let firstSpared {
+      unlink(firstSpared)
+      evictions += 1
+      return firstSpared
+    }
     if looked >= 2 * capacity { failedSweepVDL = vdl }
     return nil
   }
   private mutating func unlink(_ frame: Int) {
+    directory?.withdraw(frame)
     let mask = slots.count - 1
     var hole = slot(of: frames[frame].page)
     while slots[hole] != UInt32(frame + 1) { hole = (hole + 1) & mask }

@@ -70,7 +70,7 @@ struct PageReads: ~Copyable, Sendable {
     ahead.note(page)
     workingSet.note(page)
     guard let frame = cache.find(page) else { return nil }
-    buffer.copyMemory(from: UnsafeRawBufferPointer(cache.bytes(frame)))
+    buffer.copyMemory(from: cache.contents(frame))
     cacheHits += 1
     return cache.lsn(frame)
   }
@@ -82,7 +82,7 @@ struct PageReads: ~Copyable, Sendable {
     // LSN 0 means that storage reported the page as absent, but it may have existed at an earlier read point.
     if let readPoint, lsn == .zero || lsn > readPoint { return false }
     cacheHits += 1
-    e.finish(id, with: PageImage(lsn: lsn, bytes: Array(cache.bytes(frame))))
+    e.finish(id, with: PageImage(lsn: lsn, bytes: Array(cache.contents(frame))))
     return true
   }
   /// The image of a page that was never written.
@@ -100,6 +100,7 @@ struct PageReads: ~Copyable, Sendable {
   mutating func takeCache() -> PageCache {
     var taken = PageCache(pageSize: cache.pageSize, bytes: 0)
     swap(&taken, &cache)
+    taken.closeDirectory()
     return taken
   }
 

@@ -1,0 +1,53 @@
+import BorealisCore
+import BorealisVolume
+import BorealisVolumeHost
+
+/// A mount that can serve `MountOptions.sharedFiles` through shared memory.
+///
+/// Plugins/FileSystemMounter/SharedIO.md describes the protocol.
+package protocol MemorySharingMount: MountedFileSystem {
+  /// The descriptors that the server must inherit as 3 and 4, or none if the mount shares no memory.
+  ///
+  /// They stay open for the lifetime of this object.
+  var sharedDescriptors: [Int32] { get }
+}
+
+extension VolumeFileSystem {
+  private var volume: Volume? { space as? Volume }
+  /// The shared memory that already holds the volume's cache, if there is any.
+  package var frameMemory: (any FrameMemory)? { volume?.frameMemory }
+  /// The bytes that the volume's cache can take before it evicts pages.
+  package var freeCacheBytes: Int { volume?.freeCacheBytes ?? 0 }
+
+  /// Moves the cache of the volume's writer into `memory`, or returns false if that is not possible.
+  package func shareCache(in memory: any FrameMemory, _ directory: any FrameDirectory) -> Bool {
+    volume?.shareCache(in: memory, directory) ?? false
+  }
+  /// Returns the object whose pages are exactly the blocks of a file, or 0 if there is no such object.
+  package func soleObject(of file: OpenFile) -> UInt64 {
+    let attributes = file.live.attributes
+    return attributes.shadow == nil ? attributes.object : 0
+  }
+  /// Lets other processes read the cached pages that lie completely within `bytes`, which were just read or written.
+  package func publish(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) {
+    let (object, size) = (soleObject(of: file), UInt64(pageSize))
+    guard object != 0, bytes.count >= pageSize else { return }
+    let first = (offset + size - 1) / size
+    volume?.publish(
+      from: PageID(object: ObjectID(object), index: first),
+      matching: UnsafeRawBufferPointer(rebasing: bytes[Int(first * size - offset)...]))
+  }
+  /// Writes the part of `bytes` that lies within the file's size, in one mini-transaction.
+  ///
+  /// If the file was truncated after the caller checked its size, the result is that of a write before the truncation.
+  package func overwrite(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) {
+    let live = try file.check("write", self)
+    guard let target else { throw FileSystemError(.readOnly, operation: "write", inode: file.inode) }
+    try settle(live)
+    _ = try commitInside(live, target, "write") { transaction, object, size in
+      guard offset < size else { return false }
+      transaction.write(UnsafeRawBufferPointer(rebasing: bytes.prefix(Int(size - offset))), to: object, at: offset)
+      return true
+    }
+  }
+}

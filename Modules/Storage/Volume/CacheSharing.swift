@@ -1,0 +1,54 @@
+import BorealisCore
+
+/// Memory for the frames of a page cache, which other processes can read but not change.
+package protocol FrameMemory: AnyObject, Sendable {
+  /// The address range of all frames, which takes memory only where it has been written.
+  var bytes: UnsafeMutableRawBufferPointer { get }
+  /// Returns the memory from `offset` on to the system.
+  func release(from offset: Int)
+}
+
+/// The index in which other processes find the *published* frames of a page cache.
+///
+/// The cache withdraws a frame before it changes or reuses it. All calls are made under the writer's lock.
+package protocol FrameDirectory: AnyObject, Sendable {
+  /// Publishes a frame if its `contents` equal `expected`.
+  func publish(
+    _ frame: Int, as page: PageID, if contents: UnsafeRawBufferPointer, equal expected: UnsafeRawBufferPointer)
+  /// Invalidates the copies of a frame that are in progress, and prevents further ones.
+  func withdraw(_ frame: Int)
+  /// Returns whether another process has read a frame since the last call for the same purpose, which is only a hint.
+  func takeReference(_ frame: Int, for purpose: FrameReference) -> Bool
+  /// Withdraws all frames permanently.
+  func close()
+}
+
+/// A purpose for which the reads of other processes are tracked.
+package enum FrameReference: UInt8, Sendable {
+  case eviction = 1
+  case workingSet = 2
+}
+
+extension VolumeWriter {
+  /// The shared memory that holds the cache, which can stem from an earlier mount or an earlier writer.
+  package var frameMemory: (any FrameMemory)? { pages.cache.memory }
+  /// The bytes that the cache can take before it evicts pages.
+  package var freeCacheBytes: Int { max(0, pages.cache.capacity - pages.cache.count) * configuration.pageSize }
+
+  /// Moves the cache into `memory` and replaces its directory, or returns false if that is not possible.
+  package mutating func shareCache(in memory: any FrameMemory, _ directory: any FrameDirectory) -> Bool {
+    isOpen && pages.cache.share(in: memory, directory)
+  }
+  /// Publishes the consecutive pages from `first` on that are cached with the contents in `bytes`.
+  ///
+  /// The comparison excludes a page that the volume still inherits, whose frame does not hold its contents. A published
+  /// page has a mapped extent, so a write to it cannot fail because the volume is full.
+  package mutating func publish(from first: PageID, matching bytes: UnsafeRawBufferPointer) {
+    let size = configuration.pageSize
+    for number in 0..<bytes.count / size {
+      let page = PageID(object: first.object, index: first.index + UInt64(number))
+      guard let entry = catalog.entry(of: page), catalog.entries[entry].state == .live else { continue }
+      pages.cache.publish(page, matching: UnsafeRawBufferPointer(rebasing: bytes[(number * size)...].prefix(size)))
+    }
+  }
+}
