@@ -21,6 +21,7 @@ extension FUSEMount {
       guard let own = localFiles?.file(inode.value) else { return .error(ESTALE) }
       return .opened(try open(own, information))
     }
+    if information.flags & O_TRUNC != 0 { try shared?.drain() }
     let file: OpenFile
     do throws(FileSystemError) { file = try files.open(inode) } catch {
       // The file was unlinked after the lookup. ESTALE makes the kernel repeat the lookup, and create the file if
@@ -42,6 +43,7 @@ extension FUSEMount {
     _ file: OpenFile, _ attributes: FileAttributes, _ information: fuse_file_info
   ) throws(FileSystemError) -> fuse_file_info {
     if information.flags & O_TRUNC != 0, attributes.size > 0 {
+      defer { shared?.refresh(file.inode) }
       do throws(FileSystemError) { try files.truncate(file, to: 0) } catch {
         // The caller needs the error of the truncation. The file is closed even if `close` throws.
         try? files.close(file)
@@ -49,8 +51,16 @@ extension FUSEMount {
       }
       options.promised?.cut(file.inode, to: 0)
     }
-    let handle = FileHandle(file: file, blocks: blockFiles?.assembler(for: file.inode))
-    return opened(information, as: handles.withLock { $0.add(handle) })
+    let isShared = try shared?.retain(file.inode) == true
+    let handle = FileHandle(
+      file: file, blocks: blockFiles?.assembler(for: file.inode), scan: isShared ? SequentialScan() : nil)
+    var reply = opened(information, as: handles.withLock { $0.add(handle) })
+    if isShared {
+      // The kernel does not see the writes through shared memory, so it must not cache the file's data.
+      reply.direct_io = 1
+      reply.keep_cache = 0
+    }
+    return reply
   }
   /// Builds the reply to an open request.
   func opened(_ information: fuse_file_info, as number: UInt64) -> fuse_file_info {
@@ -71,7 +81,9 @@ extension FUSEMount {
       localFiles?.close(own)
       return
     }
-    guard let file = handles.withLock({ $0.remove(number) })?.file else { return }
+    guard let handle = handles.withLock({ $0.remove(number) }) else { return }
+    let file = handle.file
+    if handle.scan != nil { shared?.release(file.inode) }
     // This close may delete the inode while an O_PATH descriptor still refers to it, so save its attributes for later
     // `fstat` calls on that descriptor.
     if removed.attributes(file.inode) != nil, let last = try? files.attributes(of: file) {
@@ -93,7 +105,10 @@ extension FUSEMount {
     // reading the file: in the opposite order, a block that was completed between the two steps would be missing from
     // both.
     let begun = handle.blocks?.begun
-    var count = try files.read(handle.file, at: offset, into: buffer)
+    var count =
+      if let shared, let scan = handle.scan {
+        try shared.read(handle.file, at: offset, into: buffer, scan)
+      } else { try files.read(handle.file, at: offset, into: buffer) }
     if handle.blocks != nil { prefetcher?.noteRead(handle.file, at: offset, count: count) }
     if let begun { count = begun.lay(over: buffer, from: offset, count: count) }
     counters.read(count)
@@ -132,6 +147,7 @@ extension FUSEMount {
       pending.end(ticket) { $0.send(answer, caching) }
     }
     let begun = answer { () throws(FileSystemError) in
+      try shared?.drain()
       try begin { [self] error in
         end(
           answerOnce { () throws(FileSystemError) in
@@ -146,6 +162,7 @@ extension FUSEMount {
   func sync(_ number: UInt64, _ kind: VolumeFileSystem.SyncKind) throws(FileSystemError) -> Answer {
     let start = SystemClock.now
     defer { counters.synced(SystemClock.now.nanoseconds &- start.nanoseconds) }
+    try shared?.drain()
     try files.sync(try file(number), kind)
     return .done
   }
@@ -176,10 +193,12 @@ extension FUSEMount {
   ) throws(FileSystemError) -> Answer {
     if let own = localFiles?.file(number) { return .written(try own.write(at: offset, bytes)) }
     let handle = try handle(number)
+    try shared?.drain()
     func write(_ offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) {
       try checkGrowth(of: handle.file, from: offset, to: offset &+ UInt64(bytes.count), "write")
       try retrying { () throws(FileSystemError) in _ = try files.write(handle.file, at: offset, bytes) }
       options.promised?.wrote(handle.file.inode, at: offset, bytes)
+      if handle.scan != nil { shared?.publish(handle.file, at: offset, bytes) }
     }
     if let blocks = handle.blocks { try blocks.write(at: offset, bytes, write) } else { try write(offset, bytes) }
     return .written(bytes.count)

@@ -7,6 +7,7 @@ extension FUSEMount {
   /// Records a name that is being reported to the kernel, for the mount options that select files by path.
   func found(_ name: FileName, in directory: InodeNumber, _ inode: InodeNumber, _ type: FileType) {
     blockFiles?.found(name, in: directory, inode, type)
+    shared?.found(name, in: directory, inode, type)
     if type == .directory { localFiles?.found(name, in: directory, inode) }
   }
   func lookup(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) -> Answer {
@@ -46,6 +47,7 @@ extension FUSEMount {
     if has(FUSE_SET_ATTR_ATIME_NOW) { change.accessed = now }
     if has(FUSE_SET_ATTR_MTIME_NOW) { change.modified = now }
     if let own = localFiles?.file(inode.value) { return try setAttributes(own, change, isOpen: isOpen) }
+    defer { shared?.refresh(inode) }
     do throws(FileSystemError) {
       // If the size is unchanged, ftruncate(2) updates the modification time, but truncate(2) does not.
       if isOpen, let size = change.size, try files.attributes(of: inode).size == size { change.modified = now }
@@ -103,6 +105,7 @@ extension FUSEMount {
     if let own = try makeLocal(name, in: directory, owner, isExclusive: isExclusive) {
       return .created(own.attributes, try open(own, information))
     }
+    try shared?.drain()
     let inode = try files.create(name, in: directory, isExclusive ? .exclusive : .openExisting, owner: owner)
     let file = try files.open(inode)
     found(name, in: directory, file.inode, .file)
@@ -129,6 +132,7 @@ extension FUSEMount {
     }
     try files.removeDirectory(name, in: directory)
     blockFiles?.removed(before.inode)
+    shared?.removed(before.inode)
     localFiles?.removed(before.inode)
     if let held = removed.add(before) { try? files.close(held) }
     return .done
@@ -149,6 +153,7 @@ extension FUSEMount {
       throw error
     }
     blockFiles?.removed(before.inode)
+    shared?.removed(before.inode)
     options.promised?.cut(before.inode, to: 0)
     if before.type == .directory { localFiles?.removed(before.inode) }
     if let older = removed.add(before, held: held) { try? files.close(older) }

@@ -9,7 +9,7 @@ import Synchronization
 /// Its threads retain it, so it is served until `unmount`, `abort`, an external `umount`, or the end of the process.
 ///
 /// *Serving threads* handle the kernel's requests. One more thread, the *watcher*, runs `watchThreads`.
-final class FUSEMount: MountedFileSystem {
+final class FUSEMount: MemorySharingMount {
   /// The interval at which the watcher checks for blocked requests.
   private static let watchMilliseconds: UInt64 = 100
   /// The number of checks for which a request must be blocked before its caller is tested for a pending SIGKILL.
@@ -40,7 +40,7 @@ final class FUSEMount: MountedFileSystem {
   let files: VolumeFileSystem
   let options: MountOptions
   let caching: KernelCaching
-  let counters = MountCounters()
+  let counters: MountCounters
   let handles = Mutex(HandleTable())
   let removed = RemovedInodes()
   let pending = PendingRequests()
@@ -51,6 +51,8 @@ final class FUSEMount: MountedFileSystem {
   let blockFiles: BlockFiles?
   /// Prefetches parts of `blockFiles` into the kernel's cache, or is nil if prefetching is disabled.
   let prefetcher: RegionPrefetcher?
+  /// Serves `MountOptions.sharedFiles` through shared memory, or is nil if the kernel caches all files.
+  let shared: SharedIO?
   /// The files that are stored only on this machine, if any are configured.
   let localFiles: LocalFiles?
   /// Whether the volume was fenced or closed, after which requests fail with `EIO`.
@@ -70,10 +72,13 @@ final class FUSEMount: MountedFileSystem {
     caching = KernelCaching(options, isStill: files.space.isStill)
     self.point = point
     state = Mutex(State(balance: ThreadBalance(idleMax: options.threads, activeMax: options.threadsMax)))
+    counters = MountCounters()
+    let shared = SharedIO(files, options, counters)
+    self.shared = shared
     blockFiles = options.wholeBlocks.map { BlockFiles($0) }
     prefetcher =
       if let blockFiles, let isWanted = options.prefetches, !caching.isDirect {
-        RegionPrefetcher(files, blockFiles, at: point.path, isWanted: isWanted)
+        RegionPrefetcher(files, blockFiles, at: point.path, isWanted: { isWanted() && shared?.isCacheFull != true })
       } else { nil }
     localFiles = if let scratch = options.scratch { try LocalFiles(scratch) } else { nil }
     session = FUSESession()
@@ -87,6 +92,7 @@ final class FUSEMount: MountedFileSystem {
       state.minor = point.entry?.minor ?? 0
       state.isMounted = true
     }
+    shared?.start(device: state.withLock { $0.minor })
     addThreads(options.threads)
     let watcher = WorkerThread("mount watcher") { [self] in watchThreads() }
     state.withLock { $0.workers.append(watcher) }
@@ -106,8 +112,10 @@ final class FUSEMount: MountedFileSystem {
   var statistics: MountStatistics { counters.statistics }
   /// The kernel's IDs of the serving threads.
   var threads: [Int32] {
-    state.withLock { $0.serving.map { $0.number.load(ordering: .relaxed) } }.filter { $0 > 0 }
+    let serving = state.withLock { $0.serving.map { $0.number.load(ordering: .relaxed) } }
+    return (serving + [shared?.threadNumber ?? 0]).filter { $0 > 0 }
   }
+  var sharedDescriptors: [Int32] { shared?.descriptors ?? [] }
 
   /// Unmounts the file system, retrying until the timeout.
   ///
@@ -160,6 +168,7 @@ final class FUSEMount: MountedFileSystem {
       return (state.minor, state.running)
     }
     guard let found else { return }
+    shared?.close()
     let isAtItsPath = isAtItsPath
     if point.abort(minor: found.minor, isThere: isAtItsPath) { return }
     // Aborting the kernel's FUSE connection needs root or a file in /sys that some containers lack. The attempt has
@@ -229,6 +238,7 @@ final class FUSEMount: MountedFileSystem {
   /// Releases the session and all open files, on the last serving thread.
   private func end() {
     session.end()
+    shared?.end()
     prefetcher?.stop()
     // The kernel sends no release requests for the files that are open when a connection ends. A failure to close one
     // loses at most its latest timestamps, or leaves the deletion of an unlinked file to the next mount.

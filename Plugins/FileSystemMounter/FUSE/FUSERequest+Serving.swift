@@ -27,7 +27,11 @@ extension FUSERequest {
   func change(_ body: (FUSEMount) throws(FileSystemError) -> Answer) {
     let mount = mount
     mount.counters.other()
-    send(mount.answer { () throws(FileSystemError) in try body(mount) }, mount.caching)
+    let answer = mount.answer { () throws(FileSystemError) in
+      try mount.shared?.drain()
+      return try body(mount)
+    }
+    send(answer, mount.caching)
   }
   /// Serves a request that opens a file, and closes the file if the reply cannot be delivered.
   func opening(
@@ -97,7 +101,9 @@ extension FUSEMount {
     do throws(FileSystemError) { return try body() } catch {
       switch error.volumeError?.code {
       // The volume was fenced or closed, so cached data must no longer be served.
-      case .fenced, .closed: hasFailed.store(true, ordering: .relaxed)
+      case .fenced, .closed:
+        hasFailed.store(true, ordering: .relaxed)
+        shared?.close()
       default: break
       }
       if error.code != .notFound { counters.failed() }

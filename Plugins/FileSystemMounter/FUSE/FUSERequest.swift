@@ -121,6 +121,8 @@ struct KernelCaching: Sendable {
   let isDirect: Bool
   /// The translation between the user and group IDs that the volume stores and those that the kernel sees.
   let ownerMapping: OwnerMapping?
+  /// Whether writes through shared memory change the timestamps of files without the kernel's knowledge.
+  private let hasSharedFiles: Bool
 
   /// The cache timeout if only this mount changes the files; it can be long, because the kernel sees every change.
   private static let longSeconds = 86400.0
@@ -129,6 +131,7 @@ struct KernelCaching: Sendable {
     let mayMove = options.contentsMayMove || !isStill
     seconds = mayMove ? 0 : KernelCaching.longSeconds
     keepsData = !mayMove
+    hasSharedFiles = options.sharedFiles != nil
     ownerMapping = options.ownerMapping
     // Data that changes outside this mount must not be cached. The kernel detects such changes by size and mtime, but
     // the writer may store a new mtime long after it has overwritten the data.
@@ -138,7 +141,7 @@ struct KernelCaching: Sendable {
   ///
   /// A reply can reach the kernel after a change that it does not reflect. The kernel detects this for files, but would
   /// keep a directory's stale timestamp, so a directory's attributes are cached for at most one second.
-  func seconds(of type: FileType) -> Double { type == .directory ? min(seconds, 1) : seconds }
+  func seconds(of type: FileType) -> Double { type == .directory || hasSharedFiles ? min(seconds, 1) : seconds }
   func entry(_ attributes: FileAttributes?) -> fuse_entry_param {
     var entry = fuse_entry_param()
     entry.attr_timeout = seconds

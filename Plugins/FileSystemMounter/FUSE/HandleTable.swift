@@ -7,6 +7,8 @@ struct FileHandle: Sendable {
   ///
   /// It is nil unless `MountOptions.wholeBlocks` selects the file.
   let blocks: BlockAssembler?
+  /// Detects sequential reads; it is nil unless `MountOptions.sharedFiles` selects the file.
+  let scan: SequentialScan?
 }
 
 /// The open files of a mount, by the number that the kernel has for each.

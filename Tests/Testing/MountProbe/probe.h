@@ -34,6 +34,10 @@ int probe_crowd(int processes, uint64_t seed, int count);
 int probe_many(int count);
 // Checks one by one; each is named.
 int probe_check(const char *name);
+// Runs a named check of the preloaded library, on a mount with shared memory.
+int probe_shared(const char *name);
+// Runs the model test of the shared memory's protocol with so many seeds.
+int probe_shared_model(uint64_t seeds);
 // Times of calls, in nanoseconds.
 int probe_bench(const char *path, int count);
 

@@ -9,6 +9,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "shared_io.h"
+
 // In C, `statvfs` and `stat` each name both a function and a structure. These aliases name the structures
 // unambiguously.
 typedef struct statvfs borealis_statvfs;
@@ -28,6 +30,24 @@ static inline void borealis_leave_out_flush(struct fuse_file_info *information) 
 // directly, because glibc declares `fallocate` only with _GNU_SOURCE.
 static inline int borealis_punch_hole(int file, long begin, long count) {
   return (int)syscall(SYS_fallocate, file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, begin, count);
+}
+
+// Creates a file in memory whose size cannot change, and that other users cannot reopen through /proc. Returns -1 after
+// a failure.
+static inline int borealis_create_memory(const char *name, long size) {
+  // glibc declares these values only with _GNU_SOURCE.
+  enum { CLOSE_ON_EXEC = 1, ALLOW_SEALING = 2, ADD_SEALS = 1033, SEAL_SEALS = 1, SEAL_SHRINK = 2, SEAL_GROW = 4 };
+  // Exceeding this limit would raise SIGXFSZ.
+  struct { uint64_t current, maximum; } limit;
+  enum { FILE_SIZE_LIMIT = 1 };
+  if (syscall(SYS_prlimit64, 0, FILE_SIZE_LIMIT, NULL, &limit) != 0 || limit.current < (uint64_t)size) return -1;
+  int file = (int)syscall(SYS_memfd_create, name, CLOSE_ON_EXEC | ALLOW_SEALING);
+  if (file < 0) return -1;
+  if (fchmod(file, 0600) == 0 && ftruncate(file, size) == 0 &&
+      fcntl(file, ADD_SEALS, SEAL_SEALS | SEAL_SHRINK | SEAL_GROW) == 0)
+    return file;
+  close(file);
+  return -1;
 }
 
 #endif

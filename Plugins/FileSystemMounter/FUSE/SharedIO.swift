@@ -1,0 +1,235 @@
+import BorealisCore
+import BorealisFileSystem
+import BorealisSystem
+import BorealisVolume
+import CBorealisFUSE
+import CBorealisSystem
+import Synchronization
+
+/// The mount's side of the shared memory through which a server reads and overwrites cached pages.
+///
+/// Every request that changes or syncs anything first calls `drain`, which keeps the order of the server's operations.
+/// Plugins/FileSystemMounter/SharedIO.md describes the protocol.
+final class SharedIO: Sendable {
+  private static let pageSize = UInt64(SIO_PAGE)
+  /// The longest time for which a write stays in the ring if no request needs it.
+  private static let delayMilliseconds = 20
+  /// The longest sleep of an idle mount, which matters only if a process is killed before it can wake the thread.
+  private static let idleMilliseconds = 5000
+
+  private struct OpenFiles: Sendable {
+    /// The file to which the writes of each inode are applied, and the number of the kernel's handles for it.
+    var entries: [InodeNumber: (file: OpenFile, handles: Int)] = [:]
+    /// The files whose last handle was closed, and whose writes may still be in the ring.
+    var released: Set<InodeNumber> = []
+  }
+  private let files: VolumeFileSystem
+  private let promised: PromisedSpace?
+  private let counters: MountCounters
+  private let selections: [BlockFiles]
+  private let frames: SharedMemory
+  private let control: SharedControl
+  private let openFiles = Mutex(OpenFiles())
+  /// The lock under which writes are applied, and the error of the one that has failed.
+  private let failure = Guarded<FileSystemError?>(nil)
+  /// The next ticket to apply.
+  private let head = Atomic<UInt64>(0)
+  private let isClosed = Atomic(false)
+  private let thread = Atomic<Int32>(0)
+
+  /// Shares the volume's cache, or returns nil if that is not wanted or not possible.
+  init?(_ files: VolumeFileSystem, _ options: MountOptions, _ counters: MountCounters) {
+    let count = Int(min(SystemInfo.memoryBytes / Self.pageSize, 1 << 30) * Self.pageSize)
+    guard let rules = options.sharedFiles, files.pageSize == Self.pageSize, !options.isReadOnly,
+      let frames = files.frameMemory as? SharedMemory ?? SharedMemory("borealis-cache", count: count),
+      let control = SharedControl(frames: frames.bytes.count / files.pageSize), files.shareCache(in: frames, control)
+    else { return nil }
+    (self.files, self.counters, self.frames, self.control) = (files, counters, frames, control)
+    promised = options.promised
+    selections = rules.map { BlockFiles($0) }
+  }
+
+  var descriptors: [Int32] { [control.memory.descriptor, frames.readOnlyDescriptor] }
+  /// The kernel's ID of the thread that applies writes in the background, or 0.
+  var threadNumber: Int32 { thread.load(ordering: .relaxed) }
+  /// Whether prefetching a region would evict other pages.
+  var isCacheFull: Bool { files.freeCacheBytes < RegionMisses.regionBytes }
+
+  func start(device: Int) {
+    sio_set_device(control.map, UInt64(device))
+    _ = WorkerThread("mount ring") { [self] in run() }
+  }
+  /// Sends all further calls of the server to FUSE, and abandons the writes in the ring.
+  func close() {
+    isClosed.store(true, ordering: .sequentiallyConsistent)
+    control.close()
+  }
+  /// Applies the remaining writes unless `close` was called, and closes the files.
+  func end() {
+    control.close()
+    // No process is left to receive an error, and none of these writes was synced.
+    try? drain()
+    close()
+    let entries = openFiles.withLock { exchange(&$0, with: OpenFiles()).entries }
+    for entry in entries.values { try? files.close(entry.file) }
+  }
+
+  // MARK: Files
+
+  func found(_ name: FileName, in directory: InodeNumber, _ inode: InodeNumber, _ type: FileType) {
+    for selection in selections { selection.found(name, in: directory, inode, type) }
+  }
+  func removed(_ inode: InodeNumber) { for selection in selections { selection.removed(inode) } }
+
+  /// Counts a new handle of a file, or returns false if the file is not shared.
+  func retain(_ inode: InodeNumber) throws(FileSystemError) -> Bool {
+    if openFiles.withLock({ ($0.entries[inode]?.handles += 1) != nil }) { return true }
+    guard selections.contains(where: { $0.assembler(for: inode) != nil }) else { return false }
+    let file = try files.open(inode)
+    let isFirst = openFiles.withLock { open in
+      defer { open.entries[inode, default: (file, 0)].handles += 1 }
+      return open.entries[inode] == nil
+    }
+    if isFirst { refresh(inode) } else { try? files.close(file) }
+    return true
+  }
+  /// Stops counting a handle, without waiting for its writes.
+  func release(_ inode: InodeNumber) {
+    let isLast = openFiles.withLock { open in
+      open.entries[inode]?.handles -= 1
+      return open.entries[inode]?.handles == 0 && open.released.insert(inode).inserted
+    }
+    if isLast { sio_wake(control.map) }
+  }
+  /// Reports a file's current object to the server; it changes with the first write and with a truncation.
+  func refresh(_ inode: InodeNumber) {
+    // The object is read under the lock, so that an older one never replaces a newer one.
+    openFiles.withLock { open in
+      if let file = open.entries[inode]?.file { sio_set_object(control.map, inode.value, files.soleObject(of: file)) }
+    }
+  }
+  /// Lets the server access the pages that a request has just read or written.
+  func publish(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) {
+    refresh(file.inode)
+    files.publish(file, at: offset, bytes)
+  }
+
+  /// Serves a read request, and returns the number of bytes.
+  ///
+  /// It drains the ring only if that may hold one of its blocks, so that other reads continue without a write quorum.
+  func read(_ file: OpenFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer, _ scan: SequentialScan)
+    throws(FileSystemError) -> Int
+  {
+    let end = offset + UInt64(buffer.count)
+    let blocks = offset / Self.pageSize..<(end + Self.pageSize - 1) / Self.pageSize
+    if blocks.contains(where: { sio_is_queued(control.map, file.inode.value, $0) }) { try drain() }
+    let count = try load(file, at: offset, into: buffer)
+    if count == buffer.count, scan.note(offset..<end) {
+      withUnsafeTemporaryAllocation(byteCount: Int(SequentialScan.windowBytes), alignment: 16) { ahead in
+        // A process that needs these pages gets the error from its own read.
+        _ = try? load(file, at: end - end % Self.pageSize, into: ahead)
+      }
+    }
+    return count
+  }
+  private func load(_ file: OpenFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer)
+    throws(FileSystemError) -> Int
+  {
+    let count = try files.read(file, at: offset, into: buffer)
+    publish(file, at: offset, UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+    return count
+  }
+
+  // MARK: The ring
+
+  /// Applies all writes that have returned to the server, in their order.
+  ///
+  /// - Throws: An error that ends the mount with `EIO` if a write has failed now or earlier.
+  func drain() throws(FileSystemError) {
+    // The head is read first, so that only damage can put it after the tail.
+    let first = head.load(ordering: .sequentiallyConsistent)
+    let end = sio_tail(control.map)
+    if first == end, !isClosed.load(ordering: .sequentiallyConsistent) { return }
+    try failure.withLock { failure throws(FileSystemError) in
+      if let failure { throw failure }
+      do throws(FileSystemError) {
+        let next = head.load(ordering: .relaxed)
+        guard first <= end, end <= next + UInt64(SIO_SLOTS) else { throw Self.damage }
+        for ticket in next..<max(next, end) { try apply(ticket) }
+      } catch {
+        let ending = Self.ending("a write that the server has completed could not be applied: \(error)")
+        failure = ending
+        close()
+        throw ending
+      }
+    }
+  }
+  private func apply(_ ticket: UInt64) throws(FileSystemError) {
+    var write = sio_write()
+    let action = Int(sio_take(control.map, ticket, &write))
+    if action != SIO_SKIP {
+      let inode = InodeNumber(write.inode)
+      guard action == SIO_APPLY, write.block < VolumeFileSystem.fileSizeMax / Self.pageSize,
+        let file = openFiles.withLock({ $0.entries[inode]?.file })
+      else { throw Self.damage }
+      // The mini-transaction copies the bytes once, so its record and the cache agree even if the slot changes.
+      let (offset, bytes) = (write.block * Self.pageSize, UnsafeRawBufferPointer(start: write.bytes, count: SIO_PAGE))
+      try overwrite(file, at: offset, bytes)
+      promised?.wrote(inode, at: offset, bytes)
+      files.publish(file, at: offset, bytes)
+      counters.wrote(bytes.count)
+    }
+    sio_finish(control.map, ticket)
+    head.store(ticket + 1, ordering: .sequentiallyConsistent)
+  }
+  /// Writes a block, and retries like `FUSEMount.retrying`.
+  private func overwrite(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) {
+    while !isClosed.load(ordering: .relaxed) {
+      do throws(FileSystemError) { return try files.overwrite(file, at: offset, bytes) } catch {
+        guard let cause = error.volumeError, cause.code == .unavailable, !cause.isFull else { throw error }
+        usleep(FUSEMount.readRetryMicroseconds)
+      }
+    }
+    throw Self.ending("the mount has ended")
+  }
+  private static var damage: FileSystemError {
+    ending("the server has damaged its shared memory; restart the instance")
+  }
+  private static func ending(_ detail: String) -> FileSystemError {
+    FileSystemError(VolumeError(.closed, operation: "write", detail: detail), operation: "write")
+  }
+
+  /// Applies the writes that no request needs, and closes the files that have no handle left.
+  private func run() {
+    thread.store(borealis_thread_number(), ordering: .relaxed)
+    var seen: UInt64 = 0
+    while true {
+      let tail = sio_tail(control.map)
+      let isIdle = exchange(&seen, with: tail) == tail
+      let count = isIdle ? 1 : UInt32(SIO_BATCH)
+      sio_arm(control.map, count)
+      guard !isClosed.load(ordering: .sequentiallyConsistent) else { return }
+      if sio_tail(control.map) &- head.load(ordering: .relaxed) < count, openFiles.withLock({ $0.released.isEmpty }) {
+        sio_sleep(control.map, count, isIdle ? Self.idleMilliseconds : Self.delayMilliseconds)
+      }
+      sio_arm(control.map, 0)
+      // The next request that drains the ring reports the error.
+      do throws(FileSystemError) { try drainAndClose() } catch { return }
+    }
+  }
+  private func drainAndClose() throws(FileSystemError) {
+    let released = openFiles.withLock { exchange(&$0.released, with: []) }
+    try drain()
+    for inode in released.sorted() {
+      let file = openFiles.withLock { open -> OpenFile? in
+        // If the file was opened again in the meantime, the ring can hold newer writes.
+        guard let entry = open.entries[inode], entry.handles == 0, !open.released.contains(inode) else { return nil }
+        sio_set_object(control.map, inode.value, 0)
+        open.entries[inode] = nil
+        return entry.file
+      }
+      // As in `FUSEMount.release`, no data depends on the close.
+      if let file { try? files.close(file) }
+    }
+  }
+}

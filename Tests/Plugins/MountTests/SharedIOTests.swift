@@ -1,0 +1,68 @@
+import Borealis
+import BorealisFileSystem
+import Foundation
+import Testing
+
+@testable import BorealisMount
+
+@Suite("Mount: shared memory", .serialized)
+struct SharedIOTests {
+  private func mounted() throws -> Mounted {
+    try Mounted { $0.sharedFiles = [WholeBlocks(size: 8192, in: [[]]) { _ in true }] }
+  }
+  /// Starts a check of the probe with the descriptors that a server inherits.
+  private func start(_ name: String, on mounted: Mounted) throws -> Started {
+    let descriptors = (mounted.mount as? any MemorySharingMount)?.sharedDescriptors ?? []
+    try #require(descriptors.count == 2)
+    let paths = descriptors.map { "/proc/\(getpid())/fd/\($0)" }
+    return try Started([
+      "BOREALIS_HAS_SHARED_MEMORY=1", "sh", "-c", "exec \"$@\" 3<>\(paths[0]) 4<\(paths[1])", "sh", "timeout", "-s",
+      "KILL", "\(Programs.secondsMax)", try Programs.path(Programs.probe), mounted.point, "shared", name,
+    ])
+  }
+  private func expectSuccess(_ program: Started, sourceLocation: SourceLocation = #_sourceLocation) {
+    let text = program.readAll()
+    #expect(program.wait() == 0, "\(text)", sourceLocation: sourceLocation)
+  }
+
+  @Test func theModelHoldsAndFindsItsPlantedBugs() throws {
+    let outcome = try Programs.probe("/", "shared-model", "100")
+    #expect(outcome.status == 0, "\(outcome.text)")
+  }
+
+  @Test(arguments: ["compare", "interrupt", "kill", "access", "bad-tail", "bad-file"])
+  func theLibraryPasses(check: String) throws {
+    let mounted = try mounted()
+    expectSuccess(try start(check, on: mounted))
+    try mounted.unmount()
+    try mounted.expectSound()
+  }
+
+  @Test func cachedPagesNeedNoRequestAndUnmountingAppliesTheRing() throws {
+    let mounted = try mounted()
+    for isFirst in [true, false] {
+      if !isFirst { try mounted.mountAgain() }
+      expectSuccess(try start("hot", on: mounted))
+      try mounted.unmount()
+      #expect(mounted.mount.statistics.reads == 0)
+      #expect(try mounted.files.read(try mounted.files.file(at: "/table"), at: 63 * 8192, count: 1) == [2])
+    }
+  }
+
+  @Test func aFencedWriterEndsInEIO() throws {
+    let mounted = try mounted()
+    let program = try start("fenced", on: mounted)
+    try #require(program.line(with: "ready") != nil)
+    let successor = try Volume.open(on: mounted.fleet)
+    defer { successor.close() }
+    try program.input.fileHandleForWriting.close()
+    expectSuccess(program)
+    try mounted.unmount()
+  }
+
+  @Test func aScanNeedsOneRequestForEachWindow() {
+    let scan = SequentialScan()
+    let blocks: [UInt64] = [100, 101, 102, 103, 104, 105, 137, 170, 500, 7]
+    #expect(blocks.filter { scan.note($0 * 8192..<($0 + 1) * 8192) } == [104, 137, 170])
+  }
+}

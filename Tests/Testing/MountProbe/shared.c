@@ -1,0 +1,152 @@
+// Checks of the preloaded library's file functions on a mount with shared memory. The functions are part of this
+// program, and do nothing unless it is started like a writer's server. Raw system calls stand for other processes.
+#include "../../../Plugins/AccessLibrary/file_io.c"
+#include "probe.h"
+#include <signal.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+enum { BLOCKS = 64, WORDS = SIO_PAGE / 8 };
+static int table;
+
+static void put(off_t block, uint64_t value) {
+  uint64_t page[WORDS];
+  for (int i = 0; i < WORDS; i++) page[i] = value;
+  CHECK(pwrite(table, page, SIO_PAGE, block * SIO_PAGE) == SIO_PAGE);
+}
+static uint64_t get(off_t block, bool uses_fuse) {
+  uint64_t page[WORDS];
+  off_t at = block * SIO_PAGE;
+  CHECK((uses_fuse ? syscall(SYS_pread64, table, page, sizeof page, at) : pread(table, page, SIO_PAGE, at)) == SIO_PAGE);
+  CHECK(memcmp(page, page + 1, SIO_PAGE - 8) == 0);
+  return page[0];
+}
+
+// Compares random calls, with and without the library, with the same calls on a file in memory.
+static void compare(void) {
+  static uint8_t bytes[4 * SIO_PAGE], expected[4 * SIO_PAGE];
+  int model = memfd_create("model", 0);
+  CHECK(ftruncate(table, 0) == 0);
+  probe_random random = {1};
+  for (int i = 0; i < 1500; i++) {
+    off_t at = (off_t)probe_below(&random, 12) * SIO_PAGE;
+    size_t size = (1 + probe_below(&random, 3)) * SIO_PAGE;
+    struct iovec parts[2] = {{bytes, SIO_PAGE}, {bytes + SIO_PAGE, size - SIO_PAGE}};
+    uint64_t kind = probe_below(&random, 40), is_raw = probe_below(&random, 5) == 0;
+    if (kind == 0) {
+      CHECK(ftruncate(table, at) == 0 && ftruncate(model, at) == 0);
+    } else if (kind == 1) {
+      CHECK(posix_fallocate(table, at, (off_t)size) == 0 && posix_fallocate(model, at, (off_t)size) == 0);
+    } else if (kind == 2) {
+      CHECK(close(table) == 0 && (table = open("table", O_RDWR | (is_raw ? O_TRUNC : 0))) >= 0);
+      if (is_raw) CHECK(ftruncate(model, 0) == 0);
+    } else if (kind == 3) {
+      CHECK(posix_fadvise(table, at, (off_t)size, POSIX_FADV_WILLNEED) == 0);
+    } else if (kind < 20) {
+      probe_fill(&random, bytes, size);
+      ssize_t count = is_raw ? syscall(SYS_pwrite64, table, bytes, size, at) : pwritev(table, parts, 2, at);
+      CHECK(count == pwrite(model, bytes, size, at));
+    } else {
+      if (kind < 25) at += (off_t)probe_below(&random, SIO_PAGE);
+      ssize_t count = is_raw ? syscall(SYS_pread64, table, bytes, size, at) : preadv(table, parts, 2, at);
+      CHECK(count == pread(model, expected, size, at) && memcmp(bytes, expected, (size_t)count) == 0);
+    }
+    CHECK(lseek(table, 0, SEEK_END) == lseek(model, 0, SEEK_END));
+  }
+  CHECK(sio_tail(shared) > 0);
+}
+
+static int ending_signal;
+static void end_in_copy(int number) { raise(ending_signal); }
+// Kills or stops a process while it copies a page into its slot, by making half of that page unreadable.
+static void interrupt_writes(void) {
+  long half = sysconf(_SC_PAGESIZE);
+  char *memory = mmap(NULL, 2 * (size_t)half, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  CHECK(mprotect(memory + half, (size_t)half, PROT_NONE) == 0);
+  struct shared_file file;
+  CHECK(identify(table, &file));
+  for (int round = 0; round < 4; round++) {
+    ending_signal = round % 2 ? SIGSTOP : SIGKILL;
+    pid_t child = fork();
+    CHECK(child >= 0);
+    if (child == 0) {
+      prctl(PR_SET_PDEATHSIG, SIGKILL);
+      sigprocmask(SIG_SETMASK, &(sigset_t){0}, NULL);
+      signal(SIGSEGV, end_in_copy);
+      for (;;) sio_enqueue(shared, file.inode, 0, memory + half - SIO_PAGE / 2);
+    }
+    int status;
+    CHECK(waitpid(child, &status, WUNTRACED) == child);
+    CHECK((WIFSTOPPED(status) ? WSTOPSIG(status) : WTERMSIG(status)) == ending_signal);
+    for (uint64_t i = 0; i < SIO_SLOTS + BLOCKS; i++) put((off_t)(1 + i % (BLOCKS - 1)), i);
+    put(1, 77);
+    CHECK(fdatasync(table) == 0 && get(0, false) == 1 && get(0, true) == 1 && get(1, true) == 77);
+    if (WIFSTOPPED(status)) CHECK(kill(child, SIGKILL) == 0 && waitpid(child, NULL, 0) == child);
+  }
+}
+
+// Kills processes that write at arbitrary moments. No block is ever torn, or older than a write that has returned.
+static void kill_writers(void) {
+  enum { WRITERS = 4 };
+  uint64_t *returned = mmap(NULL, BLOCKS * 8, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  pid_t children[WRITERS];
+  for (int first = 0; first < WRITERS; first++) {
+    CHECK((children[first] = fork()) >= 0);
+    if (children[first] > 0) continue;
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    for (uint64_t value = 2; value < 60; value++)
+      for (int block = first; block < BLOCKS; block += WRITERS) put(block, value), SIO_STORE(returned[block], value);
+    _exit(0);
+  }
+  for (int next = 0, status; next <= WRITERS;) {
+    for (int block = 0; block < BLOCKS; block++) {
+      uint64_t least = SIO_LOAD(returned[block]);
+      CHECK(get(block, block % 7 == 0) >= least);
+    }
+    if (next < WRITERS) {
+      if (SIO_LOAD(returned[next]) < 10) continue;
+      CHECK(kill(children[next], SIGKILL) == 0 && waitpid(children[next], &status, 0) > 0);
+      CHECK(WIFSIGNALED(status) || status == 0);
+    }
+    next++;
+  }
+  CHECK(fdatasync(table) == 0);
+}
+
+int probe_shared(const char *name) {
+  CHECK(shared.start != NULL && (table = open("table", O_RDWR | O_CREAT | O_TRUNC, 0600)) >= 0);
+  for (int block = 0; block < BLOCKS; block++) put(block, 1);
+  CHECK(sio_tail(shared) == 0 && fdatasync(table) == 0);
+  static uint8_t page[SIO_PAGE];
+  if (!strcmp(name, "compare")) {
+    compare();
+  } else if (!strcmp(name, "interrupt")) {
+    interrupt_writes();
+  } else if (!strcmp(name, "kill")) {
+    kill_writers();
+  } else if (!strcmp(name, "access")) {
+    CHECK(write(FRAMES_FILE, page, 1) < 0 && ftruncate(FRAMES_FILE, 0) < 0);
+    CHECK(pwrite(open("table", O_RDONLY), page, SIO_PAGE, 0) < 0 && errno == EBADF);
+    CHECK(pread(open("table", O_WRONLY), page, SIO_PAGE, 0) < 0 && errno == EBADF);
+    CHECK(pwrite(open("table", O_RDWR | O_DSYNC), page, SIO_PAGE, 0) == SIO_PAGE && sio_tail(shared) == 0);
+  } else if (!strcmp(name, "hot")) {
+    for (int block = 0; block < BLOCKS; block++) CHECK(get(block, false) == 1);
+    for (int block = 0; block < BLOCKS; block++) put(block, 2);
+    CHECK(sio_tail(shared) == BLOCKS);
+  } else {
+    if (!strcmp(name, "bad-tail")) {
+      SIO_STORE(SIO_HEADER(shared)->tail, UINT64_MAX);
+    } else if (!strcmp(name, "bad-file")) {
+      while (!sio_enqueue(shared, UINT64_MAX, 0, page)) {}
+    } else {
+      CHECK(!strcmp(name, "fenced") && puts("ready") >= 0 && fflush(stdout) == 0 && getchar() == EOF);
+      // Either the write fails, or the sync does.
+      if (pwrite(table, page, SIO_PAGE, 0) < 0) CHECK(errno == EIO);
+    }
+    for (int i = 0; i < 2; i++) CHECK(fdatasync(table) < 0 && errno == EIO);
+    CHECK(pread(table, page, SIO_PAGE, 0) < 0 && errno == EIO);
+    CHECK(pwrite(table, page, SIO_PAGE, 0) < 0 && errno == EIO);
+  }
+  return 0;
+}
