@@ -52,6 +52,8 @@ struct DataLayout {
     return isNumber(fork[0]) && (fork.count == 1 || forks.contains(Array(fork[1])))
       && (parts.count == 1 || isNumber(parts[1]))
   }
+  /// The files that a writer accesses through shared memory: the relation forks and the WAL.
+  static let sharedFiles = [wholeBlocks, WholeBlocks(size: 8192, in: [["*", "pg_wal"]]) { _ in true }]
   private static let forks: Set<[UInt8]> = [Array("fsm".utf8), Array("vm".utf8), Array("init".utf8)]
   /// The temporary files that the server removes at startup.
   ///

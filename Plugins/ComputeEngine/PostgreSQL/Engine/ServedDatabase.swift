@@ -76,6 +76,7 @@ final class ServedDatabase: Sendable {
       let (hasStarted, isWriter) = (Flag(), view.overlay == nil)
       let mount = try starter.mount(
         view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit,
+        sharesMemory: isWriter && starter.sharesMemory,
         refusesLinks: { isWriter && hasStarted.isRaised }, prefetches: { hasStarted.isRaised })
       mounted = mount
       let mayHaveRemains = view.overlay == nil && BlueGreenServer.mayHaveRemains(on: view.files)

@@ -106,13 +106,22 @@ struct ServerStarter: Sendable {
     try body(mount.path)
   }
 
+  /// Whether a writer accesses its tables and its WAL through shared memory, which `BOREALIS_SHARED_IO=off` disables.
+  ///
+  /// Without the library, or with io_uring, which bypasses it, every read would be a request to the mount.
+  var sharesMemory: Bool {
+    getenv("BOREALIS_SHARED_IO").map { String(cString: $0) } != "off" && AccessLibrary.path != nil
+      && engine.parameters.current["io_method"]?.lowercased() != "io_uring"
+  }
   /// Mounts the files below `directory`, which is the local working directory of the server.
   func mount(
     _ files: VolumeFileSystem, in directory: String, _ owners: OwnerMapping?, _ limit: GrowthLimit?,
+    sharesMemory: Bool = false,
     refusesLinks: @escaping @Sendable () -> Bool, prefetches: @escaping @Sendable () -> Bool = { false }
   ) throws -> any MountedFileSystem {
     try engine.mount(files, of: cluster, in: directory, owners, limit) { options in
       options.wholeBlocks = DataLayout.wholeBlocks
+      if sharesMemory { options.sharedFiles = DataLayout.sharedFiles }
       (options.refusesLinks, options.prefetches) = (refusesLinks, prefetches)
       // Temporary files stay on the local disk, so that they take no space on the volume or in a reader's overlay.
       var scratch = ScratchFiles(on: directory, limit: engine.options.temporaryLimit, DataLayout.scratch)
@@ -201,6 +210,9 @@ struct ServerStarter: Sendable {
     configuration.hasOwnTablespaces = try !isNew && files.hasOwnTablespaces()
     configuration.databases = { [engine, cluster] in engine.hints.databases(of: cluster) }
     configuration.mountThreads = { [weak mount] in mount?.threads ?? [] }
+    configuration.mountBytesWritten = { [weak mount] in mount?.statistics.bytesWritten ?? 0 }
+    configuration.sharedDescriptors = { [weak mount] in (mount as? any MemorySharingMount)?.sharedDescriptors ?? [] }
+    resources?.setReplacesKernelCache(!configuration.sharedDescriptors().isEmpty)
     configuration.readData = { name in
       let file = try? files.file(at: "/\(ServedDatabase.folder)/\(name)")
       return file.flatMap { try? files.read($0, at: 0, count: 4096) }.map { String(decoding: $0, as: UTF8.self) }

@@ -95,12 +95,7 @@ package final class PostgreSQLServer: Sendable {
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
     program.environment = MemoryScore.environmentOfServers + (try files.prepareManaged(version: version))
     if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
-    program.environment += configuration.access.keepaliveEnvironment
-    // libpq takes its default user name from /etc/passwd, which has no entry for a cluster's private user ID. `PGUSER`
-    // supplies the name for dblink and for the programs that the server runs.
-    if let account = configuration.account, account.isPrivate {
-      program.environment += ["PGUSER=\(account.named.name)"]
-    }
+    Self.addEnvironment(of: configuration, to: &program)
     process = try ChildProcess(
       program,
       onLine: { line in
@@ -119,6 +114,16 @@ package final class PostgreSQLServer: Sendable {
   }
   deinit { terminate() }
 
+  private static func addEnvironment(of configuration: ServerConfiguration, to program: inout Program) {
+    program.environment += configuration.access.keepaliveEnvironment
+    // libpq takes its default user name from /etc/passwd, which has no entry for a cluster's private user ID. `PGUSER`
+    // supplies the name for dblink and for the programs that the server runs.
+    if let account = configuration.account, account.isPrivate {
+      program.environment += ["PGUSER=\(account.named.name)"]
+    }
+    program.inheritedDescriptors = configuration.sharedDescriptors()
+    if !program.inheritedDescriptors.isEmpty { program.environment += ["BOREALIS_HAS_SHARED_MEMORY=1"] }
+  }
   /// Returns the parameters with which a server starts.
   private static func parameters(
     _ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation, _ settings: ServerSettings,
@@ -178,7 +183,7 @@ package final class PostgreSQLServer: Sendable {
       if let writer = log.endOfRecovery(below: pid) {
         if cpuAffinity == nil { cpuAffinity = ProcessorPin(for: configuration.mountThreads() + [writer], owner: pid) }
         // The checkpoint logs nothing until it completes, so its writes count as progress.
-        let bytes = ProcessTree.bytesWritten(by: writer) ?? 0
+        let bytes = (ProcessTree.bytesWritten(by: writer) ?? 0) + configuration.mountBytesWritten()
         if bytes != written.bytes { written = (bytes, SystemClock.now) }
       }
       let status = PostmasterFile(configuration.dataFile("postmaster.pid"))

@@ -70,6 +70,10 @@ package struct ServerConfiguration: Sendable {
   var databases: @Sendable () -> [String] = { [PostgreSQLServer.ownDatabase, "template1"] }
   /// Returns the threads that serve the data directory, if it is a mount.
   var mountThreads: @Sendable () -> [Int32] = { [] }
+  /// Returns the bytes written to the mount, including those through shared memory, which the kernel does not count.
+  var mountBytesWritten: @Sendable () -> UInt64 = { 0 }
+  /// Returns the descriptors of the memory that the mount shares with the server, if there is any.
+  var sharedDescriptors: @Sendable () -> [Int32] = { [] }
   /// The directories that are searched for an installation.
   package var places = PostgreSQLInstallation.places
   /// Whether the data directory has in-place tablespaces (`LOCATION ''`).
