@@ -358,7 +358,10 @@ package final class LocalInstanceHost: InstanceHost {
     }?.release()
   }
   private func resizeCache(of instance: InstanceIdentifier, _ storage: EngineStorage) {
-    guard let bytes = state.withLock({ $0.resources[instance] })?.takeCacheChange() else { return }
+    let bytes = state.withLock { $0.resources[instance] }?.takeCacheChange {
+      if case .writer(let volume) = storage { UInt64(volume.allocatedCacheBytes) } else { 0 }
+    }
+    guard let bytes else { return }
     switch storage {
     case .writer(let volume): volume.resizeCache(to: bytes)
     case .reader(let reader, _): reader.resizeCache(to: bytes)

@@ -64,5 +64,14 @@ package struct CacheBudget: Sendable {
     let (free, total) = (bytes - min(bytes, buffers.values.reduce(withheld, +)), pages.values.reduce(0, +))
     return max(Self.pagesMin, total <= free ? wanted : UInt64(Double(wanted) * Double(free) / Double(total)))
   }
+  /// Returns the size that free memory allows for a cache that replaces the kernel's and now holds `used` bytes.
+  ///
+  /// The kernel cannot reclaim such a cache, so it leaves a third of the memory available, and takes at most half. It
+  /// grows by only a quarter of the spare memory in one step, because other processes may grow at the same time.
+  package func sizeInFreeMemory(used: UInt64, available: UInt64) -> UInt64 {
+    let reserve = max(memoryBytes / 3, 768 << 20)
+    let size = available >= reserve ? used + (available - reserve) / 4 : used - min(used, reserve - available)
+    return min(size, memoryBytes / 2) / Self.pagesMin * Self.pagesMin
+  }
   package mutating func release(_ owner: ObjectIdentifier) { (buffers[owner], pages[owner]) = (nil, nil) }
 }

@@ -16,6 +16,9 @@ package final class InstanceResources: Sendable {
     var memoryKills: UInt64 = 0
     var cacheBytes: UInt64 = 0
     var replacesKernelCache = false
+    var isServerless = false
+    /// The cache size that free memory allows, and the time at which it is next computed.
+    var inFreeMemory: (bytes: UInt64, until: Instant) = (0, .zero)
     var problem: String?
 
     var memoryLimit: UInt64 { memoryBytes * UInt64(max(1, servers)) }
@@ -47,12 +50,25 @@ package final class InstanceResources: Sendable {
   /// Records whether the server reads the volume's page cache instead of the kernel's, which lets that cache be larger.
   package func setReplacesKernelCache(_ replaces: Bool) { state.withLock { $0.replacesKernelCache = replaces } }
   /// Returns the size that the instance's page cache should have, or nil if that is unchanged since the last call.
-  package func takeCacheChange() -> ByteCount? {
+  ///
+  /// A cache that replaces the kernel's also uses free memory, unless the instance's size is enforced or serverless.
+  /// `usedBytes` returns how much it holds.
+  package func takeCacheChange(usedBytes: () -> UInt64) -> ByteCount? {
     CacheBudget.review()
+    let now = SystemClock.now
+    let (mayGrow, until) = state.withLock {
+      ($0.replacesKernelCache && !$0.isServerless && group == nil, $0.inFreeMemory.until)
+    }
+    if mayGrow, now >= until {
+      let (used, available) = (usedBytes(), SystemInfo.cacheableMemoryBytes())
+      let bytes = CacheBudget.own.withLock { $0.sizeInFreeMemory(used: used, available: available) }
+      state.withLock { $0.inFreeMemory = (bytes, now.advanced(byMilliseconds: 500)) }
+    }
     return state.withLock { state in
       let wanted = Self.cacheBytes(of: state.capacity, replacesKernelCache: state.replacesKernelCache).value
       let share = CacheBudget.own.withLock { $0.sharePages(wanted, for: ObjectIdentifier(self)) }
-      return exchange(&state.cacheBytes, with: share) == share ? nil : ByteCount(share)
+      let size = max(share, mayGrow ? state.inFreeMemory.bytes : 0)
+      return exchange(&state.cacheBytes, with: size) == size ? nil : ByteCount(size)
     }
   }
 
@@ -77,7 +93,7 @@ package final class InstanceResources: Sendable {
   /// server cannot free memory on request.
   package func resize(to capacity: InstanceCapacity, within bounds: ClosedRange<InstanceCapacity>) {
     state.withLock { state in
-      state.capacity = capacity
+      (state.capacity, state.isServerless) = (capacity, bounds.lowerBound != bounds.upperBound)
       if state.processors != nil { setProcessors(capacity.processors, &state) }
       let bytes = max(Self.memoryMin, bounds.upperBound.memory.value)
       changeMemory(&state) { $0.memoryBytes = max($0.memoryBytes, bytes) }

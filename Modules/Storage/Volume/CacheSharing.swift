@@ -32,6 +32,8 @@ package enum FrameReference: UInt8, Sendable {
 extension VolumeWriter {
   /// The shared memory that holds the cache, which can stem from an earlier mount or an earlier writer.
   package var frameMemory: (any FrameMemory)? { pages.cache.memory }
+  /// The memory of the cache's frames, including those that are free.
+  package var allocatedCacheBytes: Int { pages.cache.frameCount * configuration.pageSize }
   /// The bytes that the cache can take before it evicts pages.
   package var freeCacheBytes: Int { max(0, pages.cache.capacity - pages.cache.count) * configuration.pageSize }
 

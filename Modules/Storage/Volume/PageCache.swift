@@ -191,6 +191,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     directory = newDirectory
     return true
   }
+  var frameCount: Int { frames.count }
   /// Ends the access of other processes.
   mutating func closeDirectory() {
     directory?.close()

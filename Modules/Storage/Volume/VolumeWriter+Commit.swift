@@ -266,10 +266,12 @@ extension VolumeWriter {
     let frame = pages.cache.find(page)
     let previous = frame.map { pages.cache.lsn($0) } ?? .zero
     let start = beginRecord(page, group: group, kind: .discard, previous: previous, now: now, into: &e)
-    if let frame {
+    if let frame, pages.cache.memory == nil {
       pages.cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0)
       pages.cache.setLSN(frame, lastRecord)
     } else {
+      // A shared cache may grow into free memory, which the pages of deleted files must not fill.
+      if frame != nil { pages.cache.remove(page) }
       noteBlind(page, group: group, kind: .discard, start: start)
     }
   }

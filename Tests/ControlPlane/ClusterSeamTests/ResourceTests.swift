@@ -51,6 +51,19 @@ import Testing
     }
   }
 
+  @Test(arguments: [1, 3]) func cachesInFreeMemoryLeaveAThirdAndGiveWay(count: Int) {
+    let memory: UInt64 = 12 << 30
+    var sizes = [UInt64](repeating: 0, count: count)
+    func step(others: UInt64) -> UInt64 {
+      let available = memory - others - sizes.reduce(0, +)
+      sizes = sizes.map { CacheBudget(memoryBytes: memory).sizeInFreeMemory(used: $0, available: available) }
+      return sizes.reduce(0, +)
+    }
+    let totals = (0..<30).map { _ in step(others: 1 << 30) }
+    #expect(totals == totals.sorted() && (6 << 30...7 << 30).contains(totals[29]) && sizes[0] <= memory / 2)
+    #expect(step(others: 4 << 30) <= 4 << 30)
+  }
+
   @Test(arguments: [2, 8, 64] as [UInt64]) func allCachesFitInTheBudget(gibibytes: UInt64) {
     var budget = CacheBudget(memoryBytes: gibibytes << 30)
     let owners = (0..<4).map { _ in Owner() }
