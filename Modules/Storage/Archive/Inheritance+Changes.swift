@@ -68,6 +68,8 @@ extension Inheritance {
   ) throws(VolumeError) {
     var maps = ChangedMaps(self)
     transaction.reserve(pages: pages.count + 1)
+    // A restore of lost commits applies these records to the inherited pages, and not to the nodes' hidden versions.
+    transaction.allowsCopyDeltas = false
     for (page, bytes) in pages where try !maps.isOwn(page, read) || plantedBug == .hydrateOverNewer {
       if let bytes {
         transaction.write(page, at: 0, bytes)

@@ -18,6 +18,8 @@ public struct MiniTransaction: Sendable {
   public let pageSize: Int
   private(set) var entries: [Entry] = []
   private(set) var contents: [UInt8] = []
+  /// Whether the writes may be logged as copy deltas, which apply only to the exact previous versions of their pages.
+  package var allowsCopyDeltas = true
 
   /// Creates an empty mini-transaction for pages of `pageSize` bytes.
   public init(pageSize: Int) {
@@ -74,6 +76,7 @@ public struct MiniTransaction: Sendable {
   public mutating func removeAll() {
     entries.removeAll(keepingCapacity: true)
     contents.removeAll(keepingCapacity: true)
+    allowsCopyDeltas = true
   }
   /// Removes all changes, and keeps the allocated memory only if it does not exceed `bytes`.
   package mutating func removeAll(keepingAtMost bytes: Int) {

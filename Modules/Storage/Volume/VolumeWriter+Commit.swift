@@ -233,6 +233,8 @@ extension VolumeWriter {
   // MARK: Records of pages
 
   private mutating func emit(_ mtr: borrowing MiniTransaction, now: Instant, into e: inout VolumeEffects) {
+    let suspended = mtr.allowsCopyDeltas ? nil : copies.take()
+    defer { if let suspended { copies = suspended } }
     for i in mtr.entries.indices where planned[i] >= 0 {
       let entry = mtr.entries[i]
       if entry.isDiscard {

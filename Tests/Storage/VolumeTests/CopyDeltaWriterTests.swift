@@ -37,6 +37,18 @@ import Testing
     #expect(try write(Array(contents[1003..<3000]), at: 1000, volume).isCopyDelta == isEnabled)
   }
 
+  @Test func oneTransactionCanForbidCopyDeltas() throws {
+    let volume = volume(pageSize: 512)
+    let contents = bytes(512, volume)
+    try write(contents, volume)
+    var transaction = MiniTransaction(pageSize: 512)
+    transaction.allowsCopyDeltas = false
+    transaction.write(page(1, 0), at: 1, Array(contents.dropLast()))
+    let lsn = try volume.commit(transaction)
+    #expect(try write(contents, volume).isCopyDelta)
+    #expect(volume.issued[lsn]?.isCopyDelta == false)
+  }
+
   @Test func appendsSmallChangesAndUnrelatedPagesKeepTheirRecords() throws {
     let volume = volume(pageSize: 8192)
     let entry = bytes(1000, volume)
