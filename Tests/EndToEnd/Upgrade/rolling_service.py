@@ -100,6 +100,8 @@ def upgrade_and_roll_back(fleet: InstalledFleet, new: Path, old: Path) -> None:
         for machine in fleet.machines.values():
             if machine is not last:
                 replace(fleet, machine, new, running)
+        # This cluster must get a format level that has encryption, and that the release can open after the rollback.
+        fleet.create("mixed", StorageEncrypted=True)
         lose_leader(fleet, running)
         replace(fleet, last, new, running)
 

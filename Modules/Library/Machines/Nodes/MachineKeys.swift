@@ -104,9 +104,10 @@ extension NodeLink {
   /// Returns the keys for the roster of a new volume, after all machines have checked them.
   func keysOfNewVolume(_ storage: Storage) throws(MachinesError) -> [VolumeKey]? {
     guard let provider = (storage.encryption as? Keyring)?.key else { return nil }
-    guard obstaclesToFormatLevel.isEmpty else {
+    let obstacles = obstacles(toFormatLevel: 2)
+    guard obstacles.isEmpty else {
       throw MachinesError(
-        .invalidArgument, "an encrypted volume cannot be created: " + obstaclesToFormatLevel.joined(separator: "; "),
+        .invalidArgument, "an encrypted volume cannot be created: " + obstacles.joined(separator: "; "),
         advice: "upgrade all machines first")
     }
     let key: VolumeKey

@@ -4,20 +4,24 @@ package import BorealisTCP
 
 // Raising the format level, which the storage machines keep in `node.json`. All calls block.
 extension NodeLink {
-  /// The reasons why the storage machines cannot run at the highest level of this release.
-  var obstaclesToFormatLevel: [String] {
+  /// The highest level that this process and all storage machines are known to support.
+  var commonFormatLevel: Int {
+    (FormatLevel.first...FormatLevel.supported).last { obstacles(toFormatLevel: $0).isEmpty } ?? FormatLevel.first
+  }
+  /// Returns the reasons why the storage machines cannot run at a level.
+  func obstacles(toFormatLevel level: Int) -> [String] {
     let reports = recentReports()
     return addresses.compactMap { address in
       guard let state = reports[address]?.state else { return unreachableReason(of: address) }
-      guard (state.process?.highestFormatLevel ?? FormatLevel.first) < FormatLevel.supported else { return nil }
+      guard (state.process?.highestFormatLevel ?? FormatLevel.first) < level else { return nil }
       return "\(address) runs release \(state.process?.release ?? FormatLevel.firstRelease)"
     }
   }
-  /// Raises every machine to the highest level of this release.
+  /// Raises every machine to a level.
   ///
   /// If the call fails after one machine has stored the level, the others take the level from that machine.
-  func raiseFormatLevel(of volume: String) throws(MachinesError) {
-    for address in addresses { try ask(address, .raiseFormatLevel(FormatLevel.supported, volume: volume)) }
+  func raiseFormatLevel(of volume: String, to level: Int) throws(MachinesError) {
+    for address in addresses { try ask(address, .raiseFormatLevel(level, volume: volume)) }
   }
 }
 
@@ -36,7 +40,7 @@ extension FormatLevel {
     while link.addresses.contains(where: isAwaited), SystemClock.now < deadline {
       ThreadSignal().wait(milliseconds: 20)
     }
-    let obstacles = link.obstaclesToFormatLevel
+    let obstacles = link.obstacles(toFormatLevel: supported)
     guard obstacles.isEmpty else {
       throw MachinesError(
         .network, "the format level cannot be raised: " + obstacles.joined(separator: "; "),
@@ -45,6 +49,6 @@ extension FormatLevel {
     guard let volume = link.recentReports().values.compactMap({ $0.state.membership?.roster.volume }).min() else {
       throw MachinesError(.invalidArgument, "the storage nodes hold no volume")
     }
-    try link.raiseFormatLevel(of: volume)
+    try link.raiseFormatLevel(of: volume, to: supported)
   }
 }

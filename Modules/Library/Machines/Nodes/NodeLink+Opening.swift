@@ -141,8 +141,9 @@ extension NodeLink {
       roster = membership.roster
       if roster.metadata != nil { break }
     }
-    // A new volume starts at the highest format level, unless a process of an older release takes part in creating it.
-    if roster.volume == proposed, obstaclesToFormatLevel.isEmpty { try raiseFormatLevel(of: roster.volume) }
+    // A new volume starts at the highest format level that all its machines support.
+    let level = commonFormatLevel
+    if roster.volume == proposed, level > FormatLevel.first { try raiseFormatLevel(of: roster.volume, to: level) }
     return roster
   }
 }
