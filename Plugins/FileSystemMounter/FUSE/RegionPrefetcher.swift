@@ -82,6 +82,8 @@ final class RegionPrefetcher: Sendable {
     // from its own read.
     guard let file = try? files.open(region.inode) else { return false }
     defer { try? files.close(file) }
+    // A view would have to preserve a deleted file for as long as it is open.
+    guard (try? files.attributes(of: file))?.links != 0 else { return false }
     return forEachPiece(of: region) { offset, buffer in (try? files.read(file, at: offset, into: buffer)) ?? -1 }
   }
   /// Reads a region through the mount, which puts it into the kernel's page cache.

@@ -69,8 +69,10 @@
       } load: { [files] region in
         // An error only skips the region, because a query that needs the data gets the error from its own read.
         guard let file = try? files.open(region.inode) else { return }
+        defer { try? files.close(file) }
+        // The view would have to preserve a dropped table for as long as it is open.
+        guard (try? files.attributes(of: file))?.links != 0 else { return }
         _ = try? files.read(file, at: region.number * FileRegion.bytes, count: Int(FileRegion.bytes))
-        try? files.close(file)
       }
     }
 
