@@ -43,8 +43,8 @@ extension VolumeWriter {
   }
   /// Publishes the consecutive pages from `first` on that are cached with the contents in `bytes`.
   ///
-  /// The comparison excludes a page that the volume still inherits, whose frame does not hold its contents. A published
-  /// page has a mapped extent, so a write to it cannot fail because the volume is full.
+  /// The comparison excludes a page that has changed since the caller read or wrote it. A published page has a mapped
+  /// extent, and its volume inherits no pages, so a write to it cannot fail because the volume is full.
   package mutating func publish(from first: PageID, matching bytes: UnsafeRawBufferPointer) {
     let size = configuration.pageSize
     for number in 0..<bytes.count / size {

@@ -7,8 +7,12 @@ extension VolumeWriterHost {
   package var allocatedCacheBytes: Int { driver.withWriter { $0.allocatedCacheBytes } }
   package var freeCacheBytes: Int { driver.withWriter { $0.freeCacheBytes } }
 
+  /// Shares the cache unless the volume inherits pages.
+  ///
+  /// Inherited pages never enter the cache, and a write to one can need a new extent for its ownership bit. An
+  /// inheritance begins only on a newly opened volume, before it is mounted.
   package func shareCache(in memory: any FrameMemory, _ directory: any FrameDirectory) -> Bool {
-    driver.withWriter { $0.shareCache(in: memory, directory) }
+    inheritedReader == nil && driver.withWriter { $0.shareCache(in: memory, directory) }
   }
   package func publish(from first: PageID, matching bytes: UnsafeRawBufferPointer) {
     driver.withWriter { $0.publish(from: first, matching: bytes) }
