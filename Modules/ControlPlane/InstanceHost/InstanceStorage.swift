@@ -21,6 +21,10 @@ struct InstanceStorage: Sendable {
     try await opening { () throws(VolumeError) in
       var options = options
       options.cacheBytes = InstanceResources.cacheBytes(of: capacity)
+      // A shared cache keeps the free memory into which it has grown, unless the cluster pauses.
+      if let former, capacity.acu > 0 {
+        options.cacheBytes = max(options.cacheBytes, ByteCount(UInt64(former.sharedCacheBytes)))
+      }
       options.cacheSurvives = true
       if case .openOrCreate = mode, try isNew() { return try Volume.create(on: access, options: options) }
       if case .create(let origin) = mode {

@@ -225,7 +225,8 @@ package final class LocalInstanceHost: InstanceHost {
       throw .withdrawn
     }
     resources(of: order.instance).begin(order.capacity, within: order.bounds)
-    resizeCache(of: order.instance, opened)
+    let sizing = sizeCacheDuringStart(of: order.instance, opened)
+    defer { sizing?.cancel() }
     do throws(EngineError) { try await body(opened) } catch {
       opened.close()
       releaseUnusedResources(of: order.instance)
@@ -356,6 +357,21 @@ package final class LocalInstanceHost: InstanceHost {
     state.withLock { state in
       state.running.contains { $0.run.instance == instance } ? nil : state.resources.removeValue(forKey: instance)
     }?.release()
+  }
+  /// Sizes the cache of a starting instance, and for a writer returns a task that repeats this until it is cancelled.
+  ///
+  /// `measure` is called only for available instances, but crash recovery needs the free memory too.
+  private func sizeCacheDuringStart(of instance: InstanceIdentifier, _ storage: EngineStorage) -> Task<Void, Never>? {
+    guard case .writer(let volume) = storage else {
+      resizeCache(of: instance, storage)
+      return nil
+    }
+    // Until the engine has mounted the volume, assume that it shares the cache if the previous writer did.
+    resources(of: instance).setReplacesKernelCache(volume.frameMemory != nil)
+    resizeCache(of: instance, storage)
+    return Task {
+      while (try? await Task.sleep(for: .milliseconds(100))) != nil { resizeCache(of: instance, storage) }
+    }
   }
   private func resizeCache(of instance: InstanceIdentifier, _ storage: EngineStorage) {
     let bytes = state.withLock { $0.resources[instance] }?.takeCacheChange {

@@ -34,6 +34,8 @@ extension VolumeWriter {
   package var frameMemory: (any FrameMemory)? { pages.cache.memory }
   /// The memory of the cache's frames, including those that are free.
   package var allocatedCacheBytes: Int { pages.cache.frameCount * configuration.pageSize }
+  /// The size up to which the cache may grow if it is in shared memory, and otherwise 0.
+  package var sharedCacheBytes: Int { frameMemory == nil ? 0 : pages.cache.capacity * configuration.pageSize }
   /// The bytes that the cache can take before it evicts pages.
   package var freeCacheBytes: Int { max(0, pages.cache.capacity - pages.cache.count) * configuration.pageSize }
 

@@ -5,6 +5,7 @@ import BorealisVolume
 extension VolumeWriterHost {
   package var frameMemory: (any FrameMemory)? { driver.withWriter { $0.frameMemory } }
   package var allocatedCacheBytes: Int { driver.withWriter { $0.allocatedCacheBytes } }
+  package var sharedCacheBytes: Int { driver.withWriter { $0.sharedCacheBytes } }
   package var freeCacheBytes: Int { driver.withWriter { $0.freeCacheBytes } }
 
   /// Shares the cache unless the volume inherits pages.

@@ -38,4 +38,19 @@ import Testing
     })
     #expect(results == [false, true])
   }
+
+  @Test func aSharedCacheKeepsItsSizeUntilAPause() async throws {
+    let (fleet, memory) = (try await onThread(throwing: { try StorageFleet.inMemory() }), Memory())
+    let (storage, small) = (InstanceStorage(access: fleet.access, options: .init()), InstanceCapacity(acu: 0.125))
+    let first = try await storage.openWriter(small, .openOrCreate, succeeding: nil)
+    #expect(first.shareCache(in: memory, memory))
+    first.resizeCache(to: ByteCount(512 << 20))
+    first.close()
+    let second = try await storage.openWriter(small, .open, succeeding: first)
+    #expect(second.sharedCacheBytes == 512 << 20)
+    let paused = try await storage.openWriter(InstanceCapacity(acu: 0), .open, succeeding: second)
+    #expect(paused.sharedCacheBytes == Int(CacheBudget.pagesMin))
+    for volume in [second, paused] { volume.close() }
+    await onThread { fleet.stop() }
+  }
 }
