@@ -301,6 +301,7 @@ package final class LocalInstanceHost: InstanceHost {
   package func measure(_ run: InstanceRun) async -> InstanceMeasurement? {
     guard let running = running(run) else { return nil }
     resizeCache(of: run.instance, running.storage)
+    if case .writer(let volume) = running.storage { volume.compactCache() }
     let cache =
       switch running.storage {
       case .writer(let volume): volume.cacheUse

@@ -43,6 +43,10 @@ extension VolumeWriter {
   package mutating func shareCache(in memory: any FrameMemory, _ directory: any FrameDirectory) -> Bool {
     isOpen && pages.cache.share(in: memory, directory)
   }
+  /// Starts to release the free frames of a shared cache if there are many, and returns whether to call `trimCache`.
+  package mutating func compactCache() -> Bool {
+    pages.cache.beginCompaction(spare: (32 << 20) / configuration.pageSize)
+  }
   /// Publishes the consecutive pages from `first` on that are cached with the contents in `bytes`.
   ///
   /// The comparison excludes a page that has changed since the caller read or wrote it. A published page has a mapped

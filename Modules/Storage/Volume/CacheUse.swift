@@ -2,7 +2,7 @@ import BorealisCore
 
 /// The cache usage of a writer or a reader, and the storage I/O that it has performed since it started.
 package struct CacheUse: Hashable, Sendable {
-  /// Bytes of the pages in the cache.
+  /// Bytes of the pages in the cache, including the free frames of a shared cache.
   package var cachedBytes: UInt64 = 0
   /// The estimated size of the distinct pages that were read in the last five to six minutes.
   package var workingSetBytes: UInt64 = 0
@@ -18,7 +18,7 @@ extension PageReads {
   mutating func use(now: Instant) -> CacheUse {
     cache.noteSharedReads(in: &workingSet)
     var use = CacheUse()
-    use.cachedBytes = UInt64(cache.count * cache.pageSize)
+    use.cachedBytes = UInt64((cache.memory == nil ? cache.count : cache.frameCount) * cache.pageSize)
     use.workingSetBytes = UInt64(workingSet.pages(at: now)) * UInt64(cache.pageSize)
     use.readIOs = cacheMisses + pagesAhead
     return use

@@ -35,6 +35,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private var directory: (any FrameDirectory)?
   /// The frame at which `noteSharedReads` continues.
   private var sampledFrame = 0
+  /// The capacity that `trim` restores when a compaction is complete.
+  private var capacityAfterCompaction: Int?
 
   let pageSize: Int
   private(set) var capacity: Int
@@ -217,6 +219,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
 
   /// Sets the capacity to the number of pages that fit in `bytes`; `trim` releases any excess memory.
   mutating func resize(bytes: Int) {
+    capacityAfterCompaction = nil
     let old = capacity
     let bytesMax = memory?.bytes.count ?? .max
     capacity = PageCache.capacity(min(bytes, bytesMax), pageSize: pageSize)
@@ -228,15 +231,27 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     if hand >= capacity { hand = 0 }
     failedSweepVDL = nil
   }
+  /// Lowers the capacity of a shared cache until `trim` has released its free frames, if there are many.
+  ///
+  /// It leaves `spare` frames, so that new pages need not evict others in the meantime. `resize` ends the compaction.
+  mutating func beginCompaction(spare: Int) -> Bool {
+    guard memory != nil, frames.count <= capacity, freeFrames.count > max(2 * spare, count / 8) else { return false }
+    let old = capacityAfterCompaction ?? capacity
+    resize(bytes: (count + spare) * pageSize)
+    capacityAfterCompaction = old
+    return true
+  }
   /// Frees a bounded number of the frames beyond the capacity, starting with the last.
   ///
   /// A dirty page cannot be evicted (I11), so it is moved to a frame within the capacity. Waiting for the VDL to reach
-  /// the page's LSN would not work, because a page that changes constantly might always be dirty.
+  /// the page's LSN would not work, because a page that changes constantly might always be dirty. A shared cache
+  /// also moves clean pages while frames are free.
   mutating func trim(vdl: LSN, plantedBug: PlantedBug?) -> CacheTrim {
     let before = frames.count
     let step = trimFrames(vdl: vdl, plantedBug: plantedBug)
     // Unlike a slab, shared memory cannot be released later, because the cache may have grown into it again by then.
     if frames.count < before { memory?.release(from: frames.count * pageSize) }
+    if case .done = step, let restored = capacityAfterCompaction { resize(bytes: restored * pageSize) }
     return step
   }
   private mutating func trimFrames(vdl: LSN, plantedBug: PlantedBug?) -> CacheTrim {
@@ -248,7 +263,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
       guard frames.count > capacity else { return .done }
       let last = frames.count - 1
       let (frame, isDirty) = (frames[last], frames[last].lsn > vdl && plantedBug != .evictDirtyPage)
-      if frame.isUsed, isDirty {
+      if frame.isUsed, isDirty || (memory != nil && !freeFrames.isEmpty) {
         if freeFrames.isEmpty {
           guard let victim = evict(vdl: vdl) else { return .blocked }
           freeFrames.append(Int32(victim))

@@ -15,6 +15,7 @@ extension VolumeWriterHost {
   package func shareCache(in memory: any FrameMemory, _ directory: any FrameDirectory) -> Bool {
     inheritedReader == nil && driver.withWriter { $0.shareCache(in: memory, directory) }
   }
+  package func compactCache() { if driver.withWriter({ $0.compactCache() }) { driver.trimCache() } }
   package func publish(from first: PageID, matching bytes: UnsafeRawBufferPointer) {
     driver.withWriter { $0.publish(from: first, matching: bytes) }
   }
