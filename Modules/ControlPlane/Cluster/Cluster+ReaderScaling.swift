@@ -1,5 +1,6 @@
 import BorealisCapacityScaler
 import BorealisClusterModel
+import BorealisComputeEngine
 import BorealisCore
 import BorealisCost
 import BorealisEndpointResolver
@@ -100,9 +101,9 @@ extension Cluster {
       return "this machine has \(fixed(free, 1)) of \(all) CPUs free, and another reader would not add any"
     }
     let memory = scalerOfNewReaders.initial.memory
-    guard let free = SystemInfo.availableMemoryBytes(), Double(free) < Double(memory.value) * readers else {
-      return nil
-    }
+    guard let available = SystemInfo.availableMemoryBytes() else { return nil }
+    let free = available + CacheBudget.own.withLock { $0.reclaimableBytes }
+    guard Double(free) < Double(memory.value) * readers else { return nil }
     return "this machine has \(ByteCount(free)) of memory free, and a reader needs \(memory)"
   }
   private func noteUnstartedReader(_ error: ClusterError) {

@@ -79,6 +79,8 @@ package final class LocalInstanceHost: InstanceHost {
       notify(.volume(event))
     }
     let new = try await storage.openWriter(capacity, mode, succeeding: previous)
+    // The previous writer has lost its cache, which must not be counted twice.
+    for resources in state.withLock({ $0.resources }).values { resources.setReplacesKernelCache(false) }
     new.onEvent { [notify] in notify(.volume($0)) }
     let archiver = LogArchiverHost(
       new, archiving, onEvent: { [notify] in notify(.backup($0)) }, onNotice: { [notify] in notify(.backupNotice($0)) })

@@ -16,6 +16,7 @@ package struct CacheBudget: Sendable {
   package let bytes: UInt64
   private var buffers: [ObjectIdentifier: UInt64] = [:]
   private var pages: [ObjectIdentifier: UInt64] = [:]
+  private var surplus: [ObjectIdentifier: UInt64] = [:]
 
   /// The bytes that are withheld from the page caches because memory use has exceeded 80 %; see `observe`.
   private var withheld: UInt64 = 0
@@ -73,5 +74,15 @@ package struct CacheBudget: Sendable {
     let size = available >= reserve ? used + (available - reserve) / 4 : used - min(used, reserve - available)
     return min(size, memoryBytes / 2) / Self.pagesMin * Self.pagesMin
   }
-  package mutating func release(_ owner: ObjectIdentifier) { (buffers[owner], pages[owner]) = (nil, nil) }
+  /// The memory that caches hold beyond their shares, and release when processes allocate it.
+  ///
+  /// They do not release it for the kernel's file cache, whose memory counts as available.
+  package var reclaimableBytes: UInt64 { surplus.values.reduce(0, +) }
+  /// Records how much a cache that uses free memory holds, and its share.
+  package mutating func note(used: UInt64, share: UInt64, for owner: ObjectIdentifier) {
+    surplus[owner] = used > share ? used - share : nil
+  }
+  package mutating func release(_ owner: ObjectIdentifier) {
+    (buffers[owner], pages[owner], surplus[owner]) = (nil, nil, nil)
+  }
 }

@@ -48,7 +48,10 @@ package final class InstanceResources: Sendable {
     return ByteCount(max(CacheBudget.pagesMin, min(capacity.cacheBytes.value, machineShare)))
   }
   /// Records whether the server reads the volume's page cache instead of the kernel's, which lets that cache be larger.
-  package func setReplacesKernelCache(_ replaces: Bool) { state.withLock { $0.replacesKernelCache = replaces } }
+  package func setReplacesKernelCache(_ replaces: Bool) {
+    state.withLock { $0.replacesKernelCache = replaces }
+    if !replaces { CacheBudget.own.withLock { $0.note(used: 0, share: 0, for: ObjectIdentifier(self)) } }
+  }
   /// Returns the size that the instance's page cache should have, or nil if that is unchanged since the last call.
   ///
   /// A cache that replaces the kernel's also uses free memory, unless the instance's size is enforced or serverless.
@@ -59,14 +62,16 @@ package final class InstanceResources: Sendable {
     let (mayGrow, until) = state.withLock {
       ($0.replacesKernelCache && !$0.isServerless && group == nil, $0.inFreeMemory.until)
     }
+    let used = mayGrow ? usedBytes() : 0
     if mayGrow, now >= until {
-      let (used, available) = (usedBytes(), SystemInfo.cacheableMemoryBytes())
+      let available = SystemInfo.cacheableMemoryBytes()
       let bytes = CacheBudget.own.withLock { $0.sizeInFreeMemory(used: used, available: available) }
       state.withLock { $0.inFreeMemory = (bytes, now.advanced(byMilliseconds: 500)) }
     }
     return state.withLock { state in
       let wanted = Self.cacheBytes(of: state.capacity, replacesKernelCache: state.replacesKernelCache).value
       let share = CacheBudget.own.withLock { $0.sharePages(wanted, for: ObjectIdentifier(self)) }
+      CacheBudget.own.withLock { $0.note(used: used, share: share, for: ObjectIdentifier(self)) }
       let size = max(share, mayGrow ? state.inFreeMemory.bytes : 0)
       return exchange(&state.cacheBytes, with: size) == size ? nil : ByteCount(size)
     }

@@ -77,4 +77,14 @@ import Testing
     for _ in 0..<100 { _ = budget.observe(pinnedBytes: 0) }
     #expect(pages() == usual)
   }
+
+  @Test func onlyMemoryBeyondTheShareOfACacheIsReclaimable() {
+    var budget = CacheBudget(memoryBytes: 8 << 30)
+    let (grown, small) = (Owner(), Owner())
+    budget.note(used: 900, share: 200, for: ObjectIdentifier(grown))
+    budget.note(used: 100, share: 200, for: ObjectIdentifier(small))
+    #expect(budget.reclaimableBytes == 700)
+    budget.release(ObjectIdentifier(grown))
+    #expect(budget.reclaimableBytes == 0)
+  }
 }
