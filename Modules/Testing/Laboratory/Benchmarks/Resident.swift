@@ -20,6 +20,12 @@ func residentBytes() -> UInt64 {
   return fields.count > 1 ? (UInt64(fields[1]) ?? 0) * UInt64(sysconf(Int32(_SC_PAGESIZE))) : 0
 }
 
+/// Returns the resident bytes of this process without files and shared memory, such as a PostgreSQL writer's cache.
+func anonymousBytes() -> UInt64 {
+  let pages = text(of: "/proc/self/statm").split(separator: " ").compactMap { UInt64($0) }
+  return pages.count > 2 ? (pages[1] - min(pages[1], pages[2])) * UInt64(sysconf(Int32(_SC_PAGESIZE))) : 0
+}
+
 /// Returns the total proportional set size of this process's descendants, or 0 if it is unavailable.
 func residentBytesOfChildren() -> UInt64 { processes(below: getpid()).reduce(0) { $0 + proportionalBytes(of: $1) } }
 

@@ -131,7 +131,7 @@ struct Soak: Sendable {
       samples.append(
         SoakResult.Sample(
           at: (now - begin).seconds, rate: Double(new - count) / (now - last).seconds,
-          memory: mebibytes(residentBytes()), servers: mebibytes(servers), disk: mebibytes(disk.all),
+          memory: mebibytes(anonymousBytes()), servers: mebibytes(servers), disk: mebibytes(disk.all),
           logs: mebibytes(disk.logs)))
       (count, last) = (new, now)
     }

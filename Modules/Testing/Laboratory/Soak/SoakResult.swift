@@ -6,8 +6,8 @@ struct SoakResult: Sendable {
   /// The throughput and resource usage at one time, with sizes in MiB.
   ///
   /// `at` is the number of seconds since the start of the run. `memory` covers this process (nodes, mounts and
-  /// clients), and `servers` the memory of PostgreSQL. `disk` covers all files of the nodes, and `logs` only their
-  /// logs.
+  /// clients) without the writer's shared cache, and `servers` the memory of PostgreSQL. `disk` covers all files of the
+  /// nodes, and `logs` only their logs.
   struct Sample: Sendable {
     var at: Double
     var rate: Double
