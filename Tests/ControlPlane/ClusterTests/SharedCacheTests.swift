@@ -1,7 +1,5 @@
 import Borealis
-import BorealisArchive
 import BorealisSystem
-import BorealisVolume
 import Testing
 
 @testable import BorealisInstanceHost
@@ -41,7 +39,8 @@ import Testing
 
   @Test func aSharedCacheKeepsItsSizeUntilAPause() async throws {
     let (fleet, memory) = (try await onThread(throwing: { try StorageFleet.inMemory() }), Memory())
-    let (storage, small) = (InstanceStorage(access: fleet.access, options: .init()), InstanceCapacity(acu: 0.125))
+    let storage = InstanceStorage(access: fleet.access, options: VolumeOptions())
+    let small = InstanceCapacity(memory: .mebibytes(256), processors: 1)
     let first = try await storage.openWriter(small, .openOrCreate, succeeding: nil)
     #expect(first.shareCache(in: memory, memory))
     first.resizeCache(to: ByteCount(512 << 20))
