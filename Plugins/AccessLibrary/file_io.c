@@ -141,7 +141,9 @@ off_t lseek(int descriptor, off_t offset, int whence) {
 }
 
 // For POSIX_FADV_WILLNEED, the kernel sends asynchronous reads, which bring the pages into the volume's cache. Its own
-// copies are never read. They would make it ignore the next advice, so they are dropped first.
+// copies would make it ignore the next advice, so they are dropped first. Writes through the ring leave those copies
+// stale. On some kernels, splice and copy_file_range read them despite direct I/O, which is safe only because the mount
+// has them dropped at each open (keep_cache = 0).
 int posix_fadvise(int descriptor, off_t offset, off_t size, int advice) {
   struct shared_file file;
   if (advice == POSIX_FADV_WILLNEED && offset >= 0 && size > 0 && identify(descriptor, &file)) {

@@ -54,6 +54,8 @@ public struct MountOptions: Sendable {
   package var prefetches: (@Sendable () -> Bool)?
   /// The files that a server may read and overwrite through shared memory, or nil for none; see `MemorySharingMount`.
   package var sharedFiles: [WholeBlocks]?
+  /// Receives the cause, once, if a write through shared memory fails after it has returned to the server.
+  package var onSharedFailure: (@Sendable (String) -> Void)?
   /// The files that are kept on the local disk because they are not needed after a crash, or nil for none.
   public var scratch: ScratchFiles?
   /// Returns the capacity that `statfs` reports, and must not block.

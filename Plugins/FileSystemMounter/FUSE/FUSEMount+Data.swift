@@ -56,7 +56,8 @@ extension FUSEMount {
       file: file, blocks: blockFiles?.assembler(for: file.inode), scan: isShared ? SequentialScan() : nil)
     var reply = opened(information, as: handles.withLock { $0.add(handle) })
     if isShared {
-      // The kernel does not see the writes through shared memory, so it must not cache the file's data.
+      // The kernel does not see the writes through shared memory, so it must not cache the file's data. On some
+      // kernels, splice and copy_file_range use the cache despite `direct_io`, so each open also has to empty it.
       reply.direct_io = 1
       reply.keep_cache = 0
     }
@@ -120,15 +121,16 @@ extension FUSEMount {
   ///
   /// - Parameter written: For a synchronous write, the byte count with which to reply.
   func sync(_ request: FUSERequest, _ number: UInt64, _ kind: VolumeFileSystem.SyncKind, written: Int? = nil) {
-    sync(request, written: written) { end throws(FileSystemError) in
+    let isLocal = LocalFiles.owns(number)
+    sync(request, written: written, drains: !isLocal) { [self] end throws(FileSystemError) in
       // Local files do not outlive the mount, so they need no sync.
-      if LocalFiles.owns(number) { return end(nil) }
+      if isLocal { return end(nil) }
       try files.sync(try file(number), kind, then: end)
     }
   }
   /// Starts the sync of a directory, and replies on completion.
   func syncDirectory(_ request: FUSERequest, _ inode: InodeNumber) {
-    sync(request, written: nil) { end throws(FileSystemError) in
+    sync(request, written: nil, drains: true) { [self] end throws(FileSystemError) in
       do throws(FileSystemError) { try files.sync(inode, then: end) } catch {
         // For a removed directory, sync everything, which includes its removal.
         guard error.code == .notFound, removed.attributes(inode) != nil else { throw error }
@@ -137,8 +139,8 @@ extension FUSEMount {
     }
   }
   private func sync(
-    _ request: FUSERequest, written: Int?,
-    _ begin: (@escaping @Sendable (FileSystemError?) -> Void) throws(FileSystemError) -> Void
+    _ request: FUSERequest, written: Int?, drains: Bool,
+    _ begin: @escaping @Sendable (@escaping @Sendable (FileSystemError?) -> Void) throws(FileSystemError) -> Void
   ) {
     let start = SystemClock.now
     let ticket = pending.add(request, written: written)
@@ -146,18 +148,21 @@ extension FUSEMount {
       counters.synced(SystemClock.now.nanoseconds &- start.nanoseconds)
       pending.end(ticket) { $0.send(answer, caching) }
     }
-    let begun = answer { () throws(FileSystemError) in
-      try shared?.drain()
-      try begin { [self] error in
-        end(
-          answerOnce { () throws(FileSystemError) in
-            if let error { throw error }
-            return written.map { .written($0) } ?? .done
-          })
+    let run: @Sendable () -> Void = { [self] in
+      let begun = answer { () throws(FileSystemError) in
+        if drains { try shared?.drain() }
+        try begin { [self] error in
+          end(
+            answerOnce { () throws(FileSystemError) in
+              if let error { throw error }
+              return written.map { .written($0) } ?? .done
+            })
+        }
+        return .done
       }
-      return .done
+      if case .error = begun { end(begun) }
     }
-    if case .error = begun { end(begun) }
+    if drains, let shared { shared.admitSync(run) } else { run() }
   }
   func sync(_ number: UInt64, _ kind: VolumeFileSystem.SyncKind) throws(FileSystemError) -> Answer {
     let start = SystemClock.now
@@ -209,6 +214,7 @@ extension FUSEMount {
     let (end, overflow) = offset.addingReportingOverflow(count)
     guard !overflow, end <= VolumeFileSystem.fileSizeMax else { return .error(EFBIG) }
     if let own = localFiles?.file(number) { return try allocate(own, mode, at: offset, count: count) }
+    try shared?.drain()
     let file = try file(number)
     if mode & FALLOC_FL_KEEP_SIZE == 0 { try checkGrowth(of: file, from: offset, to: end, "allocate") }
     switch mode {

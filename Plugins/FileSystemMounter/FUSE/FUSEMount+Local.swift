@@ -61,6 +61,7 @@ extension FUSEMount {
   /// Creates a hard link, which is local if and only if the file is.
   func link(_ inode: InodeNumber, as name: FileName, in directory: InodeNumber) throws(FileSystemError) -> Answer {
     guard LocalFiles.owns(inode.value) else {
+      try shared?.drain()
       try files.link(inode, as: name, in: directory)
       return .entry(try files.attributes(of: inode))
     }

@@ -47,6 +47,7 @@ extension FUSEMount {
     if has(FUSE_SET_ATTR_ATIME_NOW) { change.accessed = now }
     if has(FUSE_SET_ATTR_MTIME_NOW) { change.modified = now }
     if let own = localFiles?.file(inode.value) { return try setAttributes(own, change, isOpen: isOpen) }
+    try shared?.drain()
     defer { shared?.refresh(inode) }
     do throws(FileSystemError) {
       // If the size is unchanged, ftruncate(2) updates the modification time, but truncate(2) does not.
@@ -77,6 +78,7 @@ extension FUSEMount {
   func makeFile(_ name: FileName, in directory: InodeNumber, _ owner: FileOwner) throws(FileSystemError) -> Answer {
     let owner = try inherited(owner, from: directory, isDirectory: false)
     if let own = try makeLocal(name, in: directory, owner, isExclusive: true) { return entry(own) }
+    try shared?.drain()
     let inode = try files.create(name, in: directory, .exclusive, owner: owner)
     found(name, in: directory, inode, .file)
     return .entry(try files.attributes(of: inode))
@@ -85,6 +87,7 @@ extension FUSEMount {
     _ name: FileName, in directory: InodeNumber, _ owner: FileOwner
   ) throws(FileSystemError) -> Answer {
     let owner = try inherited(owner, from: directory, isDirectory: true)
+    try shared?.drain()
     let inode = try files.makeDirectory(name, in: directory, owner: owner)
     found(name, in: directory, inode, .directory)
     return .entry(try files.attributes(of: inode))
@@ -94,6 +97,7 @@ extension FUSEMount {
   ) throws(FileSystemError) -> Answer {
     if options.refusesLinks?() == true { return .error(EPERM) }
     let owner = try inherited(owner, from: directory, isDirectory: false)
+    try shared?.drain()
     let inode = try files.makeSymbolicLink(name, in: directory, target: target, owner: owner)
     return .entry(try files.attributes(of: inode))
   }
@@ -120,6 +124,7 @@ extension FUSEMount {
 
   func unlink(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) -> Answer {
     if localFiles?.unlink(name, in: directory) == true { return .done }
+    try shared?.drain()
     try removing(try files.lookup(name, in: directory)) { () throws(FileSystemError) in
       try files.unlink(name, in: directory)
     }
@@ -130,6 +135,7 @@ extension FUSEMount {
     guard localFiles?.isEmpty(before.inode) != false else {
       throw FileSystemError(.notEmpty, operation: "removeDirectory", inode: before.inode, path: name.description)
     }
+    try shared?.drain()
     try files.removeDirectory(name, in: directory)
     blockFiles?.removed(before.inode)
     shared?.removed(before.inode)

@@ -43,6 +43,7 @@ extension FUSEMount {
     // The kernel holds the locks of both directories, so these entries cannot change before the rename.
     let (old, new) = (try entry(name, in: directory), try entry(newName, in: newDirectory))
     if let code = refusal(old, new, mode) { return .error(code) }
+    if old.stored != nil || new.stored != nil { try shared?.drain() }
     if old.local == nil, new.local == nil {
       let replaced = mode == .replace && old.stored?.inode != new.stored?.inode ? new.stored : nil
       try removing(replaced) { () throws(FileSystemError) in

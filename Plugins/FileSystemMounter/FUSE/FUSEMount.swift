@@ -44,7 +44,7 @@ final class FUSEMount: MemorySharingMount {
   let handles = Mutex(HandleTable())
   let removed = RemovedInodes()
   let pending = PendingRequests()
-  let reads: Mutex<ReadAdmission<(ticket: UInt64, read: FUSERequest.Read)>>
+  let reads: Mutex<ThreadAdmission<(ticket: UInt64, read: FUSERequest.Read)>>
   /// The files whose blocks must never be torn, such as PostgreSQL's relation files, or nil if none are configured.
   ///
   /// If the kernel splits the write of a block into several requests, the mount reassembles them.
@@ -68,7 +68,7 @@ final class FUSEMount: MemorySharingMount {
   init(_ files: VolumeFileSystem, at point: MountPoint, options: MountOptions) throws(MountError) {
     self.files = files
     self.options = options
-    reads = Mutex(ReadAdmission(threadsMax: options.threadsMax))
+    reads = Mutex(ThreadAdmission(forReadsAmong: options.threadsMax))
     caching = KernelCaching(options, isStill: files.space.isStill)
     self.point = point
     state = Mutex(State(balance: ThreadBalance(idleMax: options.threads, activeMax: options.threadsMax)))

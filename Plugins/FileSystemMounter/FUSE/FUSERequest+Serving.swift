@@ -24,14 +24,12 @@ extension FUSERequest {
   ///
   /// An interruption would release the caller without stopping its change. The change would keep running, and could
   /// take effect after changes that other processes have made since.
+  ///
+  /// `body` must call `SharedIO.drain` before it changes the volume, but not for a local file, which needs no quorum.
   func change(_ body: (FUSEMount) throws(FileSystemError) -> Answer) {
     let mount = mount
     mount.counters.other()
-    let answer = mount.answer { () throws(FileSystemError) in
-      try mount.shared?.drain()
-      return try body(mount)
-    }
-    send(answer, mount.caching)
+    send(mount.answer { () throws(FileSystemError) in try body(mount) }, mount.caching)
   }
   /// Serves a request that opens a file, and closes the file if the reply cannot be delivered.
   func opening(

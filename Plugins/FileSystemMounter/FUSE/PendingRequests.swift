@@ -71,6 +71,8 @@ final class PendingRequests: Sendable {
       }
     }
   }
+  /// The number of requests whose reply has not been started.
+  var count: Int { state.withLock { $0.entries.count } }
   /// Whether any request waits for its answer.
   var hasEntries: Bool { state.withLock { !$0.isEmpty } }
   /// Blocks until every request has had its reply, after which the FUSE session can be destroyed.

@@ -8,7 +8,7 @@ import Synchronization
 
 /// The mount's side of the shared memory through which a server reads and overwrites cached pages.
 ///
-/// Every request that changes or syncs anything first calls `drain`, which keeps the order of the server's operations.
+/// Every request that changes or syncs the volume first calls `drain`, which keeps the server's operations in order.
 /// Plugins/FileSystemMounter/SharedIO.md describes the protocol.
 final class SharedIO: Sendable {
   private static let pageSize = UInt64(SIO_PAGE)
@@ -26,6 +26,8 @@ final class SharedIO: Sendable {
   private let files: VolumeFileSystem
   private let promised: PromisedSpace?
   private let counters: MountCounters
+  private let onFailure: (@Sendable (String) -> Void)?
+  private let syncs: Mutex<ThreadAdmission<@Sendable () -> Void>>
   private let selections: [BlockFiles]
   private let frames: SharedMemory
   private let control: SharedControl
@@ -45,7 +47,8 @@ final class SharedIO: Sendable {
       let control = SharedControl(frames: frames.bytes.count / files.pageSize), files.shareCache(in: frames, control)
     else { return nil }
     (self.files, self.counters, self.frames, self.control) = (files, counters, frames, control)
-    promised = options.promised
+    (promised, onFailure) = (options.promised, options.onSharedFailure)
+    syncs = Mutex(ThreadAdmission(limit: options.threadsMax / 16))
     selections = rules.map { BlockFiles($0) }
   }
 
@@ -116,14 +119,22 @@ final class SharedIO: Sendable {
 
   /// Serves a read request, and returns the number of bytes.
   ///
-  /// It drains the ring only if that may hold one of its blocks, so that other reads continue without a write quorum.
+  /// It never drains the ring, so that reads continue without a write quorum.
   func read(_ file: OpenFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer, _ scan: SequentialScan)
     throws(FileSystemError) -> Int
   {
     let end = offset + UInt64(buffer.count)
     let blocks = offset / Self.pageSize..<(end + Self.pageSize - 1) / Self.pageSize
-    if blocks.contains(where: { sio_is_queued(control.map, file.inode.value, $0) }) { try drain() }
+    // The ring is read first. In the opposite order, both steps would miss a write that is applied between them.
+    let queued = blocks.compactMap { block in queuedPage(file.inode, block).map { (block * Self.pageSize, $0) } }
+    guard !isClosed.load(ordering: .sequentiallyConsistent) else { throw Self.ending("the mount has ended") }
     let count = try load(file, at: offset, into: buffer)
+    for (start, page) in queued {
+      let (from, to) = (max(start, offset), min(start + Self.pageSize, offset + UInt64(count)))
+      guard from < to else { continue }
+      UnsafeMutableRawBufferPointer(rebasing: buffer[Int(from - offset)...])
+        .copyBytes(from: page[Int(from - start)..<Int(to - start)])
+    }
     if count == buffer.count, scan.note(offset..<end) {
       withUnsafeTemporaryAllocation(byteCount: Int(SequentialScan.windowBytes), alignment: 16) { ahead in
         // A process that needs these pages gets the error from its own read.
@@ -131,6 +142,12 @@ final class SharedIO: Sendable {
       }
     }
     return count
+  }
+  /// Returns the newest write of a block in the ring, or nil if all of its writes have been applied.
+  private func queuedPage(_ inode: InodeNumber, _ block: UInt64) -> [UInt8]? {
+    guard sio_is_queued(control.map, inode.value, block) else { return nil }
+    var page = [UInt8](repeating: 0, count: SIO_PAGE)
+    return sio_read_queued(control.map, inode.value, block, &page) ? page : nil
   }
   private func load(_ file: OpenFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer)
     throws(FileSystemError) -> Int
@@ -142,6 +159,14 @@ final class SharedIO: Sendable {
 
   // MARK: The ring
 
+  /// Starts a sync and then those that wait for a thread, or lets it wait if too many threads are starting one.
+  ///
+  /// Starting a sync drains the ring, which blocks for as long as the volume accepts no writes.
+  func admitSync(_ start: @escaping @Sendable () -> Void) {
+    guard syncs.withLock({ $0.admit { start } }) else { return }
+    start()
+    while let next = syncs.withLock({ $0.next() }) { next() }
+  }
   /// Applies all writes that have returned to the server, in their order.
   ///
   /// - Throws: An error that ends the mount with `EIO` if a write has failed now or earlier.
@@ -157,7 +182,10 @@ final class SharedIO: Sendable {
         guard first <= end, end <= next + UInt64(SIO_SLOTS) else { throw Self.damage }
         for ticket in next..<max(next, end) { try apply(ticket) }
       } catch {
-        let ending = Self.ending("a write that the server has completed could not be applied: \(error)")
+        let cause = "a write that the server has completed could not be applied: \(error)"
+        // After `close`, the writes are abandoned on purpose.
+        if !isClosed.load(ordering: .sequentiallyConsistent) { onFailure?(cause) }
+        let ending = Self.ending(cause)
         failure = ending
         close()
         throw ending
@@ -193,7 +221,7 @@ final class SharedIO: Sendable {
     throw Self.ending("the mount has ended")
   }
   private static var damage: FileSystemError {
-    ending("the server has damaged its shared memory; restart the instance")
+    ending("the server has damaged its shared memory")
   }
   private static func ending(_ detail: String) -> FileSystemError {
     FileSystemError(VolumeError(.closed, operation: "write", detail: detail), operation: "write")

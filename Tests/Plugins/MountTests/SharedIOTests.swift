@@ -1,14 +1,21 @@
 import Borealis
 import BorealisFileSystem
+import BorealisTestSupport
 import Foundation
+import Synchronization
 import Testing
 
 @testable import BorealisMount
 
 @Suite("Mount: shared memory", .serialized)
 struct SharedIOTests {
-  private func mounted() throws -> Mounted {
-    try Mounted { $0.sharedFiles = [WholeBlocks(size: 8192, in: [[]]) { _ in true }] }
+  private func mounted(allocationLimit: UInt64? = nil, _ change: (inout MountOptions) -> Void = { _ in }) throws
+    -> Mounted
+  {
+    try Mounted(allocationLimit: allocationLimit) {
+      $0.sharedFiles = [WholeBlocks(size: 8192, in: [[]]) { _ in true }]
+      change(&$0)
+    }
   }
   /// Starts a check of the probe with the descriptors that a server inherits.
   private func start(_ name: String, on mounted: Mounted) throws -> Started {
@@ -30,10 +37,43 @@ struct SharedIOTests {
     #expect(outcome.status == 0, "\(outcome.text)")
   }
 
-  @Test(arguments: ["compare", "interrupt", "kill", "access", "bad-tail", "bad-file"])
+  @Test(arguments: ["compare", "interrupt", "kill", "access", "splice", "bad-tail", "bad-file"])
   func theLibraryPasses(check: String) throws {
-    let mounted = try mounted()
+    let causes = Mutex<[String]>([])
+    let mounted = try mounted { $0.onSharedFailure = { cause in causes.withLock { $0.append(cause) } } }
     expectSuccess(try start(check, on: mounted))
+    try mounted.unmount()
+    try mounted.expectSound()
+    let reported = causes.withLock { $0 }
+    #expect(reported.map { $0.contains("damaged its shared memory") } == (check.hasPrefix("bad") ? [true] : []))
+  }
+
+  @Test func readsAndScratchFilesContinueWhileSyncsWaitForTheRing() throws {
+    let disk = try TemporaryDirectory()
+    defer { withExtendedLifetime(disk) {} }
+    let mounted = try mounted(allocationLimit: 1024) {
+      ($0.threads, $0.threadsMax) = (2, 2)
+      $0.scratch = ScratchFiles(on: disk.path, [.init(["tmp", "**"])])
+    }
+    let program = try start("stalled", on: mounted)
+    try #require(program.line(with: "ready") != nil)
+    let object = ObjectID(mounted.files.soleObject(of: try mounted.files.file(at: "/table")))
+    try mounted.files.syncAll()
+    mounted.loseQuorum()
+    let refusal = #expect(throws: VolumeError.self) {
+      for value in 0...1024 {
+        var transaction = MiniTransaction(pageSize: 8192)
+        withUnsafeBytes(of: value) { transaction.write(PageID(object: object, index: 63), at: 0, $0) }
+        _ = try mounted.volume.tryCommit(transaction, isAwaited: false)
+      }
+    }
+    try #require(refusal?.code == .wouldBlock)
+    try program.input.fileHandleForWriting.write(contentsOf: [10])
+    try blockUntil("all syncs have arrived") { (mounted.mount as? FUSEMount)?.pending.count == 8 }
+    try program.input.fileHandleForWriting.write(contentsOf: [10])
+    try #require(program.line(with: "served") != nil)
+    for node in 0..<3 { try mounted.fleet.start(NodeID(UInt32(node))) }
+    expectSuccess(program)
     try mounted.unmount()
     try mounted.expectSound()
   }

@@ -117,13 +117,14 @@ final class Mounted {
   private(set) var mount: any MountedFileSystem
   private let options: MountOptions
 
-  init(_ change: (inout MountOptions) -> Void = { _ in }) throws {
+  init(allocationLimit: UInt64? = nil, _ change: (inout MountOptions) -> Void = { _ in }) throws {
     try Mounted.requireDevice()
     directory = try TemporaryDirectory()
     fleet = try StorageFleet.inMemory()
     var shape = VolumeOptions()
     // A volume that mends itself would end the waits that tests are about.
     shape.repair = nil
+    if let allocationLimit { shape.allocationLimit = allocationLimit }
     volume = try Volume.create(on: fleet, options: shape)
     files = try VolumeFileSystem.format(on: volume)
     point = try directory.make("point")

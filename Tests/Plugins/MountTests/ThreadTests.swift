@@ -27,7 +27,7 @@ struct ThreadTests {
   }
 
   @Test func readsBeyondTheLimitWaitInOrder() {
-    var admission = ReadAdmission<Int>(threadsMax: 64)
+    var admission = ThreadAdmission<Int>(forReadsAmong: 64)
     let admitted = (0..<58).filter { number in admission.admit { number } }
     let served = (0..<3).map { _ in admission.next() }
     let later = (0..<2).map { number in admission.admit { number } }

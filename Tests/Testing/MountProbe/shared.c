@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/prctl.h>
+#include <sys/sendfile.h>
 #include <sys/wait.h>
 
 enum { BLOCKS = 64, WORDS = SIO_PAGE / 8 };
@@ -114,6 +115,54 @@ static void kill_writers(void) {
   CHECK(fdatasync(table) == 0);
 }
 
+// Runs while the volume accepts no writes, on a mount that has fewer threads than there are syncs.
+static void use_stalled_ring(void) {
+  enum { SYNCS = 8 };
+  // Each sync has its own file, because the kernel sends only one at a time for each.
+  int others[SYNCS], status;
+  for (int i = 0; i < SYNCS; i++) CHECK((others[i] = creat((char[]){(char)('a' + i), 0}, 0600)) >= 0);
+  struct shared_file file;
+  CHECK(mkdir("tmp", 0700) == 0 && identify(table, &file));
+  CHECK(puts("ready") >= 0 && fflush(stdout) == 0 && getchar() == '\n');
+  static uint64_t page[WORDS];
+  while (!sio_enqueue(shared, file.inode, 0, page)) {}
+  put(2, 5), put(2, 6), put(4, 7);
+  // Block 3 gets the mark that it would have if its hash were that of block 4.
+  SIO_STORE(SIO_MARK(shared, file.inode, 3), sio_tail(shared));
+
+  pid_t children[SYNCS];
+  for (int i = 0; i < SYNCS; i++) {
+    CHECK((children[i] = fork()) >= 0);
+    if (children[i] == 0) prctl(PR_SET_PDEATHSIG, SIGKILL), _exit(fdatasync(others[i]) != 0);
+  }
+  CHECK(getchar() == '\n');
+  CHECK(get(0, false) == 0 && get(2, false) == 6 && get(3, false) == 1 && get(4, true) == 7);
+  CHECK(pread(table, page, 16, 2 * SIO_PAGE - 8) == 16 && page[0] == 1 && page[1] == 6);
+  CHECK(pread(table, page, 16, 3 * SIO_PAGE - 8) == 16 && page[0] == 6 && page[1] == 1);
+  CHECK(statx(open("table", O_RDONLY), "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &(struct statx){0}) == 0);
+  int scratch = creat("tmp/a", 0600);
+  CHECK(write(scratch, page, 8) == 8 && fallocate(scratch, 0, 0, 99) == 0 && ftruncate(scratch, 0) == 0);
+  CHECK(fsync(scratch) == 0 && rename("tmp/a", "tmp/b") == 0 && link("tmp/b", "tmp/c") == 0 && unlink("tmp/b") == 0);
+  for (int i = 0; i < 2; i++) CHECK(kill(children[i], SIGKILL) == 0);
+  for (int i = 0; i < 2; i++) CHECK(waitpid(children[i], &status, 0) > 0 && WIFSIGNALED(status));
+
+  CHECK(sio_is_queued(shared, file.inode, 0) && waitpid(-1, NULL, WNOHANG) == 0);
+  CHECK(puts("served") >= 0 && fflush(stdout) == 0);
+  for (int i = 2; i < SYNCS; i++) CHECK(waitpid(children[i], &status, 0) > 0 && status == 0);
+  CHECK(!sio_is_queued(shared, file.inode, 2) && get(2, false) == 6);
+}
+
+// A copy within the kernel has the writes that were made before its source was opened.
+static void splice_after_writes(void) {
+  for (uint64_t value = 2, copied; value < 5; value++) {
+    CHECK(syscall(SYS_fadvise64, table, 0L, (long)SIO_PAGE, POSIX_FADV_WILLNEED) == 0);
+    put(0, value);
+    int copy = memfd_create("copy", 0);
+    CHECK(sendfile(copy, open("table", O_RDONLY), NULL, SIO_PAGE) == SIO_PAGE);
+    CHECK(pread(copy, &copied, 8, 0) == 8 && copied == value);
+  }
+}
+
 int probe_shared(const char *name) {
   CHECK(shared.start != NULL && (table = open("table", O_RDWR | O_CREAT | O_TRUNC, 0600)) >= 0);
   for (int block = 0; block < BLOCKS; block++) put(block, 1);
@@ -125,6 +174,10 @@ int probe_shared(const char *name) {
     interrupt_writes();
   } else if (!strcmp(name, "kill")) {
     kill_writers();
+  } else if (!strcmp(name, "stalled")) {
+    use_stalled_ring();
+  } else if (!strcmp(name, "splice")) {
+    splice_after_writes();
   } else if (!strcmp(name, "access")) {
     CHECK(write(FRAMES_FILE, page, 1) < 0 && ftruncate(FRAMES_FILE, 0) < 0);
     CHECK(pwrite(open("table", O_RDONLY), page, SIO_PAGE, 0) < 0 && errno == EBADF);

@@ -7,7 +7,7 @@
 
 enum {
   NO_BUG, IGNORE_QUEUED_WRITE, ACCEPT_CHANGED_FRAME, LOWER_MARK, IGNORE_CANCELLATION, REUSE_SEQUENCE,
-  REUSE_CANCELLED_SLOT, ADVANCE_BEFORE_APPLYING, WRITE_WITHOUT_DRAINING, BUG_COUNT
+  REUSE_CANCELLED_SLOT, ADVANCE_BEFORE_APPLYING, WRITE_WITHOUT_DRAINING, READ_OLDEST_SLOT, ACCEPT_CHANGED_SLOT, BUG_COUNT
 };
 static int bug;
 static void step(void);
@@ -96,9 +96,10 @@ static void read_block(int block) {
       return;
     }
   }
+  bool is_in_ring =
+    sio_is_queued(world.map, INODE, (uint64_t)block) && sio_read_queued(world.map, INODE, (uint64_t)block, page);
+  expect((is_in_ring ? version_of(page, block) : world.stored[block]) >= least, "a stale read through FUSE");
   lock();
-  if (sio_is_queued(world.map, INODE, (uint64_t)block)) drain();
-  expect(world.stored[block] >= least, "a stale read through FUSE");
   cache(block);
   unlock();
 }

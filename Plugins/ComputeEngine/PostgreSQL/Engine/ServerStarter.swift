@@ -122,6 +122,10 @@ struct ServerStarter: Sendable {
     try engine.mount(files, of: cluster, in: directory, owners, limit) { options in
       options.wholeBlocks = DataLayout.wholeBlocks
       if sharesMemory { options.sharedFiles = DataLayout.sharedFiles }
+      options.onSharedFailure = { [onLog] cause in
+        onLog(
+          "[\(getpid())] borealis WARNING:  all file access fails until the instance is restarted, because \(cause)")
+      }
       (options.refusesLinks, options.prefetches) = (refusesLinks, prefetches)
       // Temporary files stay on the local disk, so that they take no space on the volume or in a reader's overlay.
       var scratch = ScratchFiles(on: directory, limit: engine.options.temporaryLimit, DataLayout.scratch)

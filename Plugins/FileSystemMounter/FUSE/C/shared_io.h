@@ -129,6 +129,7 @@ static inline bool sio_enqueue(sio_map map, uint64_t inode, uint64_t block, cons
   sio_slot *slot = SIO_SLOT(map, ticket);
   uint64_t state = ticket * 4 + SIO_FREE;
   if (!SIO_SWAP(slot->state, state, ticket * 4 + SIO_FILLING)) return false;
+  __atomic_thread_fence(__ATOMIC_RELEASE);
   SIO_STORE(slot->inode, inode);
   SIO_STORE(slot->block, block);
   SIO_COPY(slot->bytes, bytes, SIO_PAGE);
@@ -204,6 +205,21 @@ static inline bool sio_take_reference(sio_map map, uint64_t number, uint64_t bit
   return references & bit;
 }
 
+// Copies the newest complete write of a block from the ring. If it returns false, a subsequent read of the volume has
+// every write that had returned before this call. It may run concurrently with `sio_take` and `sio_finish`.
+static inline bool sio_read_queued(sio_map map, uint64_t inode, uint64_t block, void *bytes) {
+  uint64_t end = SIO_LOAD(SIO_MARK(map, inode, block)), count = end < SIO_SLOTS ? end : SIO_SLOTS;
+  for (uint64_t i = 0; i < count; i++) {
+    uint64_t ticket = SIO_HAS_BUG(READ_OLDEST_SLOT) ? end - count + i : end - 1 - i, ready = ticket * 4 + SIO_READY;
+    sio_slot *slot = SIO_SLOT(map, ticket);
+    if (SIO_LOAD(slot->state) != ready || SIO_LOAD(slot->inode) != inode || SIO_LOAD(slot->block) != block) continue;
+    SIO_COPY(bytes, slot->bytes, SIO_PAGE);
+    __atomic_thread_fence(__ATOMIC_ACQUIRE);
+    // If the state has changed, this write and all older ones have been applied.
+    return SIO_LOAD(slot->state) == ready || SIO_HAS_BUG(ACCEPT_CHANGED_SLOT);
+  }
+  return false;
+}
 // Returns the write with the oldest ticket, or cancels it if it is incomplete. `sio_finish` must follow.
 static inline int sio_take(sio_map map, uint64_t ticket, sio_write *write) {
   sio_slot *slot = SIO_SLOT(map, ticket);
