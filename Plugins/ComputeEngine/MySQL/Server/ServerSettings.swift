@@ -63,7 +63,6 @@
         ? [
           "innodb_redo_log_capacity": "128M", "innodb_log_writer_threads": "OFF", "replica_parallel_workers": workers,
           "collation_server": "utf8mb4_0900_ai_ci", "loose_binlog_transaction_dependency_tracking": "WRITESET",
-          "innodb_max_dirty_pages_pct_lwm": "0", "innodb_adaptive_flushing_lwm": "30",
           // These warnings concern the cluster's own settings and statements, and would appear at every start.
           "log_error_suppression_list": "MY-000067,MY-010235,MY-010897,MY-011068,MY-011070,MY-015010,MY-015011",
         ]
