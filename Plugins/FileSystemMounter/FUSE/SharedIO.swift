@@ -17,6 +17,7 @@ final class SharedIO: Sendable {
   /// The longest sleep of an idle mount, which matters only if a process is killed before it can wake the thread.
   private static let idleMilliseconds = 5000
 
+  private struct WaitingSync: Sendable { let start: @Sendable () -> Void }
   private struct OpenFiles: Sendable {
     /// The file to which the writes of each inode are applied, and the number of the kernel's handles for it.
     var entries: [InodeNumber: (file: OpenFile, handles: Int)] = [:]
@@ -27,7 +28,7 @@ final class SharedIO: Sendable {
   private let promised: PromisedSpace?
   private let counters: MountCounters
   private let onFailure: (@Sendable (String) -> Void)?
-  private let syncs: Mutex<ThreadAdmission<@Sendable () -> Void>>
+  private let syncs: Mutex<ThreadAdmission<WaitingSync>>
   private let selections: [BlockFiles]
   private let frames: SharedMemory
   private let control: SharedControl
@@ -163,9 +164,9 @@ final class SharedIO: Sendable {
   ///
   /// Starting a sync drains the ring, which blocks for as long as the volume accepts no writes.
   func admitSync(_ start: @escaping @Sendable () -> Void) {
-    guard syncs.withLock({ $0.admit { start } }) else { return }
+    guard syncs.withLock({ $0.admit { WaitingSync(start: start) } }) else { return }
     start()
-    while let next = syncs.withLock({ $0.next() }) { next() }
+    while let next = syncs.withLock({ $0.next() }) { next.start() }
   }
   /// Applies all writes that have returned to the server, in their order.
   ///
