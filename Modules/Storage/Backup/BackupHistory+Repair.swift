@@ -36,6 +36,10 @@ extension BackupHistory {
       if let size = listed.sizes[name] { try await isIntact(name) && size == plan?.size ?? size } else {
         PartRepair(name, in: map, runs: map.allBases.map(\.run)) == nil
       }
+    if isResolved, listed.sizes[name] != nil {
+      // A page that is the wrong base of a delta has changed since, so the volume cannot supply it.
+      guard try await logApplies(to: name) else { return false }
+    }
     if !isResolved {
       guard let plan else { return false }
       let bytes: [UInt8]

@@ -46,7 +46,9 @@ extension BackupHistory {
         if let old = exchange(&progress, with: scrub.progress(before: name)) { try? await deleteRecord(old) }
       }
       if isStopping { return false }
-      if try await isIntact(name), recorded.contains(name) { try? await clearDamage(of: name) }
+      if try await isIntact(name), recorded.contains(name), try await logApplies(to: name) {
+        try? await clearDamage(of: name)
+      }
       done += map.bytes(of: [name])
     }
     await record(ArchiveScrub.completion(at: scrub.begin))
