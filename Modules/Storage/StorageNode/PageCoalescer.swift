@@ -64,7 +64,7 @@ struct PageCoalescer: Sendable {
     }
     if pins.isEmpty {
       var pageState = isAbsent ? PageState.absent : .present(lsn: lsn)
-      guard reader.applyEntries(&pageState, state, &store) else { return .failed }
+      guard reader.applyEntries(&pageState, state, &store) else { return skipToDiscard(key, &store, reader) }
       if let last = reader.entries.last { (lsn, isAbsent, isChanged) = (last.lsn, last.kind == .discard, true) }
     } else {
       for k in reader.entries.indices {
@@ -78,7 +78,9 @@ struct PageCoalescer: Sendable {
       }
     }
     guard isChanged || wasRemoved, !reader.isLacking else { return .done }
-    if isAbsent, pins.isEmpty, let outcome = drop(key, through: through, chunk: chunk, &store, &reader) {
+    // A tombstone above `through` must stay, because it hides the records in between.
+    if isAbsent, pins.isEmpty, lsn <= through, let outcome = drop(key, through: through, chunk: chunk, &store, &reader)
+    {
       return outcome
     }
     guard isChanged else { return .done }
@@ -131,10 +133,22 @@ struct PageCoalescer: Sendable {
     let isAbsent = last.kind == .discard
     if isAbsent, let outcome = drop(key, through: through, chunk: chunk, &store, &reader) { return outcome }
     var pageState = PageState.absent
-    guard reader.applyEntries(&pageState, state, &store) else { return .failed }
+    guard reader.applyEntries(&pageState, state, &store) else { return skipToDiscard(key, &store, reader) }
     guard !reader.isLacking else { return .done }
     guard stageVersion(key.group, id, last.lsn, isAbsent: isAbsent, [], &store, reader) else { return .jobFull }
     store.pages.stageAheadDrop(key, .zero...last.lsn)
+    return .done
+  }
+
+  /// Stages a tombstone for a page whose records could not be applied, or fails unless a discard supersedes them.
+  ///
+  /// The tombstone has the discard's LSN, so that earlier read points are refused, also by a peer that copies the page.
+  private mutating func skipToDiscard(_ key: PageStore.Key, _ store: inout NodeStore, _ reader: PageReader)
+    -> CoalescingOutcome
+  {
+    guard let lsn = reader.supersedingDiscard else { return .failed }
+    guard stageVersion(key.group, key.page, lsn, isAbsent: true, [], &store, reader) else { return .jobFull }
+    store.pages.stageAheadDrop(key, .zero...lsn)
     return .done
   }
 

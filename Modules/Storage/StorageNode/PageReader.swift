@@ -32,6 +32,8 @@ struct PageReader: Sendable {
   private(set) var record: [UInt8] = []
   /// The number of times that a read has found a version ahead of read points to be corrupt.
   private(set) var damagedVersionsRead: Int = 0
+  /// If `applyEntries` has failed for a wrong base, the LSN of a later discard to which the page may be coalesced.
+  private(set) var supersedingDiscard: LSN?
   // Counters for `StorageNodeStatistics`.
   private(set) var recordsApplied: UInt64 = 0
   private(set) var malformedPayloads: UInt64 = 0
@@ -142,6 +144,7 @@ struct PageReader: Sendable {
 
   /// Applies the visible records in `entries` to `page` and updates `pageState`; returns false if one fails.
   mutating func applyEntries(_ pageState: inout PageState, _ state: ProtocolState, _ store: inout NodeStore) -> Bool {
+    supersedingDiscard = nil
     if entries.contains(where: { !state.isVisibleToReads($0) }) {
       entries = entries.filter { state.isVisibleToReads($0) }
     }
@@ -201,7 +204,10 @@ struct PageReader: Sendable {
     }
     var at = 0
     for entry in some.prefix(count) {
-      guard applyPayload(entry, at: at) || handleWrongBase(of: entry, state, &store) else { return nil }
+      guard applyPayload(entry, at: at) else {
+        handleWrongBase(of: entry, state, &store)
+        return nil
+      }
       at += Int(entry.length)
     }
     return count
@@ -210,7 +216,9 @@ struct PageReader: Sendable {
   /// Applies one record to `page`, or returns false if it cannot be read or does not find its base.
   mutating func apply(_ entry: RecordEntry, _ state: ProtocolState, _ store: inout NodeStore) -> Bool {
     guard readRecord(entry, &store) else { return false }
-    return isLacking || applyPayload(entry, at: 0) || handleWrongBase(of: entry, state, &store)
+    if isLacking || applyPayload(entry, at: 0) { return true }
+    handleWrongBase(of: entry, state, &store)
+    return false
   }
 
   /// Reads a record into `record` unless it has yet to be fetched; returns false if it is corrupt or unreadable.
@@ -244,32 +252,35 @@ struct PageReader: Sendable {
     return true
   }
 
-  /// Handles a copy delta that does not apply to `page`, and returns whether the caller may continue without it.
+  /// Handles a copy delta that does not apply to `page`, whose contents must then be neither served nor stored.
   ///
   /// Normally the stored version is wrong, and it is then repaired like a corrupt one. However, a discarded page is
   /// removed before its last records leave the log, and a page copy passes that state on. Those records have no base,
-  /// and no read needs their result once PGMRPL has reached the discard.
-  private mutating func handleWrongBase(of entry: RecordEntry, _ state: ProtocolState, _ store: inout NodeStore) -> Bool
-  {
-    guard let segment = state.index(of: entry.group).map({ state.segments[$0] }) else { return false }
+  /// and coalescing passes them with a tombstone once PGMRPL has reached the discard.
+  private mutating func handleWrongBase(of entry: RecordEntry, _ state: ProtocolState, _ store: inout NodeStore) {
+    guard let segment = state.index(of: entry.group).map({ state.segments[$0] }) else { return }
     var later: [RecordEntry] = []
     do throws(StorageBackendError) {
       try store.log.records(
         of: entry.group, page: entry.page, after: entry.lsn, through: .max, into: &later, from: &reads.fetched)
-    } catch { return false }
-    guard !isLacking else { return false }
+    } catch { return }
+    guard !isLacking else { return }
     if state.retention.pins.isEmpty,
       let discard = later.first(where: { $0.kind == .discard && state.isVisibleToReads($0) })
     {
-      return discard.lsn <= segment.minReadPoint && state.isCurrent(segment.readPointEpoch, segment)
+      if discard.lsn <= min(segment.minReadPoint, state.retention.floor),
+        state.isCurrent(segment.readPointEpoch, segment)
+      {
+        supersedingDiscard = discard.lsn
+      }
+      return
     }
     let stored = store.pages.version(entry.group, entry.page)
     // A segment that is catching up may have yet to receive the discard.
-    if stored == nil, segment.peers.contains(where: { $0.scl > segment.scl }) { return false }
+    if stored == nil, segment.peers.contains(where: { $0.scl > segment.scl }) { return }
     store.pages.stageAheadDrop(PageStore.Key(group: entry.group, page: entry.page), .zero...LSN.max)
     // A missing version is listed with the lowest LSN that a version can have.
     damages.foundDamage(page: entry.page, lsn: stored ?? LSN(1), group: entry.group, store)
-    return false
   }
 
   /// Frees the lookup buffer if an unusually large result has grown it.

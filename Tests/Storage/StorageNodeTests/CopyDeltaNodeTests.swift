@@ -43,6 +43,31 @@ import Testing
     #expect(c.nodes[0].machine.statistics.damageFound == 0)
   }
 
+  @Test func aPeerCannotFetchAVersionWithoutItsBase() throws {
+    let c = try TestCluster(1)
+    c.create()
+    var log = log(firstImage: [])
+    log.append(0, .discard, [])
+    send(log, to: 0, minReadPoint: LSN(3), c)
+    c.give(.fetchPage(request: 1, page: testPage(0), readPoint: LSN(2)), c.header(), to: 0)
+    c.deliver()
+    #expect(c.rejects(0) == [.damaged])
+  }
+
+  @Test func coalescingPassesAMissingBaseWithATombstoneAtTheDiscard() throws {
+    let c = try TestCluster(1)
+    c.create()
+    var log = log(firstImage: [])
+    log.append(0, .discard, [])
+    // A peer's page copy needs a baseline between the delta and the discard.
+    c.nodes[0].machine.state.segments[0].wantedGCPoint = LSN(2)
+    send(log, to: 0, minReadPoint: LSN(3), c)
+    c.pass(milliseconds: 100)
+    let version = c.nodes[0].machine.store.pages.version(pg0, testPage(0))
+    #expect(version == LSN(3))
+    #expect(c.status(0)?.gcPoint == LSN(2))
+  }
+
   @Test func lostCommitsApplyEachDeltaOnceAndOnlyAfterTheLastImage() {
     var log = TestLog()
     for kind in [RecordKind.delta, .image, .delta] { log.append(0, kind, []) }
