@@ -39,6 +39,7 @@ package struct ClusterReading: Sendable {
     /// Changes whenever `readIOs` starts again from zero.
     package let order: UInt64
     package let processors: Double
+    /// The engine's memory, without the page cache, which fills or exceeds the rest of a healthy instance's size.
     package let memoryBytes: UInt64
     package let readIOs: UInt64
   }
@@ -68,7 +69,7 @@ extension Cluster {
     let usage = member.meter.last.map { last in
       ClusterReading.InstanceUsage(
         order: last.order, processors: member.meter.processors(),
-        memoryBytes: last.engine.memoryBytes + last.cache.cachedBytes, readIOs: last.cache.readIOs)
+        memoryBytes: last.engine.memoryBytes, readIOs: last.cache.readIOs)
     }
     return ClusterReading.Instance(
       name: member.identifier.name, isWriter: member.role == .writer, isPaused: member.state == .paused,

@@ -82,7 +82,7 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
     case .capacityUtilization:
       ("ACUUtilization", .percent, .instance, "The capacity of a serverless instance, relative to its maximum.")
     case .freeableMemory:
-      ("FreeableMemory", .bytes, .instance, "The memory of the instance's maximum size, less the memory in use.")
+      ("FreeableMemory", .bytes, .instance, "The instance's maximum memory less its use outside the page cache.")
     case .connections: ("DatabaseConnections", .count, .instance, "The open connections of all clients.")
     case .uptime: ("EngineUptime", .seconds, .instance, "The time since the instance last became available.")
     case .replicaLag: ("AuroraReplicaLag", .milliseconds, .instance, "The replica lag of a reader.")

@@ -96,6 +96,9 @@ private struct DialledReaders: ReaderScaler {
     try await eventually("all is cached") {
       try await count(cluster.writer) == 9000 ? await loads(cluster)[0].memoryUsedBytes > 60 << 20 : false
     }
+    let reading = await cluster.reading
+    let unfreeable: UInt64 = reading.instances.first?.usage?.memoryBytes ?? .max
+    #expect(unfreeable < 30 << 20, "the page cache counts as freeable memory")
     try await cluster.modify(
       "shop-1", capacity: .provisioned(InstanceClass("tiny", processors: 1, memory: .mebibytes(64))))
     try await eventually("it is given back") { await loads(cluster)[0].memoryUsedBytes < 54 << 20 }
