@@ -19,6 +19,7 @@
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
 #   pgjdbc     the JDBC driver of PostgreSQL
 #   driver-suites  the test suites of psycopg and asyncpg
+#   postgresql-suites  the regression and isolation suites of the installed PostgreSQL 15
 #   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
 #   extensions  pg_cron, pg_partman and wal2json for PostgreSQL 15
 #   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
@@ -38,6 +39,7 @@ aws_clients=(awscli==1.45.11 boto3==1.43.11 'psycopg[binary]==3.2.10' asyncpg==0
 moto='moto[server]==5.2.7'
 opentofu=(opentofu=1.11.5 terraform-provider-aws=6.46.0)
 kubernetes=(kubernetes-{server,node,client}"=1.34.3" etcd coredns)
+debian_keys=/usr/share/keyrings/debian-archive-keyring.gpg
 packages=()
 
 has() { command -v "$1" >/dev/null; }
@@ -203,8 +205,14 @@ install_aws() {
   echo "${aws_clients[*]}" >"$prefix/installed"
 }
 
-# The source distribution of psycopg on PyPI has no tests, so they come from the source package of Debian 13. APT gets
-# lists of its own for that, and the machine's sources remain as they are.
+# Runs apt-get with the sources.list of the current directory, so that the machine's sources remain as they are.
+private_apt() {
+  mkdir -p apt/partial
+  apt-get -qq -o "Dir::Etc::SourceList=$PWD/sources.list" -o Dir::Etc::SourceParts=- \
+    -o "Dir::State::Lists=$PWD/apt" -o "Dir::Cache=$PWD/apt" "$@"
+}
+
+# The source distribution of psycopg on PyPI has no tests, so they come from the source package of Debian 13.
 install_driver_suites() (
   local prefix=$root/.build-drivers psycopg=3.2.6 asyncpg=0.31.0
   local wanted=("psycopg[binary]==$psycopg" "asyncpg==$asyncpg")
@@ -212,20 +220,46 @@ install_driver_suites() (
   if [ "$(cat "$prefix/installed" 2>/dev/null)" = "${wanted[*]}" ]; then return; fi
   python3 -m venv --clear "$prefix"
   cd "$prefix"
-  mkdir -p psycopg asyncpg apt/partial
+  mkdir -p psycopg asyncpg
   bin/pip install -q --disable-pip-version-check "${wanted[@]}"
   bin/pip download -q --disable-pip-version-check --no-deps --no-binary asyncpg "asyncpg==$asyncpg"
   tar -xf "asyncpg-$asyncpg.tar.gz" -C asyncpg --strip-components 1 "asyncpg-$asyncpg/tests"
-  keys=/usr/share/keyrings/debian-archive-keyring.gpg
   mirror=$(apt-get indextargets --format "\$(REPO_URI)" "Label: Debian" | sed -n 1p)
-  echo "deb-src [signed-by=$keys] ${mirror:?APT has no Debian mirror} trixie main" >sources.list
-  apt=(apt-get -qq -o "Dir::Etc::SourceList=$prefix/sources.list" -o Dir::Etc::SourceParts=-)
-  apt+=(-o "Dir::State::Lists=$prefix/apt" -o "Dir::Cache=$prefix/apt")
-  "${apt[@]}" update
-  "${apt[@]}" source --download-only psycopg3
+  echo "deb-src [signed-by=$debian_keys] ${mirror:?APT has no Debian mirror} trixie main" >sources.list
+  private_apt update
+  private_apt source --download-only psycopg3
   tar -xf "psycopg3_$psycopg.orig.tar.xz" -C psycopg --strip-components 1
   rm -r apt psycopg/psycopg*
   echo "${wanted[*]}" >installed
+)
+
+# The expected results differ between minor versions, so the suites must have the version of the server. The package
+# with the server's headers is only unpacked, because it depends on LLVM and Clang.
+install_postgresql_suites() (
+  local prefix=$root/.build-postgresql-suites version
+  version=$(dpkg-query --show --showformat "\${Version}" postgresql-15)
+  if [ "$(cat "$prefix/installed" 2>/dev/null)" = "$version" ]; then return; fi
+  rm -rf "$prefix"
+  mkdir -p "$prefix/downloads"
+  cd "$prefix/downloads"
+  for type in deb deb-src; do
+    apt-get indextargets --format "$type [signed-by=$debian_keys] \$(REPO_URI) \$(RELEASE) main" "Origin: Debian"
+  done | sort -u >sources.list
+  private_apt update
+  if ! private_apt source --download-only "postgresql-15=${version%+b*}" ||
+    ! private_apt download "postgresql-server-dev-15=$version"; then
+    echo "APT has no source of PostgreSQL $version. Run 'apt-get update', upgrade postgresql-15, and try again." >&2
+    exit 1
+  fi
+  dpkg-deb --extract postgresql-server-dev-15_*.deb headers
+  cd "$prefix"
+  tar -xf downloads/*.orig.tar.bz2 --no-same-owner --no-same-permissions --strip-components 3 \
+    --wildcards '*/src/test/'{regress,isolation}
+  gcc -shared -fPIC -fwrapv -D_GNU_SOURCE -I downloads/headers/usr/include/postgresql/15/server \
+    -o regress/regress.so regress/regress.c
+  cp /usr/lib/postgresql/15/lib/{autoinc,refint}.so regress
+  rm -r downloads
+  echo "$version" >installed
 )
 
 install_key_services() {
@@ -341,6 +375,7 @@ for group in "$@"; do
     python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
     program xz xz-utils; install_packages; install_driver_suites
     ;;
+  postgresql-suites) program gcc gcc; program bzip2 bzip2; install_packages; install_postgresql_suites ;;
   pgjdbc)
     [ -e /usr/share/java/postgresql.jar ] || packages+=(libpostgresql-jdbc-java)
     program javac default-jdk-headless

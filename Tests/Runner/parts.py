@@ -161,6 +161,8 @@ PARTS = [
     Part("postgresql-stops", LONG, 50, 1500, tests=PG_STOPS),
     Part("postgresql-rare-cases", LONG, 70, 1500, tests=PG_RARE_CASES),
     Part("postgresql-isolation", LONG, 40, 900, 'Tests/EndToEnd/isolation.py "$BOREALIS"', needs_root=True),
+    Part("postgresql-suites", LONG, 300, 2400, 'Tests/EndToEnd/Features/postgresql_suites.py "$BOREALIS"', alone=True,
+         needs=("postgresql-suites",)),
     Part("postgresql-engine-long", LONG, 140, 1500, tests=SLOW_PG_ENGINE),
     Part("postgresql-readers-long", LONG, 200, 1800, tests=SLOW_PG_READERS),
     Part("mysql-units", PRODUCT, 5, 600, tests=targets("MySQL"), skip=MYSQL_SERVERS, width=1),
