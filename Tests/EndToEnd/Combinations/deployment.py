@@ -110,6 +110,8 @@ class Deployment:
         self.has_features, self.is_upgradable = bool(variant & 8), bool(variant & 16) and self.is_postgresql
         # The pinned build of OLD_VERSION lacks LDAP, which tokens need.
         self.has_tokens = bool(variant & 4) and self.is_server and not self.is_upgradable
+        self.environment = {"BOREALIS_SHARED_IO": "off"} if variant & 64 else {}
+        os.environ.update(self.environment)
         self.fleet = Fleet(binary, engine, Network, backup="backup")
         self.work = Path(self.fleet.work)
         self.writers = Writers(engine)

@@ -74,6 +74,7 @@ class API(Deployment):
             self.tool("key", "create", self.work / "service.key")
             options += ["--key", f"file:{self.work}/service.key"]
         self.service = Service(self.binary, *options)
+        self.service.environment |= self.environment
         self.service.work.rmdir()
         self.service.work, self.service.directory = self.work, self.work / "service"
         self.start_service()

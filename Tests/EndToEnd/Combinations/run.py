@@ -47,7 +47,7 @@ class Outcome:
 
 def setup_of(seed: int, pattern: str) -> str:
     """Fills in the stars of a pattern. Any 42 consecutive seeds combine every layout with every engine."""
-    drawn = (LAYOUTS[seed % len(LAYOUTS)], ENGINES[seed % len(ENGINES)], random.Random(seed).randrange(64))
+    drawn = (LAYOUTS[seed % len(LAYOUTS)], ENGINES[seed % len(ENGINES)], random.Random(seed).randrange(128))
     given = pattern.split("/")
     layout, engine, variant = (one if text == "*" else text for one, text in zip(drawn, given, strict=True))
     # The API has no SQLite.
