@@ -53,7 +53,9 @@ extension StorageNode {
         copier.hydrate(i, from: source, now: now, &state, store, into: &out)
       } else if stalled {
         abandonCopyWithoutSource(i, now: now, into: &out)
-        pull(i, from: source, through: peer.scl, now: now, into: &out)
+        // If the next records only wait for a flush, requesting them would add reads to disks that are already slow.
+        let isFlushing = store.log.flight != nil && state.segments[i].staged.scl > state.segments[i].scl
+        if !isFlushing { pull(i, from: source, through: peer.scl, now: now, into: &out) }
       }
     }
   }

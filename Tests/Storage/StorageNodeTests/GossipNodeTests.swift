@@ -35,6 +35,27 @@ import Testing
     }
   }
 
+  @Test func recordsThatWaitForAFlushAreNotRequested() throws {
+    let c = try TestCluster(2)
+    c.create()
+    var log = TestLog()
+    for k in 0..<2 { log.write(UInt64(k), at: 0, [1]) }
+    c.give(.append(vdl: .zero, minReadPoint: .zero, log.batch()), c.header(), to: 0)
+    c.give(.append(vdl: .zero, minReadPoint: .zero, log.batch(through: LSN(1))), c.header(), to: 1)
+    let next = c.nodes[1].machine.nextJob(.log, now: c.now)
+    let flush = try #require(next)
+    var pulls = 0
+    c.pass(milliseconds: 100) { message in
+      if let (_, decoded) = try? Message.decode(message.bytes), case .pull = decoded { pulls += 1 }
+      return false
+    }
+    #expect(pulls == 0)
+    let error = c.nodes[1].backend.perform(flush)
+    c.nodes[1].machine.complete(flush, error: error, now: c.now, into: &c.wire)
+    c.pass(milliseconds: 100)
+    #expect(c.scl(1) == 2)
+  }
+
   @Test func aLongTailComesInSeveralAnswers() throws {
     let c = try TestCluster(2)
     c.create()
