@@ -30,10 +30,14 @@ package struct LayerWriter: Sendable {
   private var fastFrames = 0
 
   /// Starts a layer, in the compressed format (version 2) if `compresses` is true and libzstd is installed.
-  package init(pageSize: Int, capacity: Int = 0, compresses: Bool = false) {
+  ///
+  /// The result of `finish` reuses the memory of `buffer`.
+  package init(pageSize: Int, capacity: Int = 0, compresses: Bool = false, reusing buffer: consuming [UInt8] = []) {
     self.pageSize = pageSize
     compressor = compresses ? Zstandard.installed : nil
-    if compressor == nil { data.reserveCapacity(capacity) } else { frames.stored.reserveCapacity(capacity) }
+    buffer.removeAll(keepingCapacity: true)
+    buffer.reserveCapacity(capacity)
+    if compressor == nil { data = buffer } else { frames.stored = buffer }
   }
   /// The number of bytes added so far, before compression.
   package var size: Int { frames.size + data.count + index.count }
@@ -82,7 +86,9 @@ package struct LayerWriter: Sendable {
   }
 
   /// Returns the encoded layer: the changes, the table of `commits`, the index of the pages, and the footer.
-  package consuming func finish(commits: [ArchivedCommit]) -> [UInt8] {
+  ///
+  /// The writer cannot be used afterward. A consuming method would copy all bytes if a closure had captured the writer.
+  package mutating func finish(commits: [ArchivedCommit]) -> [UInt8] {
     endPage()
     endFrame()
     var version: UInt32 = 1
@@ -109,7 +115,7 @@ package struct LayerWriter: Sendable {
     data += table
     data += index
     data += foot
-    return data
+    return exchange(&data, with: [])
   }
 }
 

@@ -30,7 +30,14 @@ package struct LogArchiver: Sendable {
     ///
     /// The sorting occupies the calling thread for milliseconds.
     package func encoded(pageSize: Int, compresses: Bool = false) -> [UInt8] {
-      var writer = LayerWriter(pageSize: pageSize, capacity: size + LayerFooter.size, compresses: compresses)
+      encoded(pageSize: pageSize, compresses: compresses, reusing: [])
+    }
+    /// Returns the encoded log file in the memory of `buffer`, because new memory costs a page fault for every 4 KiB.
+    package func encoded(pageSize: Int, compresses: Bool, reusing buffer: consuming [UInt8]) -> [UInt8] {
+      // Large files all request the same capacity, so that the buffer of one fits the next.
+      let least = size >= LogArchiver.layerBytes / 8 ? LogArchiver.layerBytes / 16 * 17 : 0
+      var writer = LayerWriter(
+        pageSize: pageSize, capacity: max(least, size + LayerFooter.size), compresses: compresses, reusing: buffer)
       writer.prefersSpeed = isFull
       payloads.withUnsafeBytes { raw in
         for record in records.sorted(by: { ($0.page, $0.lsn) < ($1.page, $1.lsn) }) {

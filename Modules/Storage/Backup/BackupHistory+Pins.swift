@@ -223,7 +223,8 @@ extension BackupHistory {
     let list = try await writeParts(of: base, from: source, compresses: compresses, progress: progress)
     let layer = LogLayer(
       after: .init(LSN(lsn.value - 1), run: 0), through: point.position, firstTime: time, lastTime: time)
-    try await write(layer.name, LayerWriter(pageSize: source.pageSize).finish(commits: [point.commit]))
+    var empty = LayerWriter(pageSize: source.pageSize)
+    try await write(layer.name, empty.finish(commits: [point.commit]))
     try await write(base.name, list.encoded)
   }
 }

@@ -322,6 +322,7 @@ package actor LogArchiverHost {
   /// A run is *abandoned* if it must end without storing its last log file, because the destination is full.
   private func follow(_ machine: inout LogArchiver) async throws(BackupError) {
     var due = SystemClock.now
+    let buffer: Guarded<[UInt8]> = Guarded([])
     while !Task.isCancelled, !machine.isLost, let current = progress.run, current.number != progress.abandonedRun {
       let (seenAt, vdl, now) = (SystemClock.wallClock, volume.vdl, SystemClock.now)
       for batch in volume.takeDurableBatches() { machine.add(batch) }
@@ -329,7 +330,7 @@ package actor LogArchiverHost {
       let isWanted = progress.wanted > current.archived.lsn && machine.reached >= progress.wanted
       if let cut = machine.take(isDue: isWanted || isHandingOver || now >= due) {
         context.status.withLock { [backlog = machine.backlog] in $0.backlogBytes = UInt64(backlog + cut.size) }
-        guard try await store(cut, in: current) else { return }
+        guard try await store(cut, in: current, reusing: buffer) else { return }
         due = now.advanced(byNanoseconds: settings.interval.nanoseconds)
         noteArchived(upTo: cut.layer.through.lsn >= vdl ? seenAt : cut.layer.lastTime)
         machine.recycle(cut)
@@ -345,6 +346,7 @@ package actor LogArchiverHost {
       let isIdle = out.isEmpty && progress.wanted <= current.archived.lsn
       if isIdle, current.archived.lsn >= vdl {
         machine.releaseMemory()
+        buffer.withLock { $0 = [] }
         volume.whenVDLPasses(vdl, owner: "archiver") { [weak self] in Task { [self] in await self?.wakeLogJob() } }
         await jobs.sleep(.log, for: SystemClock.untilNextSecond)
       } else {
@@ -354,10 +356,13 @@ package actor LogArchiverHost {
   }
   private func wakeLogJob() { jobs.wake(.log) }
   /// Writes a log file, retrying indefinitely, and returns false if the run was abandoned in the meantime.
-  private func store(_ cut: LogArchiver.Cut, in current: ArchiverRun) async throws(BackupError) -> Bool {
+  private func store(_ cut: LogArchiver.Cut, in current: ArchiverRun, reusing buffer: Guarded<[UInt8]>)
+    async throws(BackupError) -> Bool
+  {
     let bytes = await onThread { [pageSize = volume.pageSize, compresses = context.compresses] in
-      cut.encoded(pageSize: pageSize, compresses: compresses)
+      cut.encoded(pageSize: pageSize, compresses: compresses, reusing: buffer.withLock { exchange(&$0, with: []) })
     }
+    if cut.size >= LogArchiver.layerBytes / 8 { buffer.withLock { $0 = bytes } }
     if context.compresses { maintenance.recordUncompressedSize(cut.size, of: cut.layer) }
     space.pendingLogBytes = UInt64(bytes.count)
     defer { space.pendingLogBytes = 0 }
