@@ -260,8 +260,8 @@ extension ServerParameter {
         name: "effective_cache_size", value: "\(max(16, mebibytes / 4 * 3))MB",
         reason: "the size of the volume's page cache"),
       ServerParameter(
-        name: "maintenance_work_mem", value: "\(min(2048, max(16, mebibytes / 16)))MB",
-        reason: "one sixteenth of the instance memory, for vacuum and index builds"),
+        name: "maintenance_work_mem", value: "\(min(2048, max(16, min(64, mebibytes / 4), mebibytes / 16)))MB",
+        reason: "one sixteenth of the instance memory, but up to a quarter for the 64 MB of a parallel index build"),
       ServerParameter(
         name: "autovacuum_naptime", value: "15s",
         reason: "small, frequently updated tables are vacuumed and analyzed before they grow much"
