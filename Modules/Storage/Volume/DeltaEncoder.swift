@@ -79,6 +79,18 @@ struct DeltaEncoder: Sendable {
   /// Returns the offset of the first differing byte at or after `from`, or `limit` if there is none.
   private static func difference(_ old: UnsafeRawPointer, _ new: UnsafeRawPointer, from: Int, limit: Int) -> Int {
     var at = from
+    // Most of a page is usually unchanged, and one branch for 64 bytes skips it faster.
+    while at + 64 <= limit {
+      var changed: UInt64 = 0
+      for word in 0..<8 {
+        let place = at &+ word &* 8
+        changed |=
+          old.loadUnaligned(fromByteOffset: place, as: UInt64.self)
+          ^ new.loadUnaligned(fromByteOffset: place, as: UInt64.self)
+      }
+      if changed != 0 { break }
+      at += 64
+    }
     while at + 8 <= limit {
       let word =
         old.loadUnaligned(fromByteOffset: at, as: UInt64.self) ^ new.loadUnaligned(fromByteOffset: at, as: UInt64.self)
