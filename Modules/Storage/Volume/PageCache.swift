@@ -16,6 +16,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     var lsn = LSN.zero
     var isUsed = false
     var isReferenced = false
+    /// The number of deltas since the page was cached or logged as an image, which stops at its maximum.
+    var deltas: UInt8 = 0
   }
   private var slabs: [UnsafeMutableRawPointer] = []
   /// The base-2 logarithm of the number of frames per slab.
@@ -114,6 +116,12 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   /// LSN of the last record applied to the page.
   func lsn(_ frame: Int) -> LSN { frames[frame].lsn }
   mutating func setLSN(_ frame: Int, _ lsn: LSN) { frames[frame].lsn = lsn }
+  func deltas(_ frame: Int) -> UInt8 { frames[frame].deltas }
+  /// Records that the writer has logged a change of the page.
+  mutating func noteLogged(_ frame: Int, at lsn: LSN, isDelta: Bool) {
+    frames[frame].lsn = lsn
+    frames[frame].deltas = isDelta ? min(frames[frame].deltas, .max - 1) + 1 : 0
+  }
 
   /// Assigns an uninitialized frame to an uncached page, or returns nil if no evictable page is found at this VDL.
   mutating func insert(_ page: PageID, lsn: LSN, vdl: LSN, plantedBug: PlantedBug?) -> Int? {

@@ -82,6 +82,11 @@ public struct VolumeWriterConfiguration: Sendable {
   package var compressesImages = false
   /// Whether bytes that move within a cached page are logged as a `CopyDelta`, which needs format level 4.
   package var logsCopyDeltas = false
+  /// The number of deltas of a cached page after which its next change is logged as an image, or 0 for no limit.
+  ///
+  /// To build a page, a node reads all records since its last image, often with one disk read for each. The limit
+  /// applies only where copy deltas are allowed, because both need the cached page to equal every receiver's version.
+  package var deltasPerImage: UInt8 = 0
   /// The base length of the LSN gap before a mini-transaction that writes to an extent for the first time.
   ///
   /// Each such extent of the mini-transaction adds two LSNs to the base length. A secondary Region uses the gap to log

@@ -235,6 +235,8 @@ extension VolumeWriter {
   private mutating func emit(_ mtr: borrowing MiniTransaction, now: Instant, into e: inout VolumeEffects) {
     let suspended = mtr.allowsCopyDeltas ? nil : copies.take()
     defer { if let suspended { copies = suspended } }
+    // At most one delta becomes an image, so the records exceed their planned size by less than a page.
+    var deltasMax: UInt8 = configuration.logsCopyDeltas && mtr.allowsCopyDeltas ? configuration.deltasPerImage : 0
     for i in mtr.entries.indices where planned[i] >= 0 {
       let entry = mtr.entries[i]
       if entry.isDiscard {
@@ -242,7 +244,7 @@ extension VolumeWriter {
       } else {
         mtr.contents.withUnsafeBytes { raw in
           let bytes = UnsafeRawBufferPointer(rebasing: raw[entry.start..<(entry.start + Int(entry.count))])
-          emitWrite(entry.page, at: Int(entry.offset), bytes, entry: Int(planned[i]), now: now, into: &e)
+          emitWrite(entry.page, at: Int(entry.offset), bytes, entry: Int(planned[i]), &deltasMax, now: now, into: &e)
         }
       }
     }
@@ -278,18 +280,23 @@ extension VolumeWriter {
     }
   }
 
+  /// Caches a page that was never written, and so is known to be all zeros; returns nil for other uncached pages.
+  mutating func findOrCacheUntouched(_ page: PageID, entry: Int) -> Int? {
+    if let frame = pages.cache.find(page) { return frame }
+    guard catalog.isUntouched(page, entry: entry), !pages.pending.contains(page),
+      let frame = pages.insert(page, lsn: .zero, head: vdl)
+    else { return nil }
+    pages.cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0)
+    return frame
+  }
+
+  /// Logs a write, as an image if the page has had `deltasMax` deltas, which is then set to 0 for no limit.
   private mutating func emitWrite(
-    _ page: PageID, at offset: Int, _ bytes: UnsafeRawBufferPointer, entry: Int, now: Instant,
+    _ page: PageID, at offset: Int, _ bytes: UnsafeRawBufferPointer, entry: Int, _ deltasMax: inout UInt8, now: Instant,
     into e: inout VolumeEffects
   ) {
     let isWhole = bytes.count == configuration.pageSize
-    var frame = pages.cache.find(page)
-    if frame == nil, catalog.isUntouched(page, entry: entry), !pages.pending.contains(page) {
-      // The page was never written, so it is known to be all zeros without a read.
-      frame = pages.insert(page, lsn: .zero, head: vdl)
-      if let frame { pages.cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0) }
-    }
-    guard let frame else {
+    guard let frame = findOrCacheUntouched(page, entry: entry) else {
       if isWhole {
         if !wholePages { pages.ahead.noteOverwrite(page, .uncached) }
         emitImage(page, bytes, entry: entry, frame: nil, now: now, into: &e)
@@ -300,7 +307,8 @@ extension VolumeWriter {
       return
     }
     guard let old = pages.cache.bytes(frame).baseAddress, let new = bytes.baseAddress else { return }
-    if wholePages {
+    if wholePages || (deltasMax > 0 && pages.cache.deltas(frame) >= deltasMax) {
+      deltasMax = 0
       (old + offset).copyMemory(from: new, byteCount: bytes.count)
       emitImage(page, UnsafeRawBufferPointer(pages.cache.bytes(frame)), entry: entry, frame: frame, now: now, into: &e)
       return
@@ -358,7 +366,7 @@ extension VolumeWriter {
     if configuration.plantedBug != .copyDeltaKeepsOldBase {
       UnsafeMutableRawBufferPointer(rebasing: target[changed]).copyMemory(from: new)
     }
-    pages.cache.setLSN(frame, lastRecord)
+    pages.cache.noteLogged(frame, at: lastRecord, isDelta: true)
     if isWhole { pages.ahead.noteOverwrite(page, .similar) }
     return true
   }
@@ -382,7 +390,7 @@ extension VolumeWriter {
     if let frame {
       let target = UnsafeMutableRawBufferPointer(rebasing: pages.cache.bytes(frame)[offset..<(offset + bytes.count)])
       target.copyMemory(from: bytes)
-      pages.cache.setLSN(frame, lastRecord)
+      pages.cache.noteLogged(frame, at: lastRecord, isDelta: true)
     } else {
       noteBlind(page, group: group, kind: .delta, start: start)
     }
@@ -416,7 +424,7 @@ extension VolumeWriter {
     if target.baseAddress != bytes.baseAddress.map({ UnsafeMutableRawPointer(mutating: $0) }) {
       target.copyMemory(from: bytes)
     }
-    pages.cache.setLSN(frame, lastRecord)
+    pages.cache.noteLogged(frame, at: lastRecord, isDelta: false)
     pages.forgetBlindWrites(of: page)
     // Reads that were waiting for this page can now use the cache, but only after the whole mini-transaction is
     // applied.

@@ -228,6 +228,7 @@ extension Simulation {
     c.holdsForWoken = options.holdsForWoken
     c.compressesImages = options.compressesImages
     c.logsCopyDeltas = options.logsCopyDeltas
+    c.deltasPerImage = options.deltasPerImage
     c.pageSize = options.pageSize
     c.extentPages = options.extentPages
     c.firstExtentPages = options.firstExtentPages

@@ -60,6 +60,8 @@ public struct SimulationOptions: Sendable {
   package var compressesImages: Bool
   /// Whether writers log copy deltas, and clients move bytes within pages.
   package var logsCopyDeltas: Bool
+  /// The number of deltas after which such writers log an image of a page, or 0 for no limit.
+  package var deltasPerImage: UInt8
   /// Whether records are sent only when a client waits for durability.
   ///
   /// Some commits then skip that wait, like file writes that are not followed by a sync.
@@ -180,6 +182,7 @@ public struct SimulationOptions: Sendable {
     baselinePages = apart.chance(1, in: 2) ? Int(apart.within(2...8)) : 256
     if !faults.isEmpty, apart.chance(1, in: 4) { self.faults.insert(.metadataAmnesia) }
     logsCopyDeltas = Self.logsCopyDeltas(seed: seed)
+    deltasPerImage = Self.logsCopyDeltas(seed: seed) && seed % 13 < 8 ? UInt8(seed % 13) : 0
     disksVanish = apart.chance(1, in: 2)
     fullDisksAtStart = apart.chance(1, in: 4) && faults.contains(.fullDisk) ? Int(apart.within(1...6)) : 0
   }

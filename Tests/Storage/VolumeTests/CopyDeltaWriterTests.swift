@@ -5,8 +5,9 @@ import Testing
 @testable import BorealisVolume
 
 @Suite("Copy deltas in writers and readers") struct CopyDeltaWriterTests {
-  private func volume(pageSize: Int, logsCopyDeltas: Bool = true) -> TestVolume {
+  private func volume(pageSize: Int, logsCopyDeltas: Bool = true, deltasPerImage: UInt8 = 0) -> TestVolume {
     var options = TestVolume.Options()
+    options.writer.deltasPerImage = deltasPerImage
     (options.pageSize, options.writer.logsCopyDeltas) = (pageSize, logsCopyDeltas)
     return TestVolume(options)
   }
@@ -35,6 +36,19 @@ import Testing
     let record = try write(contents + bytes(125, volume), volume)
     #expect(record.isCopyDelta == isEnabled && (record.payloadSize <= 150) == isEnabled)
     #expect(try write(Array(contents[1003..<3000]), at: 1000, volume).isCopyDelta == isEnabled)
+  }
+
+  @Test(arguments: [true, false]) func aFrequentlyChangedPageGetsImages(logsCopyDeltas: Bool) throws {
+    let volume = volume(pageSize: 512, logsCopyDeltas: logsCopyDeltas, deltasPerImage: 3)
+    var contents = bytes(512, volume)
+    try write(contents, volume)
+    for step in 1...8 {
+      contents[step] ^= 1
+      let record = try write([contents[step]], at: step, volume)
+      #expect((record.kind == .image) == (logsCopyDeltas && step % 4 == 0))
+      let stored = volume.nodes[0].segments[ProtectionGroupID(0)]?.page(page(1, 0), at: record.lsn, pageSize: 512)
+      #expect(stored?.image == contents)
+    }
   }
 
   @Test func oneTransactionCanForbidCopyDeltas() throws {
