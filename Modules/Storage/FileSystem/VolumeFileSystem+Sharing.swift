@@ -18,6 +18,8 @@ extension VolumeFileSystem {
   package var frameMemory: (any FrameMemory)? { volume?.frameMemory }
   /// The bytes that the volume's cache can take before it evicts pages.
   package var freeCacheBytes: Int { volume?.freeCacheBytes ?? 0 }
+  /// The memory of the cache's frames, including those that are free.
+  package var allocatedCacheBytes: Int { volume?.allocatedCacheBytes ?? 0 }
 
   /// Moves the cache of the volume's writer into `memory`, or returns false if that is not possible.
   package func shareCache(in memory: any FrameMemory, _ directory: any FrameDirectory) -> Bool {
@@ -36,6 +38,13 @@ extension VolumeFileSystem {
     volume?.publish(
       from: PageID(object: ObjectID(object), index: first),
       matching: UnsafeRawBufferPointer(rebasing: bytes[Int(first * size - offset)...]))
+  }
+  /// Publishes up to `count` blocks from `block` on that lie within the file and have never been written.
+  package func publishUntouched(_ file: OpenFile, from block: UInt64, count: UInt64) {
+    let (object, blocks) = (soleObject(of: file), file.live.attributes.size / UInt64(pageSize))
+    guard object != 0, block < blocks else { return }
+    let first = PageID(object: ObjectID(object), index: block)
+    volume?.publishUntouched(from: first, count: Int(min(count, blocks - block)))
   }
   /// Writes the part of `bytes` that lies within the file's size, in one mini-transaction.
   ///

@@ -59,4 +59,15 @@ extension VolumeWriter {
       pages.cache.publish(page, matching: UnsafeRawBufferPointer(rebasing: bytes[(number * size)...].prefix(size)))
     }
   }
+  /// Caches and publishes up to `count` pages from `first` on, for as long as they have never been written.
+  package mutating func publishUntouched(from first: PageID, count: Int) {
+    guard isOpen, !isFenced else { return }
+    for number in 0..<count {
+      let page = PageID(object: first.object, index: first.index + UInt64(number))
+      guard let entry = catalog.entry(of: page), catalog.entries[entry].state == .live,
+        catalog.isUntouched(page, entry: entry), let frame = findOrCacheUntouched(page, entry: entry)
+      else { return }
+      pages.cache.publish(page, matching: pages.cache.contents(frame))
+    }
+  }
 }

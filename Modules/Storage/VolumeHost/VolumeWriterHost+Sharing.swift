@@ -19,4 +19,7 @@ extension VolumeWriterHost {
   package func publish(from first: PageID, matching bytes: UnsafeRawBufferPointer) {
     driver.withWriter { $0.publish(from: first, matching: bytes) }
   }
+  package func publishUntouched(from first: PageID, count: Int) {
+    driver.withWriter { $0.publishUntouched(from: first, count: count) }
+  }
 }

@@ -198,12 +198,12 @@ extension FUSEMount {
   ) throws(FileSystemError) -> Answer {
     if let own = localFiles?.file(number) { return .written(try own.write(at: offset, bytes)) }
     let handle = try handle(number)
-    try shared?.drain()
+    if handle.scan == nil || shared?.isExtension(handle.file, at: offset, bytes) != true { try shared?.drain() }
     func write(_ offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) {
       try checkGrowth(of: handle.file, from: offset, to: offset &+ UInt64(bytes.count), "write")
       try retrying { () throws(FileSystemError) in _ = try files.write(handle.file, at: offset, bytes) }
       options.promised?.wrote(handle.file.inode, at: offset, bytes)
-      if handle.scan != nil { shared?.publish(handle.file, at: offset, bytes) }
+      if handle.scan != nil { shared?.publishWritten(handle.file, at: offset, bytes) }
     }
     if let blocks = handle.blocks { try blocks.write(at: offset, bytes, write) } else { try write(offset, bytes) }
     return .written(bytes.count)

@@ -9,13 +9,17 @@ import Synchronization
 /// The mount's side of the shared memory through which a server reads and overwrites cached pages.
 ///
 /// Every request that changes or syncs the volume first calls `drain`, which keeps the server's operations in order.
-/// Plugins/FileSystemMounter/SharedIO.md describes the protocol.
+/// The only exception is `isExtension`. Plugins/FileSystemMounter/SharedIO.md describes the protocol.
 final class SharedIO: Sendable {
   private static let pageSize = UInt64(SIO_PAGE)
   /// The longest time for which a write stays in the ring if no request needs it.
   private static let delayMilliseconds = 20
   /// The longest sleep of an idle mount, which matters only if a process is killed before it can wake the thread.
   private static let idleMilliseconds = 5000
+  /// The number of unwritten pages that are published after a write.
+  private static let pagesAhead: UInt64 = 64
+  /// The memory that is allocated ahead of a cache that has grown by an eighth of this size.
+  private static let bytesAhead: Int = 2 << 20
 
   private struct WaitingSync: Sendable { let start: @Sendable () -> Void }
   private struct OpenFiles: Sendable {
@@ -113,9 +117,22 @@ final class SharedIO: Sendable {
     }
   }
   /// Lets the server access the pages that a request has just read or written.
-  func publish(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) {
+  private func publish(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) {
     refresh(file.inode)
     files.publish(file, at: offset, bytes)
+  }
+  /// Publishes the pages of a write and the unwritten ones after it, so that a new WAL file is filled through the ring.
+  func publishWritten(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) {
+    publish(file, at: offset, bytes)
+    files.publishUntouched(file, from: (offset + UInt64(bytes.count)) / Self.pageSize, count: Self.pagesAhead)
+  }
+  /// Returns whether a write only appends a page of zeros, which need not wait for the writes in the ring.
+  func isExtension(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) -> Bool {
+    guard bytes.count == SIO_PAGE, let start = bytes.baseAddress, bytes[0] == 0,
+      memcmp(start, start + 1, bytes.count - 1) == 0, !isClosed.load(ordering: .sequentiallyConsistent)
+    else { return false }
+    // The write itself reports an invalid handle.
+    return offset % Self.pageSize == 0 && (try? files.attributes(of: file))?.size == offset
   }
 
   /// Serves a read request, and returns the number of bytes.
@@ -232,6 +249,7 @@ final class SharedIO: Sendable {
   private func run() {
     thread.store(borealis_thread_number(), ordering: .relaxed)
     var seen: UInt64 = 0
+    var cacheBytes: Int = files.allocatedCacheBytes
     while true {
       let tail = sio_tail(control.map)
       let isIdle = exchange(&seen, with: tail) == tail
@@ -244,7 +262,15 @@ final class SharedIO: Sendable {
       sio_arm(control.map, 0)
       // The next request that drains the ring reports the error.
       do throws(FileSystemError) { try drainAndClose() } catch { return }
+      allocateAhead(since: &cacheBytes)
     }
+  }
+  /// Allocates the memory into which the cache is growing, so that its page faults do not occur under the writer's lock.
+  private func allocateAhead(since before: inout Int) {
+    let now = files.allocatedCacheBytes
+    guard abs(now - before) >= Self.bytesAhead / 8 else { return }
+    if now > before { frames.allocate(max(now, before + Self.bytesAhead)..<now + Self.bytesAhead) }
+    before = now
   }
   private func drainAndClose() throws(FileSystemError) {
     let released = openFiles.withLock { exchange(&$0.released, with: []) }

@@ -32,6 +32,12 @@ final class SharedMemory: FrameMemory, @unchecked Sendable {
     close(readOnlyDescriptor)
   }
 
+  /// Allocates and maps a range without changing its contents; before Linux 5.14, its first use does that instead.
+  func allocate(_ range: Range<Int>) {
+    // Older C libraries do not declare MADV_POPULATE_WRITE.
+    let (populateWrite, range): (Int32, Range<Int>) = (23, range.clamped(to: bytes.indices))
+    madvise(bytes.baseAddress?.advanced(by: range.lowerBound), range.count, populateWrite)
+  }
   func release(from offset: Int) { _ = borealis_punch_hole(descriptor, offset, bytes.count - offset) }
 }
 

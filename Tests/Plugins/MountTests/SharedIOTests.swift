@@ -37,7 +37,7 @@ struct SharedIOTests {
     #expect(outcome.status == 0, "\(outcome.text)")
   }
 
-  @Test(arguments: ["compare", "interrupt", "kill", "access", "splice", "bad-tail", "bad-file"])
+  @Test(arguments: ["compare", "interrupt", "kill", "access", "splice", "hole", "bad-tail", "bad-file"])
   func theLibraryPasses(check: String) throws {
     let causes = Mutex<[String]>([])
     let mounted = try mounted { $0.onSharedFailure = { cause in causes.withLock { $0.append(cause) } } }

@@ -44,6 +44,10 @@ static void compare(void) {
       if (is_raw) CHECK(ftruncate(model, 0) == 0);
     } else if (kind == 3) {
       CHECK(posix_fadvise(table, at, (off_t)size, POSIX_FADV_WILLNEED) == 0);
+    } else if (kind < 6) {
+      at = lseek(model, 0, SEEK_END);
+      memset(bytes, 0, SIO_PAGE);
+      CHECK(pwrite(table, bytes, SIO_PAGE, at) == SIO_PAGE && pwrite(model, bytes, SIO_PAGE, at) == SIO_PAGE);
     } else if (kind < 20) {
       probe_fill(&random, bytes, size);
       ssize_t count = is_raw ? syscall(SYS_pwrite64, table, bytes, size, at) : pwritev(table, parts, 2, at);
@@ -163,6 +167,16 @@ static void splice_after_writes(void) {
   }
 }
 
+// Fills a hole in order, as PostgreSQL fills a new WAL file. Few of the writes need a request.
+static void fill_hole(void) {
+  CHECK(ftruncate(table, 4 * BLOCKS * SIO_PAGE) == 0);
+  for (int block = BLOCKS; block < 4 * BLOCKS; block++) CHECK(get(block, false) == 0);
+  for (int block = BLOCKS; block < 3 * BLOCKS; block++) put(block, (uint64_t)block);
+  CHECK(sio_tail(shared) > BLOCKS && fdatasync(table) == 0);
+  for (int block = BLOCKS; block < 4 * BLOCKS; block++)
+    CHECK(get(block, block % 2) == (uint64_t)(block < 3 * BLOCKS ? block : 0));
+}
+
 int probe_shared(const char *name) {
   CHECK(shared.start != NULL && (table = open("table", O_RDWR | O_CREAT | O_TRUNC, 0600)) >= 0);
   for (int block = 0; block < BLOCKS; block++) put(block, 1);
@@ -178,6 +192,8 @@ int probe_shared(const char *name) {
     use_stalled_ring();
   } else if (!strcmp(name, "splice")) {
     splice_after_writes();
+  } else if (!strcmp(name, "hole")) {
+    fill_hole();
   } else if (!strcmp(name, "access")) {
     CHECK(write(FRAMES_FILE, page, 1) < 0 && ftruncate(FRAMES_FILE, 0) < 0);
     CHECK(pwrite(open("table", O_RDONLY), page, SIO_PAGE, 0) < 0 && errno == EBADF);
