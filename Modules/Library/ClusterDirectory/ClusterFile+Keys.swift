@@ -12,7 +12,8 @@ package enum KeyName {
 
   /// Returns the provider of a key; nothing is read or contacted yet.
   ///
-  /// A key that a Swift program has given to the cluster in `directory` takes precedence.
+  /// If this process runs the cluster in `directory` through the Swift library, and its configuration has a provider
+  /// with this name, that provider is returned. Otherwise, the name is parsed as one of `forms`.
   package static func provider(_ name: String, in directory: String? = nil) throws(ControlError) -> any KeyProvider {
     if let given = ProgramObjects.of(directory)?.keys[name] { return given }
     let (kind, rest) = (name.prefix { $0 != ":" }, String(name.drop { $0 != ":" }.dropFirst()))
@@ -64,12 +65,12 @@ package enum KeyName {
 extension ClusterFile {
   /// The keys that are only used for decryption, followed by the current key.
   package var keyNames: [String] { (otherKeys ?? []) + [key].compactMap(\.self) }
-  /// Returns the keyring with which this process can read the cluster's secrets and logs, or nil if there are no keys.
+  /// Returns the keyring with which this process can decrypt the secrets and server logs, or nil if there are no keys.
   @discardableResult
   package func keyring(in directory: String? = nil) throws(ControlError) -> Keyring? {
     keyNames.isEmpty ? nil : try KeyName.keyring(key, others: otherKeys ?? [], in: directory)
   }
-  /// The folder whose data key encrypts the cluster's secrets and logs.
+  /// The folder that holds the cluster's secrets and server logs, and the data key with which they are encrypted.
   package func secretFolder(in directory: String) -> SecretFolder {
     SecretFolder(serverFolder(in: URL(fileURLWithPath: directory).standardizedFileURL.path))
   }
@@ -83,7 +84,9 @@ extension ClusterFile {
     key = name
     otherKeys = others.isEmpty ? nil : others
   }
-  /// Checks that the cluster's keys can decrypt its secrets, and throws if not; changes nothing, and blocks.
+  /// Checks that the cluster's keys can decrypt its secrets, and throws if not.
+  ///
+  /// It changes nothing. The calling thread waits while the keys are read from their files or key services.
   package func checkKey(in directory: String) throws(ControlError) {
     let (folder, keyring) = (secretFolder(in: directory), try keyring(in: directory))
     guard key != nil || !folder.isEncrypted else {

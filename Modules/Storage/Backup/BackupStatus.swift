@@ -19,7 +19,7 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   /// A running cluster checks about once a minute. While a successful check is overdue, `earliest` and `latest` are
   /// nil, because the destination may have lost objects since the last one.
   public var verifiedAt: UInt64?
-  /// The time since which every object of the backup has been read or written, or nil if that is unknown.
+  /// The time after which each object of the backup was verified or written at least once, or nil if that is unknown.
   ///
   /// A running cluster reads its whole backup and verifies the checksums within every seven days.
   public var contentsVerifiedAt: UInt64?
@@ -37,7 +37,9 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var trouble: String?
   /// The problems that the last check found, such as a snapshot that cannot be restored, or nil if it found none.
   public var problems: [String]?
-  /// The source backup and commit of a clone, or of a restore or backtrack that is still copying pages.
+  /// The address of the source backup and its commit as text for display, or nil if no page depends on a source.
+  ///
+  /// A clone has a source, and so does a restore or backtrack that is still copying pages.
   public var origin: String?
   /// The number of bytes copied from the source backup so far, or nil if no copy is in progress.
   public var copiedBytes: UInt64?
@@ -66,13 +68,14 @@ public enum BackupEvent: Hashable, Sendable, CustomStringConvertible {
   case troubleEnded
   /// The log has a gap, because the storage nodes discarded records before they were archived.
   case gap(afterLSN: UInt64)
-  /// The restorable window was discarded, because the destination could not hold a new base backup in addition to the
-  /// previous one and its log.
+  /// The base backups and log files that no snapshot or hold needs were deleted, so earlier times cannot be restored.
+  ///
+  /// The destination could not hold a new base backup in addition to the previous one and its log.
   case startedOver
   /// The backup continues in a new history (a new folder of the destination) with this identifier.
   ///
   /// Either a second cluster that was started from a copy of this cluster's files has written to the previous history,
-  /// or that history has lost its encryption key.
+  /// or the data key of that history is missing from the destination.
   case newHistory(String)
   /// A restore or backtrack has copied all pages to the storage nodes.
   case copied

@@ -4,7 +4,7 @@ import BorealisVolume
 extension VolumeFileSystem {
   // MARK: Lookup
 
-  /// Returns the attributes of the inode with a name in a directory, including `.` and `..`.
+  /// Looks up `name` in `directory`, and returns the attributes of its inode; the name can also be `.` or `..`.
   ///
   /// - Throws: `.notFound`, `.notDirectory`, `.nameTooLong`, `.invalidArgument`.
   public func lookup(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) -> FileAttributes {
@@ -23,8 +23,8 @@ extension VolumeFileSystem {
   }
   /// Lists the entries of a directory after `cookie`, in cookie order; pass 0 to start at the beginning.
   ///
-  /// A cookie is an entry's position in the listing. It is a hash of the name, so entries can share one. An entry that
-  /// exists throughout a series of calls is listed exactly once, regardless of concurrent changes.
+  /// An entry's cookie is a hash of its name, so entries can share one. Pass the cookie of the last entry to continue a
+  /// listing. An entry that exists throughout such calls is listed exactly once, regardless of concurrent changes.
   /// - Parameter limit: The maximum number of entries, exceeded only to keep entries with the same cookie together.
   /// - Returns: The entries, or an empty array at the end of the directory.
   public func list(
@@ -144,8 +144,8 @@ extension VolumeFileSystem {
 
   /// Removes a name of a file or symbolic link in one mini-transaction.
   ///
-  /// Removing the last name deletes the file. If the file is open, the deletion is deferred until its last close or the
-  /// next mount. Its pages are freed later.
+  /// Removing the last name deletes the file. If the file is open, the deletion is deferred until its last close or,
+  /// after a crash, until a writer opens the file system again. `reclaim` frees the pages of deleted files.
   public func unlink(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) {
     try change("unlink") { core throws(FileSystemError) in
       try name.check("unlink")
@@ -175,7 +175,7 @@ extension VolumeFileSystem {
 }
 
 extension FileSystemCore {
-  /// Creates an inode and its directory entry, and commits them.
+  /// Creates an inode and its directory entry in one mini-transaction, without waiting until that is durable.
   mutating func make(
     _ name: FileName, in directory: InodeNumber, _ type: FileType, _ owner: FileOwner, isExclusive: Bool = true,
     target: [UInt8] = []

@@ -13,7 +13,9 @@
     private let multi: UnsafeMutableRawPointer
     private let transfers: [Transfer]
 
-    /// Whether the short timeouts of each request are disabled, so that only the deadline of `nextOutcome` applies.
+    /// Whether a request may take until the deadline of `nextOutcome`, which a slow but working member needs.
+    ///
+    /// Otherwise, it fails after 300 ms without a connection or 700 ms in all, so that another member can be tried.
     var usesFullTimeout = false
     /// Whether libcurl was initialized.
     ///
@@ -55,7 +57,7 @@
       }
     }
 
-    /// The body of a member's last response, whatever its outcome was.
+    /// What a member has sent in response to its latest request, which can be incomplete if that request has failed.
     func lastBody(from member: Int) -> Data { transfers[member].body }
 
     /// Cancels the requests in progress; libcurl closes their connections.
@@ -64,7 +66,7 @@
     }
   }
 
-  /// The handle of libcurl for one member, with what it has received.
+  /// The libcurl handle for one member, and the body of the response to the current request.
   private final class Transfer {
     private static let (connectMilliseconds, tryMilliseconds) = (300, 700)
     /// The maximum size of a response, which is twice the Base64 size of etcd's largest value (1.5 MiB by default).

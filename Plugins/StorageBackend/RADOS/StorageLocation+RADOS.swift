@@ -10,14 +10,14 @@
     ///
     ///     Storage(.rados(pool: "borealis"), replication: .single)
     ///
-    /// The connection uses the same configuration as Ceph's own tools. Backups are kept in memory unless the cluster
-    /// has a `Backup(to:)`.
+    /// The connection uses the same configuration as Ceph's own tools. The pool does not hold the backup. Unless
+    /// the cluster has a `Backup(to:)`, the backup is in the memory of this process, and is lost when the process ends.
     ///
     /// - Parameters:
     ///   - pool: A replicated or erasure-coded pool.
     ///   - name: The name that distinguishes the volume from others in the pool.
-    ///   - zonePools: For a policy with several copies, one unreplicated pool (of size 1) for each zone. `pool` then
-    ///     holds only metadata.
+    ///   - zonePools: For a policy with several copies, one pool for each zone. Each must have Ceph's setting `size` at
+    ///     1, so that Ceph does not replicate the copies again. `pool` then holds only metadata.
     /// - Returns: The storage location.
     public static func rados(
       pool: String, name: String = RADOSOptions.defaultName, zonePools: [String] = []
@@ -39,9 +39,9 @@
   extension StorageFleet {
     /// Opens or creates storage nodes and the volume's metadata in Ceph, from any machine.
     ///
-    /// The call blocks, and this process owns the volume until `stop()`. A previous owner that is dead or unresponsive
-    /// is fenced, which takes `options.patience`; if it resumes, its writer and readers fail, and it can no longer
-    /// write.
+    /// The call blocks, and this process owns the volume until `stop()`. If a previous owner does not answer for the
+    /// duration `options.patience`, this process takes over and has Ceph refuse that owner's requests. If that owner
+    /// resumes, its writer and readers therefore fail.
     ///
     /// - Throws: `.locked` if a responsive process owns the volume; `.cannotOpen` if Ceph is unreachable, if the pool
     ///   does not exist, or if a new volume with several copies lacks a pool of size 1 for each zone; `.inputOutput` if

@@ -52,7 +52,7 @@ extension SQLiteBenchmarks {
     ]
   }
 
-  /// Latencies of a client that commits a row to another database every few milliseconds while `body` runs.
+  /// Commits one row to `small.db` every few milliseconds while `body` runs, and returns the latencies.
   private static func smallCommits(_ vfs: SQLiteVFS, during body: () throws -> Void) throws -> Latencies {
     let (isOver, outcome) = (ThreadSignal(), Guarded<Result<[UInt64], any Error>>(.success([])))
     let client = WorkerThread {
