@@ -39,6 +39,9 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case ignoreAllocationLimit
   case vdlAtNonConsistencyPoint
   case copyDeltaKeepsOldBase
+  case periodicImageOmitsChange
+  case changePublishedFrame
+  case publishEvictedPageAsZeros
   // Reader
   case readerAppliesAboveVDL
   case partialMiniTransactionVisible

@@ -41,7 +41,8 @@ extension VolumeWriter {
 
   /// Moves the cache into `memory` and replaces its directory, or returns false if that is not possible.
   package mutating func shareCache(in memory: any FrameMemory, _ directory: any FrameDirectory) -> Bool {
-    isOpen && pages.cache.share(in: memory, directory)
+    pages.cache.withdrawsChangedFrames = configuration.plantedBug != .changePublishedFrame
+    return isOpen && pages.cache.share(in: memory, directory)
   }
   /// Starts to release the free frames of a shared cache if there are many, and returns whether to call `trimCache`.
   package mutating func compactCache() -> Bool {
@@ -65,7 +66,8 @@ extension VolumeWriter {
     for number in 0..<count {
       let page = PageID(object: first.object, index: first.index + UInt64(number))
       guard let entry = catalog.entry(of: page), catalog.entries[entry].state == .live,
-        catalog.isUntouched(page, entry: entry), let frame = findOrCacheUntouched(page, entry: entry)
+        catalog.isUntouched(page, entry: entry) || configuration.plantedBug == .publishEvictedPageAsZeros,
+        let frame = pages.cache.find(page) ?? cacheZeros(for: page)
       else { return }
       pages.cache.publish(page, matching: pages.cache.contents(frame))
     }

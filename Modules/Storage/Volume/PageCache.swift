@@ -40,6 +40,9 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   /// The capacity that `trim` restores when a compaction is complete.
   private var capacityAfterCompaction: Int?
 
+  /// It is false only for a planted bug.
+  var withdrawsChangedFrames: Bool = true
+
   let pageSize: Int
   private(set) var capacity: Int
   private(set) var count = 0
@@ -103,7 +106,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   ///
   /// The caller may change it, so other processes can no longer read the frame until it is published again.
   func bytes(_ frame: Int) -> UnsafeMutableRawBufferPointer {
-    directory?.withdraw(frame)
+    if withdrawsChangedFrames { directory?.withdraw(frame) }
     return UnsafeMutableRawBufferPointer(mutating: contents(frame))
   }
   /// Returns the memory of a frame for reading, which leaves it published.

@@ -280,12 +280,9 @@ extension VolumeWriter {
     }
   }
 
-  /// Caches a page that was never written, and so is known to be all zeros; returns nil for other uncached pages.
-  mutating func findOrCacheUntouched(_ page: PageID, entry: Int) -> Int? {
-    if let frame = pages.cache.find(page) { return frame }
-    guard catalog.isUntouched(page, entry: entry), !pages.pending.contains(page),
-      let frame = pages.insert(page, lsn: .zero, head: vdl)
-    else { return nil }
+  /// Caches an uncached page that was never written, and so needs no read; returns nil if it cannot be cached now.
+  mutating func cacheZeros(for page: PageID) -> Int? {
+    guard !pages.pending.contains(page), let frame = pages.insert(page, lsn: .zero, head: vdl) else { return nil }
     pages.cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0)
     return frame
   }
@@ -296,7 +293,8 @@ extension VolumeWriter {
     into e: inout VolumeEffects
   ) {
     let isWhole = bytes.count == configuration.pageSize
-    guard let frame = findOrCacheUntouched(page, entry: entry) else {
+    guard let frame = pages.cache.find(page) ?? (catalog.isUntouched(page, entry: entry) ? cacheZeros(for: page) : nil)
+    else {
       if isWhole {
         if !wholePages { pages.ahead.noteOverwrite(page, .uncached) }
         emitImage(page, bytes, entry: entry, frame: nil, now: now, into: &e)
@@ -309,7 +307,9 @@ extension VolumeWriter {
     guard let old = pages.cache.bytes(frame).baseAddress, let new = bytes.baseAddress else { return }
     if wholePages || (deltasMax > 0 && pages.cache.deltas(frame) >= deltasMax) {
       deltasMax = 0
-      (old + offset).copyMemory(from: new, byteCount: bytes.count)
+      if configuration.plantedBug != .periodicImageOmitsChange {
+        (old + offset).copyMemory(from: new, byteCount: bytes.count)
+      }
       emitImage(page, UnsafeRawBufferPointer(pages.cache.bytes(frame)), entry: entry, frame: frame, now: now, into: &e)
       return
     }

@@ -66,6 +66,8 @@ public enum PlantedBugCampaign {
     case .vdlAtNonConsistencyPoint: [.i2]
     // A node that finds the wrong base reports damage on a healthy disk (`.machine`).
     case .copyDeltaKeepsOldBase: [.i11, .i9, .i8, .machine]
+    case .periodicImageOmitsChange: [.i11, .i9, .i8, .i10]
+    case .changePublishedFrame, .publishEvictedPageAsZeros: [.i11]
     case .readerAppliesAboveVDL: [.i8]
     case .partialMiniTransactionVisible: [.i8]
     case .dropPendingMissRecords: [.i8]
@@ -162,6 +164,10 @@ public enum PlantedBugCampaign {
       .discardFallsThrough, .hydrateOverNewer, .hydratedForOldReadPoint, .rewindKeepsMaps, .ghostShows:
       options.isBackedUp = true
     case .copyDeltaKeepsOldBase: options.logsCopyDeltas = true
+    case .periodicImageOmitsChange:
+      (options.policy, options.logsCopyDeltas, options.deltasPerImage) = (AuroraPolicy(), true, 3)
+    case .changePublishedFrame: options.sharesCache = true
+    case .publishEvictedPageAsZeros: (options.sharesCache, options.cachePages) = (true, 5)
     case .baseOmitsPageLSN: (options.logsCopyDeltas, options.isBackedUp) = (true, true)
     case .archiveVoidRecord:
       // A node that missed a recovery must be asked for records before it receives the truncation list.

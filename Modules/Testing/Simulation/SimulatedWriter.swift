@@ -55,6 +55,8 @@ final class SimulatedWriter {
   /// The recovery does not contact nodes that were added later.
   var recoveryStart = (time: Instant.zero, nodeCount: 0)
   var writer: WriterProcess?
+  /// The frames of the cache that the database server can read, or nil if the cache is not shared.
+  var sharedFrames: SimulatedFrameDirectory?
   var archiver: SimulatedArchiver?
   /// The address reserved for this writer's first archiver, or nil if none is reserved.
   ///

@@ -9,6 +9,7 @@ extension Simulation {
     let open = writers.filter { $0.isOpen && !$0.isDraining && now >= $0.stoppedUntil }
     if !open.isEmpty, readers.count < options.readers { superviseReadersSoon() }
     guard !open.isEmpty else { return }
+    if options.sharesCache { for writer in open { useSharedCache(of: writer) } }
     if database != nil { return databaseStep(open) }
     let writer = open[clientChance.index(open.count)]
     switch clientChance.below(100) {

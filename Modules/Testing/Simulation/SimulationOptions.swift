@@ -62,6 +62,10 @@ public struct SimulationOptions: Sendable {
   package var logsCopyDeltas: Bool
   /// The number of deltas after which such writers log an image of a page, or 0 for no limit.
   package var deltasPerImage: UInt8
+  /// Whether a database server reads the writer's cache through shared memory.
+  ///
+  /// About a third of the large seeds, which the campaigns use, enable this option.
+  package var sharesCache: Bool
   /// Whether records are sent only when a client waits for durability.
   ///
   /// Some commits then skip that wait, like file writes that are not followed by a sync.
@@ -183,6 +187,7 @@ public struct SimulationOptions: Sendable {
     if !faults.isEmpty, apart.chance(1, in: 4) { self.faults.insert(.metadataAmnesia) }
     logsCopyDeltas = Self.logsCopyDeltas(seed: seed)
     deltasPerImage = Self.logsCopyDeltas(seed: seed) && seed % 13 < 8 ? UInt8(seed % 13) : 0
+    sharesCache = seed > UInt32.max && (9...13).contains(seed % 17)
     disksVanish = apart.chance(1, in: 2)
     fullDisksAtStart = apart.chance(1, in: 4) && faults.contains(.fullDisk) ? Int(apart.within(1...6)) : 0
   }
@@ -200,7 +205,7 @@ public struct SimulationOptions: Sendable {
       + (compressesImages ? ", compressed images" : "") + (logsCopyDeltas ? ", copy deltas" : "")
       + (fullDisksAtStart > 0 ? ", \(fullDisksAtStart) disks full at the start" : "")
       + (disksVanish ? ", node files are deleted" : "") + (isBackedUp ? ", backup enabled" : "")
-      + (losesBackupObjects ? ", backup objects are lost" : "")
+      + (losesBackupObjects ? ", backup objects are lost" : "") + (sharesCache ? ", shared cache" : "")
       + (workload == .pages ? "" : ", workload \(workload.rawValue)") + (rotatesZones ? ", zone rotation" : "")
   }
 }
