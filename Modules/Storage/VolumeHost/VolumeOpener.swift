@@ -279,7 +279,7 @@ struct VolumeOpener: Sendable {
     configuration.topology = access.topology
     configuration.repair = options.repair
     configuration.rotatesZones = access.hasRemoteNodes
-    configuration.deltasPerImage = 200
+    configuration.deltasPerImage = options.deltasPerImage
     configuration.gap = options.gate == nil ? 0 : ReplicationLimits().gap
     return configuration
   }

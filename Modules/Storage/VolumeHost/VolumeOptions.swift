@@ -37,6 +37,8 @@ public struct VolumeOptions: Sendable {
   public var repair: RepairPlanner.Settings? = RepairPlanner.Settings()
   /// Applies the rules of a global database, such as the RPO; if it is nil, opening a secondary Region's volume fails.
   package var gate: CommitGate?
+  /// The number of deltas of a cached page after which the writer logs an image of it, or 0 for no limit.
+  package var deltasPerImage: UInt8 = 200
 
   /// Creates the default options: six copies in three zones, and protection groups of 10 GiB.
   public init() {}

@@ -74,6 +74,8 @@ struct AccidentChild: ParsableCommand, Sendable {
     nodes.changesPerVersion = Self.changesPerVersion
     if lie == "versions" { nodes.plantedBug = .keepNoVersionsAhead }
     var volume = VolumeOptions()
+    // As in a global database or below format level 4, no image may shorten the chain of the hot page's records.
+    if accident == .hotPage { volume.deltasPerImage = 0 }
     if accident == .lostFiles {
       volume.repair?.checkEvery = 50_000_000
       volume.repair?.downAfter = 3_000_000_000
