@@ -18,6 +18,7 @@ import Testing
     let log = "0 1 500000 0 100 500000\n1 1 2000 0 101 0\n0 2 3000 0 103 10\n0 3 1000 0 104 1\n1 2 10"
     let run = try SustainedPostgreSQL.parse(log, seconds: 4, interval: 2)
     #expect(run.rates == [1, 0.5] && run.count == 4 && run.p99 == 3 && run.p50 == 3 && run.fastest == 1)
+    #expect(try SustainedPostgreSQL.parse("0 4 0 0 103 20\n" + log, seconds: 4, interval: 2).fastest == 1)
     #expect(throws: BenchError.self) { try SustainedPostgreSQL.parse("", seconds: 4, interval: 2) }
   }
 

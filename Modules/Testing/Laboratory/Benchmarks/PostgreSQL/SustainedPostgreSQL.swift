@@ -155,9 +155,11 @@ struct SustainedPostgreSQL: Sendable {
       if i < rates.count { rates[i] += 1 / Double(interval) }
     }
     let latencies = transactions.map(\.took).sorted()
+    // pgbench logs 0 for a transaction that ends before pgbench has read the clock again on a busy machine.
+    let fastest: Double = latencies.first { $0 > 0 } ?? 0
     return SustainedComparison.Run(
       rates: rates, count: Double(latencies.count), p99: latencies[(latencies.count - 1) * 99 / 100] * 1000,
-      p50: latencies[latencies.count / 2] * 1000, fastest: latencies[0] * 1000)
+      p50: latencies[latencies.count / 2] * 1000, fastest: fastest * 1000)
   }
 
   // MARK: Loads
