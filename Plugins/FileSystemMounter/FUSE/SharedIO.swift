@@ -265,7 +265,7 @@ final class SharedIO: Sendable {
       allocateAhead(since: &cacheBytes)
     }
   }
-  /// Allocates the memory into which the cache is growing, so that its page faults do not occur under the writer's lock.
+  /// Allocates the memory into which the cache is growing, so that no page fault occurs under the writer's lock.
   private func allocateAhead(since before: inout Int) {
     let now = files.allocatedCacheBytes
     guard abs(now - before) >= Self.bytesAhead / 8 else { return }
