@@ -49,6 +49,8 @@ def start(work: Workspace) -> None:
     work.up(CLUSTER, "--engine", "postgresql", "--engine-version", VERSION, "--readers", "1")
     password = work.run(work.binary, "secrets", "password", CLUSTER).stdout.strip()
     work.environment |= {"PGUSER": "postgres", "PGPASSWORD": password, "LANG": "C.UTF-8"}
+    # The expected output has libpq's message about a closed connection, which is different with TLS.
+    work.environment["PGSSLMODE"] = "disable"
     wait_until("the reader answers", lambda: query(work, "reader", "SELECT 1"))
     # Tests such as `horizons` expect dead rows to be removable at once, which a reader's feedback prevents.
     work.tool("parameters", CLUSTER, "set", "hot_standby_feedback=off")
