@@ -30,17 +30,19 @@ struct PageCopySource: Sendable {
     else { return .busy }
     let point = state.segments[i].gcPoint
     let from = baseline == point ? cursor : nil
+    let needed = state.segments[i].peers.first { .node($0.node) == header.sender }?.gcPoint ?? .zero
+    if state.segments[i].kind == .full {
+      state.segments[i].wantedGCPoint = max(state.segments[i].wantedGCPoint, needed)
+    }
+    // The peer cannot use a baseline below its own GC point (`needed`), even if it is a tail segment. If this segment's
+    // GC point is lower, the lease that was just granted is withdrawn, so that it can coalesce up to `needed`.
+    defer { if needed > point { state.segments[i].holds.removeLast() } }
     if limit == 0 {
       state.send(
         .baseline(baseline: point, after: from, pages: [], next: .unlisted), to: header.sender, group: header.group,
         into: &out)
       return nil
     }
-    let needed = state.segments[i].peers.first { .node($0.node) == header.sender }?.gcPoint ?? .zero
-    state.segments[i].wantedGCPoint = max(state.segments[i].wantedGCPoint, needed)
-    // The peer cannot use a baseline below its own GC point (`needed`). If this segment's GC point is lower, the
-    // lease that was just granted is withdrawn, so that this segment can coalesce up to `needed`.
-    defer { if needed > point { state.segments[i].holds.removeLast() } }
     let most = min(Int(limit), StorageNodeLimits.baselineBytes)
     let skips = maySkipCorruptPages(i, now: now, state, reader.damages)
     guard

@@ -37,6 +37,13 @@ import Testing
   @Test("I1: bit rot on a member that has rejoined is not taken for a new segment")
   func rotAfterRejoining() { #expect(violations(seed: 273_554_634_931_660).isEmpty) }
 
+  @Test("A tail segment that cannot use a baseline does not keep the sources from reaching a higher one")
+  func tailNeedsHigherBaseline() {
+    var options = SimulationOptions(seed: 124_043_530_911_233)
+    options.isBackedUp = true
+    #expect(Simulation.run(options).violations.isEmpty)
+  }
+
   private func violations(seed: UInt64) -> [String] {
     var options = SimulationOptions(seed: seed)
     // These seeds reach their situations only without the rotation.
