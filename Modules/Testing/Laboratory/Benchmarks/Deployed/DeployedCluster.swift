@@ -46,6 +46,10 @@ struct DeployedCluster: Sendable {
     }
     return EngineAddress(host: address.host, port: address.port + 1)
   }
+  /// Restarts the writer, which empties its cache.
+  func rebootWriter(_ interruption: Interruption) async throws {
+    _ = try await interruption.output(of: Self.command("reboot", home, BenchCluster.name + "-1"), seconds: 600)
+  }
   private static func command(_ arguments: String...) -> Program {
     let environment = ProcessInfo.processInfo.environment["LD_LIBRARY_PATH"].map { ["LD_LIBRARY_PATH=\($0)"] } ?? []
     return Program(path: SystemInfo.sibling(named: "borealis"), arguments: arguments, environment: environment)

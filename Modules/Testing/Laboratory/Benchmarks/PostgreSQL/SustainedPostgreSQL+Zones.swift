@@ -62,7 +62,10 @@ extension SustainedPostgreSQL {
   /// Runs all rounds on one cluster, and has no peer because a primary reads nothing from other zones.
   private func coldReads(_ server: Server, _ links: ZoneLinks) async throws -> [Measurement] {
     let (mebibytes, seconds) = (scale * 4, max(1, options.seconds / 10))
-    let path = try await server.clients.sql("SHOW data_directory").joined() + "/cold-pages"
+    func findFile() async throws -> String {
+      try await server.clients.sql("SHOW data_directory").joined() + "/cold-pages"
+    }
+    let path = try await findFile()
     for offset in stride(from: 0, to: mebibytes, by: 100) {
       printToStderr("  writing random pages: \(offset) of \(mebibytes) MiB")
       let range = ["bs=1M", "seek=\(offset)", "count=\(min(100, mebibytes - offset))"]
@@ -70,7 +73,7 @@ extension SustainedPostgreSQL {
       _ = try await options.interruption.output(of: fill, seconds: 600)
     }
     try await comparison.settle(server, secondsMax: 20)
-    let file = ColdFile(path: path, pages: (mebibytes << 20) / Self.pageSize)
+    var file = ColdFile(path: path, pages: (mebibytes << 20) / Self.pageSize)
     var (rates, alone, beside): ([Figures], [Figures], [Figures]) = ([], [], [])
     func latency() async throws -> Figures {
       [Figure(Self.besideName, try await insert(server, links, clients: 1, seconds: seconds).p50, "ms")]
@@ -78,6 +81,10 @@ extension SustainedPostgreSQL {
     let before = try links.forwardedBytes().reduce(0, +)
     for round in 1...comparison.rounds {
       printToStderr("round \(round) of \(comparison.rounds)")
+      // The writer's cache grows into free memory, so it has every page that was written or read.
+      try await server.cluster?.rebootWriter(options.interruption)
+      try await comparison.settle(server, secondsMax: 20)
+      file.path = try await findFile()
       if options.wants(Self.besideName) {
         alone.append(try await latency())
         _ = try await file.read { beside.append(try await latency()) }
@@ -105,9 +112,9 @@ extension SustainedPostgreSQL {
       }
   }
 
-  /// A file on the volume that is larger than the writer's cache.
+  /// A file on the volume whose pages are not in the writer's cache.
   private struct ColdFile: Sendable {
-    let path: String
+    var path: String
     let pages: Int
     let reads = Guarded(0)
     var count: Int { reads.withLock { $0 } }
