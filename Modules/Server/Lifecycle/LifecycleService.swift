@@ -80,26 +80,15 @@ public final class LifecycleService: Sendable {
   /// - Throws: `.unavailable` if another process has opened the directory or its files cannot be used, or if
   ///   the directory is new and the backup destination belongs to a service that still exists.
   public init(directory: String, options: Options = Options()) async throws(LifecycleError) {
-    let fleet = try await onThread(throwing: { () throws(LifecycleError) in try Self.lead(directory, options) })
-    var isOpen = false
-    defer { if !isOpen { fleet?.end() } }
-    let layout = try await onThread(throwing: { () throws(LifecycleError) in try ServiceDirectory(directory, options) })
-    (self.directory, self.options) = (layout.path, options)
-    store = try await onThread(throwing: { () throws(LifecycleError) in try CatalogStore(layout, options, fleet) })
-    audit = try await onThread(throwing: { [store] () throws(LifecycleError) in try layout.openAudit(options, store) })
-    isOpen = true
-    log = await onThread { EventLog(in: layout.path) }
-    supervisor = Supervisor(layout, options, store, log)
-    await supervisor.start()
-  }
-  /// Takes the leader's lease if the service has several machines; blocks.
-  private static func lead(_ directory: String, _ options: Options) throws(LifecycleError) -> Fleet? {
-    do {
-      let path = URL(fileURLWithPath: directory).standardizedFileURL.path
-      if let folder = options.machine { return try Fleet(directory: path, folder: folder) }
-      guard let disk = try MachineDisk.load(from: path) else { return nil }
-      throw ControlError("\(path) is the directory of one machine of a service; specify --machine \(disk.folder)")
-    } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+    let expiredLease: String? = ProcessInfo.processInfo.environment[LeaderLease.expectationVariable]
+    let supervisor: Supervisor = try await onThread(throwing: { () throws(LifecycleError) in
+      let supervisor: Supervisor = try Supervisor(directory: directory, options, expiredLease: expiredLease)
+      supervisor.start()
+      supervisor.startBackupMaintenance()
+      return supervisor
+    })
+    (self.directory, self.options, self.supervisor) = (supervisor.layout.path, options, supervisor)
+    (audit, store, log) = (supervisor.audit, supervisor.store, supervisor.log)
   }
 
   /// The state of all machines, and a list of the clusters that lack a copy of their volume; nil on one machine.
@@ -134,9 +123,9 @@ public final class LifecycleService: Sendable {
   }
 
   /// Stops supervising the clusters, which keep running.
-  public func close() async { await supervisor.stop(withClusters: false) }
+  public func close() async { await onThread { [supervisor] in supervisor.stop(withClusters: false) } }
   /// Stops supervising the clusters and ends their processes; they start again when the service is next opened.
-  public func stopClusters() async { await supervisor.stop(withClusters: true) }
+  public func stopClusters() async { await onThread { [supervisor] in supervisor.stop(withClusters: true) } }
 
   /// The current catalog.
   public var catalog: Catalog { store.current }

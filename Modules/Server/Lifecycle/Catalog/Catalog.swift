@@ -48,7 +48,7 @@ public struct Catalog: Codable, Equatable, Sendable {
   /// Returns a new resource ID, which begins like `identifier` so that operators recognize it.
   static func newID(for identifier: String) -> String {
     let stem = identifier.prefix(16).split(separator: "-").joined(separator: "-")
-    return "\(stem)-\(String(UInt32.random(in: 0x1000_0000...UInt32.max), radix: 16))"
+    return "\(stem)-\(String(platform.random(in: 0x1000_0000...0xFFFF_FFFF), radix: 16))"
   }
 }
 

@@ -1,6 +1,5 @@
 import Borealis
 import BorealisClusterDirectory
-import BorealisControl
 import BorealisService
 import BorealisSystem
 
@@ -12,7 +11,7 @@ final class ClusterViews: Sendable {
   private struct View: Sendable {
     var file: ClusterFile?
     var backup: [String?] = []
-    var tunnel: ControlTunnel?
+    var tunnel: (any Tunnel)?
     /// The host whose logs are copied to the directory itself, normally the writer's host.
     ///
     /// The logs of the other hosts are copied to `hosts/NAME`.
@@ -27,7 +26,7 @@ final class ClusterViews: Sendable {
 
   private let fleet: Fleet
   private let store: CatalogStore
-  private let views = Guarded<[String: Guarded<View>]>([:])
+  private let views = Guarded<[String: Serialized<View>]>([:])
 
   init(_ fleet: Fleet, _ store: CatalogStore) {
     self.fleet = fleet
@@ -37,7 +36,7 @@ final class ClusterViews: Sendable {
   private func directory(of id: String) -> String { "\(fleet.directory)/clusters/\(id)" }
   private func withView<Value>(of id: String, _ body: (inout View) throws -> Value) rethrows -> Value {
     let view = views.withLock { views in
-      let view = views[id] ?? Guarded(View())
+      let view = views[id] ?? Serialized(View())
       views[id] = view
       return view
     }
@@ -66,7 +65,7 @@ final class ClusterViews: Sendable {
     var file = ClusterTarget(record, in: catalog).newFile(replication: placement.replication)
     file.isBegun = nil
     try withView(of: id) { view in
-      if view.file != file { try file.save(in: directory) }
+      if view.file != file { try platform.writing { try file.save(in: directory) } }
       view.file = file
       let backup = [placement.volume, placement.history, placement.end.map(String.init)]
       if exchange(&view.backup, with: backup) != backup {
@@ -75,7 +74,7 @@ final class ClusterViews: Sendable {
       }
       guard placement.activity == .running else { return view.tunnel.take()?.stop() ?? () }
       view.tunnel =
-        try view.tunnel ?? ControlTunnel(in: directory) { [weak self] in try self?.forward($0, to: id) ?? [] }
+        try view.tunnel ?? platform.openTunnel(in: directory) { [weak self] in try self?.forward($0, to: id) ?? [] }
     }
   }
   private func forward(_ line: String, to id: String) throws -> [String] {
@@ -110,8 +109,8 @@ final class ClusterViews: Sendable {
     seen.failedInstances = Set(failing.map(\.instance))
     withView(of: id) { view in
       let isAwaited = seen.status == nil && record.placement?.activity == .running
-      view.silentSince = isAwaited ? view.silentSince ?? .now : nil
-      if view.silentSince.map({ .now - $0 > .seconds(60) }) == true { seen.process = .unresponsive }
+      view.silentSince = isAwaited ? view.silentSince ?? platform.now : nil
+      if view.silentSince.map({ platform.now - $0 > .seconds(60) }) == true { seen.process = .unresponsive }
     }
     return seen
   }
@@ -143,7 +142,7 @@ final class ClusterViews: Sendable {
     guard let record = store.current.cluster(id: id), let placement = record.placement else { return }
     let lead = leadHost(of: id) ?? placement.hosts.first { $0.instance == placement.writer }
     let (directory, before) = (directory(of: id), withView(of: id) { $0 })
-    guard before.mirroredAt.map({ .now - $0 >= age }) ?? true else { return }
+    guard before.mirroredAt.map({ platform.now - $0 >= age }) ?? true else { return }
     var stamps = before.stamps
     if before.mirrored != lead?.name {
       // Each host encrypts its logs with its own key, so the files of the previous host cannot stay in the same folder.
@@ -166,7 +165,7 @@ final class ClusterViews: Sendable {
     withView(of: id) { view in
       view.mirrored = lead?.name
       view.stamps = stamps
-      view.mirroredAt = .now
+      view.mirroredAt = platform.now
     }
   }
   /// Overwrites a file in place, so that it keeps its inode.

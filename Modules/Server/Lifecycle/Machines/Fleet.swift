@@ -18,7 +18,7 @@ final class Fleet: Sendable {
     /// The replica version and the catalog revision from which `orders` were derived.
     var orderedVersion: String?
     /// For each machine, the signal that wakes the thread that sends to it, and the events that are yet to be sent.
-    var senders: [String: (signal: ThreadSignal, events: [String])] = [:]
+    var senders: [String: (signal: any Signal, events: [String])] = [:]
     /// When each running cluster last had a client, keyed by its cluster network.
     var lastUse: [String: ContinuousClock.Instant] = [:]
     /// When each cluster last had a writer, keyed by its cluster network.
@@ -30,9 +30,9 @@ final class Fleet: Sendable {
   let reports: MachineReports
   let directory: String
   let term: UInt64
-  let began = ContinuousClock.now
+  let began = platform.now
   let state = Guarded(State())
-  let changed = ThreadSignal()
+  let changed = platform.makeSignal()
   /// Answers an HTTP request that a machine has received.
   let onHTTP = Callback<@Sendable (Data) async -> Data>()
   /// Called once if the lease is lost, because another process has become the leader or etcd cannot be reached.
@@ -40,10 +40,12 @@ final class Fleet: Sendable {
   private let lease: LeaderLease
   private let namedVersion: String?
   private let namedRevision: UInt64
-  private let publishing = Guarded(())
+  private let publishing = Serialized(())
 
   /// Becomes the leader; `folder` is the machine's configuration folder, which `borealis join` has written.
-  init(directory: String, folder: String) throws {
+  ///
+  /// `expiredLease` is the value that an agent has seen expire, or nil to take the lease in any case.
+  init(directory: String, folder: String, expiredLease: String?) throws {
     guard try MachineDisk.load(from: directory) != nil else {
       throw ControlError("\(directory) is not the directory of a machine; start `borealis serve` with it first")
     }
@@ -53,7 +55,7 @@ final class Fleet: Sendable {
       let hasZones = waitUntil(seconds: 10) { [reports] in Set(reports.recent().map(\.report.machine.zone)).count >= 2 }
       guard hasZones else { throw ControlError("the machines of fewer than two zones respond; start the others") }
       lease = try LeaderLease(reports)
-      let record = try lease.acquire(ifStill: ProcessInfo.processInfo.environment[LeaderLease.expectationVariable])
+      let record = try lease.acquire(ifStill: expiredLease)
       term = record.term
       namedVersion = record.version
       namedRevision = record.revision ?? 0
@@ -61,8 +63,8 @@ final class Fleet: Sendable {
       reports.link.close()
       throw error
     }
-    _ = WorkerThread("leader lease") { [self] in
-      while !hasEnded, lease.renew() { ThreadSignal().wait(milliseconds: 700) }
+    platform.startThread("leader lease") { [self] in
+      while !hasEnded, lease.renew() { platform.sleep(milliseconds: 700) }
       lose()
     }
   }
@@ -138,7 +140,9 @@ final class Fleet: Sendable {
       let number = (UInt64(last.prefix(16), radix: 16) ?? 0) + 1
       let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)
       try storeInTwoZones(new, keeping: old?.version)
-      guard lease.renew(version: new.version, revision: revision) else {
+      let skipsLease: Bool =
+        platform.plantedBug == .answerBeforeCommit && new.files["catalog.json"] != nil && old != nil
+      guard skipsLease || lease.renew(version: new.version, revision: revision) else {
         lose()
         throw LifecycleError.outcomeUnknown("The leader has changed.")
       }
@@ -164,10 +168,10 @@ final class Fleet: Sendable {
   }
 
   private func storeInTwoZones(_ replica: ServiceReplica, keeping current: String?) throws(LifecycleError) {
-    let (results, arrived) = (Guarded<[String?]>([]), ThreadSignal())
+    let (results, arrived) = (Guarded<[String?]>([]), platform.makeSignal())
     let machines = reports.recent().map(\.report.machine)
     for machine in machines {
-      _ = WorkerThread("catalog copy") { [self] in
+      platform.startThread("catalog copy") { [self] in
         // A machine that fails does not count towards the two zones.
         let isStored = (try? reports.ask(machine.name, .store(term: term, replica, keeping: current))) != nil
         results.withLock { $0.append(isStored ? machine.zone : nil) }

@@ -5,12 +5,14 @@ import BorealisSystem
 
 /// Runs `PlacementPlan` on the leader, and gives the machines their orders; all calls block.
 struct FleetDriver: Sendable {
+  private static let refusal: MachineReply = .refused("the leader does not take this request")
+
   let fleet: Fleet
   let supervisor: Supervisor
 
   /// Runs until the process stops leading.
   func run() {
-    fleet.reports.link.serve { (_, request: MachineRequest) in await answer(request) }
+    fleet.reports.link.serve({ _, _ in Self.refusal }, forUsers: { await answer($0) })
     fleet.reports.onChange.current = { old, new in
       let hosts = Set(new.hosts.filter { old?.hosts.contains($0) != true }.map(\.network))
       supervisor.refresh(networks: hosts)
@@ -63,26 +65,29 @@ struct FleetDriver: Sendable {
   }
 
   func view(of catalog: Catalog) -> FleetView {
-    var view = FleetView(now: SystemClock.wallClock)
-    for machine in catalog.machines { view.machines[machine.name] = .init(silence: .now - fleet.began) }
+    var view = FleetView(now: platform.wallClock)
+    for machine in catalog.machines { view.machines[machine.name] = .init(silence: platform.now - fleet.began) }
     for (name, received) in fleet.reports.all {
       // Ignore an agent that uses the name of a registered machine with another address or zone.
       let (own, known) = (received.report.machine, catalog.machine(name))
       guard known.map({ $0.state == .removed || ($0.address, $0.zone) == (own.address, own.zone) }) ?? true else {
         continue
       }
-      view.machines[name] = .init(report: received.report, silence: received.silence, uptime: .now - received.since)
+      view.machines[name] = .init(
+        report: received.report, silence: received.silence, uptime: platform.now - received.since)
     }
     let used = Set(fleet.reports.recent().flatMap(\.report.used))
     let running = catalog.clusters.filter { $0.placement?.activity == .running }
     let writers = fleet.reports.recent().flatMap(\.report.hosts).filter { $0.ports?.writer != nil }
     fleet.state.withLock { state in
-      for host in writers { state.lastWriter[host.network] = .now }
-      state.lastWriter = state.lastWriter.filter { .now - $0.value < .seconds(20) }
+      for host in writers { state.lastWriter[host.network] = platform.now }
+      state.lastWriter = state.lastWriter.filter { platform.now - $0.value < .seconds(20) }
       view.recentWriters = Set(state.lastWriter.keys)
-      let times = running.map { ($0.network, used.contains($0.network) ? .now : state.lastUse[$0.network] ?? .now) }
+      let times = running.map {
+        ($0.network, used.contains($0.network) ? platform.now : state.lastUse[$0.network] ?? platform.now)
+      }
       state.lastUse = Dictionary(times) { first, _ in first }
-      view.idleTimes = state.lastUse.mapValues { .now - $0 }
+      view.idleTimes = state.lastUse.mapValues { platform.now - $0 }
     }
     for cluster in running {
       view.copies[cluster.id] = supervisor.observation(of: cluster.id)?.status.map(FleetView.Copies.init)
@@ -101,7 +106,9 @@ struct FleetDriver: Sendable {
   func status(of catalog: Catalog, countsClusters: Bool = true) -> ServiceStatus {
     let received = fleet.reports.all
     let placements = countsClusters ? catalog.clusters.compactMap { one in one.placement.map { (one, $0) } } : []
-    func responds(_ name: String) -> Bool { (received[name]?.silence ?? .now - fleet.began) < FleetView.hostTimeout }
+    func responds(_ name: String) -> Bool {
+      (received[name]?.silence ?? platform.now - fleet.began) < FleetView.hostTimeout
+    }
     let machines = catalog.machines.filter { $0.state != .removed }.map { machine in
       let report = responds(machine.name) ? received[machine.name]?.report : nil
       var problems = (report?.problems ?? []).map { "Machine \(machine.name): \($0)" }
@@ -140,7 +147,7 @@ struct FleetDriver: Sendable {
         authority[name] = try? SecretFolder(fleet.directory).text(of: "\(fleet.directory)/authority/\(name)")
       }
       let files = replica.files.filter { ["credentials", "ca.crt", "metrics-token"].contains($0.key) }
-      for (name, made) in catalog.orders() {
+      for (name, made) in catalog.orders().sorted(by: { $0.key < $1.key }) {
         var orders = made
         orders.files = files
         orders.authority = authority
@@ -148,12 +155,12 @@ struct FleetDriver: Sendable {
       }
     }
     fleet.state.withLock { state in
-      for name in state.orders.keys where state.senders[name] == nil {
-        let signal = ThreadSignal()
+      for name in state.orders.keys.sorted() where state.senders[name] == nil {
+        let signal = platform.makeSignal()
         state.senders[name] = (signal, [])
-        _ = WorkerThread("machine orders") { send(to: name, signal) }
+        platform.startThread("machine orders") { send(to: name, signal) }
       }
-      for sender in state.senders.values { sender.signal.raise() }
+      for sender in state.senders.sortedValues { sender.signal.raise() }
     }
   }
 
@@ -162,7 +169,7 @@ struct FleetDriver: Sendable {
   /// It also sends the catalog replica to an agent that has an older one. It does so only once per agent process,
   /// because `Fleet.publish` distributes all later replicas. A failed send of orders or of the replica is retried
   /// within a second. Events are not retried, because they are only informational.
-  private func send(to name: String, _ signal: ThreadSignal) {
+  private func send(to name: String, _ signal: any Signal) {
     var sent: (peer: PeerID?, orders: String?, replica: String?)
     while !fleet.hasEnded {
       signal.wait(milliseconds: 1000)
@@ -210,7 +217,7 @@ struct FleetDriver: Sendable {
         do { try supervisor.change { try $0.set(state, of: name) } } catch { return .refused("\(error)") }
         return .done
       }
-    default: return .refused("the leader does not take this request")
+    default: return Self.refusal
     }
   }
 }

@@ -40,11 +40,11 @@ final class LeaderLease: Sendable {
   private let key: String
   private let reports: MachineReports
   private let endpoints = Guarded<[String]>([])
-  private let held = Guarded<(record: Record, text: String?)?>(nil)
+  private let held = Serialized<(record: Record, text: String?)?>(nil)
 
-  init(_ reports: MachineReports) throws(ControlError) {
+  init(_ reports: MachineReports) throws {
     self.reports = reports
-    store = try etcdStore(reports.etcdEndpoints, bundle: reports.bundle)
+    store = try platform.openEtcd(reports.etcdEndpoints, bundle: reports.bundle)
     key = "/borealis-service/\(reports.identity.service)/leader"
   }
 
@@ -82,16 +82,18 @@ final class LeaderLease: Sendable {
       record.renewals += 1
       record.version = version ?? record.version
       record.revision = revision ?? record.revision
-      let (new, deadline) = (StoredJSON.encode(record), ContinuousClock.now + Self.renewalTimeout)
+      let (new, deadline) = (StoredJSON.encode(record), platform.now + Self.renewalTimeout)
       // A swap whose reply was lost may have happened, so each failure is followed by a read. The swap is retried
       // unless the key names another process or the deadline has passed. A missing key, as after a reset of etcd, is
       // recreated.
       while (try? store.replace(key, expecting: expected, with: new)) != true {
         let found = try? read()
         if found == new { break }
-        guard .now < deadline, found.map({ $0.isEmpty || $0.contains(record.process) }) ?? true else { return false }
+        guard platform.now < deadline, found.map({ $0.isEmpty || $0.contains(record.process) }) ?? true else {
+          return false
+        }
         if let found { expected = found.isEmpty ? nil : found }
-        ThreadSignal().wait(milliseconds: 50)
+        platform.sleep(milliseconds: 50)
       }
       held = (record, new)
       return true

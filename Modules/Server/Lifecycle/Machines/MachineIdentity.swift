@@ -81,5 +81,5 @@ package struct MachineDisk: Codable, Sendable {
   }
 }
 
-func randomName() -> String { hexadecimal(.random(in: 0..<1 << 48), digits: 12) }
+func randomName() -> String { hexadecimal(platform.random(in: 0...1 << 48 - 1), digits: 12) }
 func address(_ host: String, _ port: UInt16) -> String { TCPAddress(host: host, port: port).description }

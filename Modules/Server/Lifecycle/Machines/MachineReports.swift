@@ -12,11 +12,11 @@ final class MachineReports: Sendable {
     let time: ContinuousClock.Instant
     /// The time since which reports have arrived from `peer` at intervals shorter than `FleetView.hostTimeout`.
     let since: ContinuousClock.Instant
-    var silence: Duration { .now - time }
+    var silence: Duration { platform.now - time }
   }
 
   let identity: MachineIdentity
-  let link: ServiceLink
+  let link: any MachineLink
   let bundle: String
   /// Called on a connection's thread when a machine's report differs from its previous one.
   let onChange = Callback<@Sendable (_ old: MachineReport?, _ new: MachineReport) -> Void>()
@@ -27,8 +27,8 @@ final class MachineReports: Sendable {
     identity = try MachineIdentity(in: folder)
     bundle = MachineIdentity.bundle(in: folder)
     let own = address(identity.own.address, MachineIdentity.Port.machine)
-    link = try ServiceLink(service: identity.service, bundle: bundle, listening: isListening ? own : nil)
-    link.onReport { [weak self] (peer, report: MachineReport) in self?.receive(report, from: peer) }
+    link = try platform.openLink(service: identity.service, bundle: bundle, listening: isListening ? own : nil)
+    link.listen { [weak self] peer, report in self?.receive(report, from: peer) }
     dial(identity.members.map(\.address))
   }
 
@@ -52,7 +52,8 @@ final class MachineReports: Sendable {
     let old = received.withLock { received in
       let old = received[report.machine.name]
       let since = old.flatMap { $0.peer == peer && $0.silence < FleetView.hostTimeout ? $0.since : nil }
-      received[report.machine.name] = Received(peer: peer, report: report, time: .now, since: since ?? .now)
+      received[report.machine.name] = Received(
+        peer: peer, report: report, time: platform.now, since: since ?? platform.now)
       return old?.report
     }
     if old?.peers != report.peers { dial(report.peers) }
@@ -62,10 +63,7 @@ final class MachineReports: Sendable {
   /// Sends a request to a machine and returns its reply, or throws if the machine refuses or does not respond; blocks.
   @discardableResult
   func ask(_ machine: String, _ request: MachineRequest) throws(LifecycleError) -> MachineReply {
-    let reply: MachineReply? = all[machine].flatMap { received in
-      // Every transport error is reported below as a machine that does not respond.
-      blocking { [link] in try? await link.call(received.peer, request) }
-    }
+    let reply: MachineReply? = all[machine].flatMap { link.ask($0.peer, request) }
     guard let reply else { throw LifecycleError(.unavailable, nil, "machine \(machine) does not respond") }
     if case .refused(let reason) = reply { throw LifecycleError(.unavailable, nil, reason) }
     return reply

@@ -1,6 +1,5 @@
 import Borealis
 import BorealisClusterDirectory
-import BorealisControl
 import BorealisService
 import BorealisSystem
 
@@ -12,7 +11,8 @@ extension StepRunner {
     switch step {
     case .prepare:
       try createVolume(
-        from: record.startingPoint.map(resolve), isCopied: record.startingPoint?.isCopied == true, driver)
+        from: record.startingPoint.map { try platform.commit(of: $0, for: self) },
+        isCopied: record.startingPoint?.isCopied == true, driver)
       if let origin = record.startingPoint { post("DB cluster \(origin.isCopied ? "restored" : "cloned")", "creation") }
       try update { $0.phase = .prepared }
     case .recover: try recoverVolume(driver)
@@ -32,7 +32,7 @@ extension StepRunner {
   }
 
   /// Places a new volume, and restores the commit `found` to it unless that is nil.
-  private func createVolume(from found: ClusterBackup.Found?, isCopied: Bool, _ driver: FleetDriver) throws {
+  private func createVolume(from found: (any RestorableCommit)?, isCopied: Bool, _ driver: FleetDriver) throws {
     supervisor.views?.remove(record.id)
     try supervisor.change {
       try $0.placeVolume(of: record.id, replication: supervisor.options.replication, driver.view(of: $0))
@@ -42,13 +42,7 @@ extension StepRunner {
     var file = ClusterTarget(current, in: catalog).newFile(replication: placement.replication)
     file.nodes = catalog.nodeAddresses(of: placement)
     file.bundle = driver.fleet.reports.bundle
-    // An interrupted attempt may have left holds on the source backup, for a volume that has now been discarded. They
-    // are released unless this call restores a lost volume.
-    for hold in try found.source.summary().holds where hold.owner.hasSuffix("/" + record.id) && !placement.isLost {
-      found.source.release(hold: hold.name)
-    }
-    _ = try found.source.makeCluster(
-      file, in: directory, at: found.point, isCopied: isCopied, isRecovery: placement.isLost)
+    try found.createVolume(file, in: directory, isCopied: isCopied, isRecovery: placement.isLost)
     supervisor.views?.remove(record.id)
     try update { current in
       current.placement?.isNew = false
@@ -67,7 +61,7 @@ extension StepRunner {
       }
     }
     try update { $0.isRecovering = true }
-    try createVolume(from: found, isCopied: true, driver)
+    try createVolume(from: ArchivedCommit(found: found, cluster: record.id), isCopied: true, driver)
     post(
       "All copies of the cluster were lost, so it is restored from its backup, whose last commit is from "
         + "\(utc(found.point.described.time)). Any later commits are lost", "recovery")
@@ -96,7 +90,7 @@ extension StepRunner {
     // Archive the log, so that the status below has the final restorable time. If archiving fails, the commits are
     // still in the volume, and are archived at the next start.
     if plan.seen.status != nil {
-      _ = try? ControlClient(directory: directory).ask(ControlRequest(.archive), within: 30)
+      _ = try? platform.send(.archive, to: directory, within: 30)
     }
     let status = plan.seen.status == nil ? nil : ClusterObservation(process: process.observe()).status
     // If the hosts stop because the idle cluster pauses, first wait until the gateways know of the pause, because from

@@ -23,7 +23,7 @@ final class CatalogStore: Sendable {
   ///
   /// Its lock serializes the changes, and is separate from that of `catalog` so that `current` never waits for the
   /// disk.
-  private let isOpen = Guarded(true)
+  private let isOpen = Serialized(true)
 
   /// Reads the catalog, restores it if its backup is newer, or creates it; blocks.
   init(_ layout: ServiceDirectory, _ options: LifecycleService.Options, _ fleet: Fleet? = nil) throws(LifecycleError) {

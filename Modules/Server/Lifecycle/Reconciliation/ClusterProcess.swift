@@ -4,16 +4,6 @@ import BorealisControl
 import BorealisSystem
 import Foundation
 
-/// Blocks until `isDone` returns true, and returns false if that has not happened in time.
-func waitUntil(seconds: Int, _ isDone: () -> Bool) -> Bool {
-  let deadline = ContinuousClock.now + .seconds(seconds)
-  while !isDone() {
-    guard .now < deadline else { return false }
-    Thread.sleep(forTimeInterval: 0.05)
-  }
-  return true
-}
-
 /// Controls the `borealis up` process of a cluster directory; all calls block.
 ///
 /// That process need not be a child of this process. It is found through the `ClusterLease`, a lock file in the
@@ -31,28 +21,26 @@ package struct ClusterProcess: Sendable {
     self.isRemote = isRemote
   }
 
-  private var logPath: String { directory + "/up.log" }
-  private var pid: Int32? { if case .held(let pid) = ClusterLease.state(of: directory) { pid } else { nil } }
+  private var pid: Int32? { if case .held(let pid) = platform.processState(in: directory) { pid } else { nil } }
   var exists: Bool { pid != nil }
 
   func observe() -> ClusterObservation.Process {
-    switch isRemote ? .held(process: 0) : ClusterLease.state(of: directory) {
+    switch isRemote ? .held(process: 0) : platform.processState(in: directory) {
     case .none: return .absent(wasKilled: false)
     case .left: return .absent(wasKilled: true)
     case .held: break
     }
-    let began = ContinuousClock.now
-    var found: ClusterStatus?
-    _ = try? ControlClient(directory: directory, duringStart: false, seconds: Self.replySeconds)
-      .ask(ControlRequest(.status), within: Self.replySeconds) { if case .status(let status) = $0 { found = status } }
-    return found.map { .running($0) } ?? (.now - began >= .seconds(Self.replySeconds - 1) ? .unresponsive : .changing)
+    let began = platform.now
+    let found = try? platform.send(.status, to: directory, within: Self.replySeconds)
+    return found.map { .running($0) }
+      ?? (platform.now - began >= .seconds(Self.replySeconds - 1) ? .unresponsive : .changing)
   }
   func send(_ request: ManagementRequest) throws {
     try ControlClient(directory: directory).ask(ControlRequest(request))
   }
   @discardableResult
   func perform(_ operation: ManagementOperation) throws -> [String: String] {
-    try ControlClient(directory: directory).perform(operation)
+    try platform.perform(operation, in: directory)
   }
 
   /// Runs `body` while no process can start the cluster.
@@ -69,33 +57,18 @@ package struct ClusterProcess: Sendable {
 
   /// Starts the process in a session of its own, and waits until it takes requests or `isWanted` returns false.
   package func start(program: String, options: [String] = ["--existing"], while isWanted: () -> Bool) throws {
-    rename(logPath, logPath + ".1")
-    let log = open(logPath, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-    guard log >= 0 else { throw ControlError("cannot write \(logPath): \(Files.reason())") }
-    defer { close(log) }
-    var up = Program.inheriting(program, ["up", directory] + options)
-    up.files = (nil, log, log)
-    up.signalAtDeath = 0
-    let child = try ChildProcess(up, failing: SystemError.self)
-    while isWanted(), (try? ControlClient(directory: directory)) == nil {
-      guard child.ending == nil else {
-        let lines = Files.text(of: logPath)?.split(separator: "\n").suffix(6).joined(separator: " ") ?? ""
-        throw ControlError("its process has exited; \(logPath) ends with: \(lines.suffix(1000))")
-      }
-      Thread.sleep(forTimeInterval: 0.05)
-    }
+    try platform.startProcess(in: directory, program: program, options: options, while: isWanted)
   }
 
   /// Asks the process to stop gracefully, and returns whether it has ended in time.
   func stop(seconds: Int) -> Bool {
     // If the request fails, the process keeps running and the result is false.
-    _ = try? ControlClient(directory: directory, duringStart: true).ask(
-      ControlRequest(.stop), within: Self.replySeconds)
+    _ = try? platform.send(.stop, to: directory, within: Self.replySeconds)
     return waitUntil(seconds: seconds) { !exists }
   }
   /// Kills the process, which loses no acknowledged commit.
   func kill() throws(ControlError) {
-    if let pid, pid > 0 { _ = ProcessTree.signal(pid, SIGKILL) }
+    if let pid, pid > 0 { platform.kill(process: pid) }
     guard waitUntil(seconds: 30, { !exists }) else { throw ControlError("its process has not ended after SIGKILL") }
   }
 

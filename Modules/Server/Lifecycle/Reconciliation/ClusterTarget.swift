@@ -31,7 +31,7 @@ struct ClusterTarget: Equatable, Sendable {
 
   init(_ record: ClusterRecord, in catalog: Catalog) {
     var record = record
-    if record.stopTime ?? 0 > SystemClock.wallClock { record.isStopped = false }
+    if record.stopTime ?? 0 > platform.wallClock { record.isStopped = false }
     self.record = record
     (key, deployment) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.deployment(of: record))
     // In a blue/green deployment, the blue cluster must admit the green cluster's replication connection. The

@@ -10,12 +10,12 @@ final class ClusterWorker: Sendable {
     /// The number of failures after which the status shows the problem and `StepRunner.giveUp` may abandon the step.
     static let limit = 4
     var count = 0
-    var nextAttempt = ContinuousClock.now
+    var nextAttempt = platform.now
     var message = ""
   }
   private struct State {
     var seen: ClusterObservation?
-    var seenAt = ContinuousClock.now
+    var seenAt = platform.now
     var failures: [ClusterStep.Subject: Failures] = [:]
     var failedSince: [String: ContinuousClock.Instant] = [:]
     var lastEvent: UInt64
@@ -38,8 +38,8 @@ final class ClusterWorker: Sendable {
   private let process: ClusterProcess
   private let state: Guarded<State>
   /// Held during an observation, so that an older observation never overwrites a newer one.
-  private let observing = Guarded(())
-  private let signal = ThreadSignal()
+  private let observing = Serialized(())
+  private let signal = platform.makeSignal()
 
   init(_ record: ClusterRecord, _ supervisor: Supervisor) {
     (id, self.supervisor) = (record.id, supervisor)
@@ -53,7 +53,7 @@ final class ClusterWorker: Sendable {
     state.withLock { state in
       var seen = state.seen
       seen?.failing = Set(state.failures.filter { $0.value.count >= Failures.limit }.keys)
-      if seen?.status != nil, .now - state.seenAt > .seconds(60) { seen?.process = .unresponsive }
+      if seen?.status != nil, platform.now - state.seenAt > .seconds(60) { seen?.process = .unresponsive }
       return seen
     }
   }
@@ -74,18 +74,18 @@ final class ClusterWorker: Sendable {
     while !supervisor.isStopped, case let catalog = supervisor.store.current, let record = catalog.cluster(id: id) {
       let target = ClusterTarget(record, in: catalog)
       let dependencies = ClusterDependencies(of: record, in: catalog, observation: supervisor.observation)
-      if let last, last.target == target, last.dependencies == dependencies, .now < last.until,
+      if let last, last.target == target, last.dependencies == dependencies, platform.now < last.until,
         supervisor.views != nil || observation?.isAbsent != process.exists,
         !state.withLock({ exchange(&$0.isOutdated, with: false) })
       {
         if observation?.isAbsent == true, supervisor.retire(id) { return }
-        _ = signal.wait(milliseconds: UInt64(max(1, min(2000, (last.until - .now) / .milliseconds(1)))))
+        _ = signal.wait(milliseconds: UInt64(max(1, min(2000, (last.until - platform.now) / .milliseconds(1)))))
         continue
       }
       observe(record)
       guard let seen = observation else { continue }
       let plan = ClusterPlan(target: target, seen: seen, dependencies: dependencies)
-      last = performStep(of: plan) ? nil : (target, dependencies, .now + pause(after: plan))
+      last = performStep(of: plan) ? nil : (target, dependencies, platform.now + pause(after: plan))
     }
   }
   /// Returns the time until the next observation of a cluster for which no step is due.
@@ -110,14 +110,16 @@ final class ClusterWorker: Sendable {
       state.failures = state.failures.filter { subject, _ in
         steps.contains { $0.subject == subject } || subject == .start && isStartKept
       }
-      return steps.first { state.failures[$0.subject].map { $0.nextAttempt <= .now } ?? true }
+      return steps.first { state.failures[$0.subject].map { $0.nextAttempt <= platform.now } ?? true }
     }
     guard let step else { return false }
     let (record, runner) = (plan.target.record, StepRunner(plan: plan, supervisor: supervisor))
     // Keep observing on another thread, so that the status stays current during a long step.
-    let done = ThreadSignal()
+    let done = platform.makeSignal()
     let interval: UInt64 = supervisor.views == nil ? 1000 : 250
-    _ = WorkerThread { [self] in while !done.wait(milliseconds: step == .start ? interval : 1000) { observe(record) } }
+    platform.startThread("observer") { [self] in
+      while !done.wait(milliseconds: step == .start ? interval : 1000) { observe(record) }
+    }
     defer { done.raise() }
     do {
       try runner.run(step)
@@ -130,7 +132,7 @@ final class ClusterWorker: Sendable {
     let (count, shouldReport) = state.withLock { state in
       var failures = state.failures[step.subject] ?? Failures()
       failures.count += 1
-      failures.nextAttempt = .now + .seconds(min(60, 1 << min(6, failures.count - 1)))
+      failures.nextAttempt = platform.now + .seconds(min(60, 1 << min(6, failures.count - 1)))
       let shouldReport = failures.message != "\(error)" && failures.count <= Failures.limit
       failures.message = "\(error)"
       state.failures[step.subject] = failures
@@ -149,9 +151,9 @@ final class ClusterWorker: Sendable {
       let seen = supervisor.views?.observe(id) ?? observeDirectory(record)
       let failed = (seen.status?.instances ?? []).filter { $0.state == "failed" }.map(\.identifier)
       state.withLock { [seen] state in
-        state.failedSince = Dictionary(failed.map { ($0, state.failedSince[$0] ?? .now) }) { first, _ in first }
-        (state.seen, state.seenAt) = (seen, .now)
-        state.seen?.failedInstances.formUnion(state.failedSince.filter { .now - $0.value > .seconds(60) }.keys)
+        state.failedSince = Dictionary(failed.map { ($0, state.failedSince[$0] ?? platform.now) }) { first, _ in first }
+        (state.seen, state.seenAt) = (seen, platform.now)
+        state.seen?.failedInstances.formUnion(state.failedSince.filter { platform.now - $0.value > .seconds(60) }.keys)
       }
       if seen.status != nil { importEvents(of: record) }
     }
@@ -175,10 +177,10 @@ final class ClusterWorker: Sendable {
     return seen
   }
   private func storedWindow(isNeeded: Bool) -> ClosedRange<UInt64>? {
-    if isNeeded, let known = state.withLock({ $0.window }), .now < known.until { return known.times }
+    if isNeeded, let known = state.withLock({ $0.window }), platform.now < known.until { return known.times }
     let window = isNeeded ? try? BackupSource(process.directory, named: nil).summary().windows.last : nil
     let times = window.map { $0.from.time...max($0.from.time, $0.to.time) }
-    state.withLock { $0.window = isNeeded ? (times, .now + .seconds(300)) : nil }
+    state.withLock { $0.window = isNeeded ? (times, platform.now + .seconds(300)) : nil }
     return times
   }
   private func importEvents(of record: ClusterRecord) {

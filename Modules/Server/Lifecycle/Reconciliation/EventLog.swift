@@ -38,7 +38,7 @@ final class EventLog: Sendable {
   /// Adds an event of a cluster, or of one of its instances.
   func add(
     _ message: String, _ category: String, of cluster: ClusterRecord, instance: String? = nil,
-    time: UInt64 = SystemClock.wallClock
+    time: UInt64 = platform.wallClock
   ) {
     let name = cluster.instances.first { $0.id == instance }?.identifier
     let text = cluster.instances.reduce(message) { $0.replacingOccurrences(of: $1.id, with: $1.identifier) }
@@ -50,12 +50,12 @@ final class EventLog: Sendable {
   func add(_ message: String, _ category: String, of snapshot: SnapshotRecord) {
     add(
       LifecycleEvent(
-        time: SystemClock.wallClock, region: snapshot.region, sourceType: "db-cluster-snapshot",
+        time: platform.wallClock, region: snapshot.region, sourceType: "db-cluster-snapshot",
         source: snapshot.identifier, category: category, message: message))
   }
 
   func events(since time: UInt64) -> [LifecycleEvent] {
-    let oldest = max(time, SystemClock.wallClock - Self.retention)
+    let oldest = max(time, platform.wallClock - Self.retention)
     return kept.withLock { events in Array(events[(events.lastIndex { $0.time < oldest }.map { $0 + 1 } ?? 0)...]) }
   }
   /// Returns the time of the last event of a cluster, or 0.

@@ -38,7 +38,7 @@ final class ServiceDirectory: Sendable {
       try ClusterDirectory.prepare(absolute)
       // Wait longer in a service on several machines, where a replaced leader holds the lock for a few seconds as it
       // exits.
-      lock = Guarded(try Self.lock(absolute, file: "serve.lock", seconds: options.machine == nil ? 2 : 10))
+      lock = Guarded(try platform.lock(absolute, file: "serve.lock", seconds: options.machine == nil ? 2 : 10))
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
   }
   deinit { unlock() }
@@ -84,17 +84,6 @@ final class ServiceDirectory: Sendable {
     guard Files.isExecutable(options.program) else {
       throw ControlError("\(options.program) is not a program; set the option `program` to the path of borealis")
     }
-  }
-  /// Locks a file of the directory, and returns its descriptor.
-  static func lock(_ path: String, file: String, seconds: Int) throws -> Int32 {
-    let lock = open("\(path)/\(file)", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
-    guard lock >= 0 else { throw ControlError("cannot write \(path)/\(file): \(Files.reason())") }
-    // A process that was just killed keeps its lock for a moment.
-    guard waitUntil(seconds: seconds, { flock(lock, LOCK_EX | LOCK_NB) == 0 }) else {
-      close(lock)
-      throw ControlError("another process serves \(path); stop it first")
-    }
-    return lock
   }
   /// Creates the folders and the certificate authority, unless they exist.
   ///

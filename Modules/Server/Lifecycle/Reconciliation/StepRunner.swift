@@ -163,12 +163,11 @@ struct StepRunner {
           name: record.masterUsername, password: password, database: database,
           overlapSeconds: isFirst ? nil : record.pendingOverlapSeconds))
     }
-    // Opening the backup for `.latest` waits until the new password is archived, so that no restore to a later time
-    // lacks the password. An error is ignored, because a stalled backup must not make the cluster unavailable, and the
-    // cluster reports that problem itself.
-    _ = try? BackupSource(directory, named: nil, for: .latest)
+    // The new password is archived first, so that no restore to a later time lacks it. An error is ignored, because a
+    // stalled backup must not make the cluster unavailable, and the cluster reports that problem itself.
+    try? platform.awaitArchive(of: directory)
     try update { current in
-      if isFirst { (current.phase, current.firstAvailable) = (.created, SystemClock.wallClock) }
+      if isFirst { (current.phase, current.firstAvailable) = (.created, platform.wallClock) }
       // The password may have been changed again in the meantime.
       if current.pendingPassword == password { (current.pendingPassword, current.pendingOverlapSeconds) = (nil, nil) }
     }
@@ -188,8 +187,10 @@ struct StepRunner {
     try removeDirectory()
     // The backup's last commit is recorded so that the API can restore the deleted cluster. A failure to read the
     // backup must not prevent the deletion. `borealis restore` does not need the recorded commit.
-    var last: ClusterBackup.Found?
-    do { if record.firstAvailable != nil { last = try ClusterBackup(of: record, supervisor).lastCommit() } } catch {
+    var last: UInt64?
+    do {
+      if record.firstAvailable != nil { last = try platform.lastCommitTime(in: ClusterBackup(of: record, supervisor)) }
+    } catch {
       post("The backup cannot be read now, so only `borealis restore` will be able to restore it: \(error)", "backup")
     }
     var source = record
@@ -202,7 +203,7 @@ struct StepRunner {
       catalog.retainedBackups.append(
         RetainedBackup(
           cluster: record.id, location: record.backupLocation, sourceLocation: record.origin?.backupLocation,
-          expires: record.deletion?.backupExpires ?? 0, source: source, lastCommit: last?.point.described.time))
+          expires: record.deletion?.backupExpires ?? 0, source: source, lastCommit: last))
     }
     post("DB cluster deleted", "deletion")
     guard record.deletion?.backupExpires == .max else { return }

@@ -1,5 +1,8 @@
 import Borealis
+import BorealisClusterDirectory
+import BorealisService
 import BorealisSystem
+import Foundation
 
 /// Runs the workers of the clusters in the catalog, and the maintenance of the backups.
 ///
@@ -14,6 +17,7 @@ final class Supervisor: Sendable {
   let options: LifecycleService.Options
   let store: CatalogStore
   let log: EventLog
+  let audit: AuditTrail
   /// The local directories that represent clusters on several machines, or nil in a service on one machine.
   ///
   /// Each has a cluster file, and a control socket that forwards requests to one of the cluster's hosts.
@@ -21,54 +25,73 @@ final class Supervisor: Sendable {
   var driver: FleetDriver? { store.fleet.map { FleetDriver(fleet: $0, supervisor: self) } }
   let backups = BackupMonitor()
   private let state = Guarded(State())
-  private let maintenance = ThreadSignal()
-  private let stopping = ThreadSignal()
+  private let maintenance = platform.makeSignal()
+  private let stopping = platform.makeSignal()
 
-  init(_ layout: ServiceDirectory, _ options: LifecycleService.Options, _ store: CatalogStore, _ log: EventLog) {
-    (self.layout, self.options, self.store, self.log) = (layout, options, store, log)
-    views = store.fleet.map { ClusterViews($0, store) }
+  /// Opens a service's directory and catalog, as the leader if it has several machines; blocks.
+  init(directory: String, _ options: LifecycleService.Options, expiredLease: String?) throws(LifecycleError) {
+    let fleet: Fleet? = try Self.lead(directory, options, expiredLease)
+    var isOpen = false
+    defer { if !isOpen { fleet?.end() } }
+    let layout: ServiceDirectory = try ServiceDirectory(directory, options)
+    let store: CatalogStore = try CatalogStore(layout, options, fleet)
+    audit = try layout.openAudit(options, store)
+    isOpen = true
+    (self.layout, self.options, self.store, log) = (layout, options, store, EventLog(in: layout.path))
+    views = fleet.map { ClusterViews($0, store) }
+  }
+  private static func lead(_ directory: String, _ options: LifecycleService.Options, _ expiredLease: String?)
+    throws(LifecycleError) -> Fleet?
+  {
+    do {
+      let path = URL(fileURLWithPath: directory).standardizedFileURL.path
+      if let folder = options.machine { return try Fleet(directory: path, folder: folder, expiredLease: expiredLease) }
+      guard let disk = try MachineDisk.load(from: path) else { return nil }
+      throw ControlError("\(path) is the directory of one machine of a service; specify --machine \(disk.folder)")
+    } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
   }
 
   var isStopped: Bool { state.withLock { $0.isStopped } }
 
-  /// Starts the workers, and waits a few seconds at most until each has observed its cluster.
-  func start() async {
-    await onThread { [self] in for warning in store.warnings { post(warning, "recovery") } }
+  /// Starts the workers, and blocks for a few seconds at most until each has observed its cluster.
+  func start() {
+    for warning in store.warnings { post(warning, "recovery") }
     catalogChanged()
     if let driver { run { driver.run() } }
-    run { [self] in maintainBackups() }
     run { [self] in maintainCatalogBackup() }
     let workers = state.withLock { Array($0.workers.values) }
-    _ = await onThread { waitUntil(seconds: 5) { workers.allSatisfy { $0.observation != nil } } }
+    _ = waitUntil(seconds: 5) { workers.allSatisfy { $0.observation != nil } }
+  }
+  /// Starts to copy, verify and delete the backups of clusters in the background.
+  func startBackupMaintenance() {
+    run { [self] in maintainBackups() }
     run { [self] in backups.run(for: self) }
   }
   /// Ends the workers, stops the clusters too if `withClusters` is set, and unlocks the service's directory.
   ///
-  /// The call waits only for a limited time for the workers' current steps, because an interrupted step can be repeated
+  /// The call blocks only for a limited time for the workers' current steps, because an interrupted step can be repeated
   /// when the service next runs. In a service on one machine, the directory stays locked if a thread is still running
   /// after that time, so that a new service cannot start while that thread is still making changes. On several
   /// machines, the call first closes the connections through which such a thread would reach the machines.
-  func stop(withClusters: Bool) async {
+  func stop(withClusters: Bool) {
     let workers = state.withLock { state in
       state.isStopped = true
-      return Array(state.workers.values)
+      return state.workers.sortedValues
     }
     for worker in workers { worker.wake() }
     maintenance.raise()
     stopping.raise()
     backups.stopping.raise()
-    await onThread { [self] in
-      store.fleet?.end()
-      let isIdle = waitUntil(seconds: withClusters ? 60 : store.fleet == nil ? 3 : 1) {
-        state.withLock { $0.threads == 0 }
-      }
-      store.close()
-      let processes =
-        withClusters ? store.current.clusters.map { ClusterProcess(directory: layout.directory(of: $0.id)) } : []
-      // The first pass requests each stop without waiting, so that the clusters stop in parallel. The second one waits.
-      for seconds in [0, 600] { for process in processes where process.exists { _ = process.stop(seconds: seconds) } }
-      if isIdle || store.fleet != nil { layout.unlock() }
+    store.fleet?.end()
+    let isIdle = waitUntil(seconds: withClusters ? 60 : store.fleet == nil ? 3 : 1) {
+      state.withLock { $0.threads == 0 }
     }
+    store.close()
+    let processes =
+      withClusters ? store.current.clusters.map { ClusterProcess(directory: layout.directory(of: $0.id)) } : []
+    // The first pass requests each stop without waiting, so that the clusters stop in parallel. The second one waits.
+    for seconds in [0, 600] { for process in processes where process.exists { _ = process.stop(seconds: seconds) } }
+    if isIdle || store.fleet != nil { layout.unlock() }
   }
 
   /// Changes the catalog on behalf of a worker; blocks.
@@ -79,7 +102,7 @@ final class Supervisor: Sendable {
   /// Wakes the existing workers, and starts a worker for each cluster that has none and is not dormant.
   func catalogChanged() {
     let (known, new) = state.withLock { state in
-      let known = Array(state.workers.values)
+      let known = state.workers.sortedValues
       let (catalog, dormant) = (store.current, store.current.dormantClusters)
       let records =
         state.isStopped ? [] : catalog.clusters.filter { state.workers[$0.id] == nil && !dormant.contains($0.id) }
@@ -106,11 +129,13 @@ final class Supervisor: Sendable {
   }
   func refresh(networks: Set<String>) {
     guard !networks.isEmpty else { return }
-    for worker in state.withLock({ $0.workers.values }) where networks.contains(worker.network) { worker.refresh() }
+    for worker in state.withLock({ $0.workers.sortedValues }) where networks.contains(worker.network) {
+      worker.refresh()
+    }
   }
   private func run(_ body: @escaping @Sendable () -> Void) {
     state.withLock { $0.threads += 1 }
-    _ = WorkerThread { [self] in
+    platform.startThread("supervisor") { [self] in
       body()
       state.withLock { $0.threads -= 1 }
     }
@@ -136,7 +161,7 @@ final class Supervisor: Sendable {
     for region in regions.isEmpty ? [""] : regions {
       log.add(
         LifecycleEvent(
-          time: SystemClock.wallClock, region: region, sourceType: "db-cluster", source: "service", category: category,
+          time: platform.wallClock, region: region, sourceType: "db-cluster", source: "service", category: category,
           message: message))
     }
   }
@@ -163,7 +188,7 @@ final class Supervisor: Sendable {
         let snapshot = store.current.snapshots.first { $0.id == id }
         log.add(
           LifecycleEvent(
-            time: SystemClock.wallClock, region: snapshot?.region ?? "",
+            time: platform.wallClock, region: snapshot?.region ?? "",
             sourceType: snapshot == nil ? "db-cluster" : "db-cluster-snapshot", source: snapshot?.identifier ?? id,
             category: "failure", message: "The backup could not be changed, which is tried again: \(reason)"))
       }

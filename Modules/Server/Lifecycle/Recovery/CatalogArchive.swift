@@ -42,7 +42,7 @@ struct CatalogArchive: Sendable {
   /// `old` lists the objects that the new one replaces, oldest first. The limit of three bounds the number of requests
   /// on a destination that forbids deletions, where that list keeps growing.
   func write(_ bytes: [UInt8], prefix: String, replacing old: [String]) throws {
-    let name = prefix + hexadecimal(SystemClock.wallClock, digits: 16)
+    let name = prefix + hexadecimal(platform.wallClock, digits: 16)
     try call { sink in
       try await sink.write(name, bytes)
       // A failed deletion is ignored, because some destinations forbid deletions, and only the newest object is ever
@@ -54,14 +54,6 @@ struct CatalogArchive: Sendable {
 
   private func call<Value: Sendable>(_ body: @escaping @Sendable (any BackupSink) async throws -> Value) throws -> Value
   {
-    let attempt: @Sendable () async -> Result<Value, any Error> = { [place] in
-      do { return .success(try await body(place.sink)) } catch {
-        return .failure(ControlError("cannot access \(place.address): \(error)"))
-      }
-    }
-    guard let result = blocking(on: { await withTimeout(milliseconds: 20_000, attempt) }) else {
-      throw ControlError("\(place.address) has not answered within 20 s; check the backup destination")
-    }
-    return try result.get()
+    try platform.access(place, body)
   }
 }

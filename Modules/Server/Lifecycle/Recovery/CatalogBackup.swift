@@ -15,7 +15,7 @@ final class CatalogBackup: Sendable {
     var revision: UInt64
     /// The revision and the access keys of the last copy that this process has stored.
     var stored: (revision: UInt64, credentials: String?)?
-    var nextHeartbeat = ContinuousClock.now
+    var nextHeartbeat = platform.now
   }
 
   private let archive: CatalogArchive
@@ -23,14 +23,14 @@ final class CatalogBackup: Sendable {
   private let directory: String
   private let keyring: Keyring?
   /// Held while the destination is accessed.
-  private let progress: Guarded<Progress>
+  private let progress: Serialized<Progress>
   private let failure = Guarded<(problem: String?, takeover: String?)>((nil, nil))
 
   private init(
     _ archive: CatalogArchive, _ identity: ServiceIdentity, in directory: String, _ keyring: Keyring?, revision: UInt64
   ) {
     (self.archive, self.identity, self.directory, self.keyring) = (archive, identity, directory, keyring)
-    progress = Guarded(Progress(revision: revision))
+    progress = Serialized(Progress(revision: revision))
   }
 
   /// The highest known catalog revision, from which the numbering of changes continues.
@@ -53,7 +53,7 @@ final class CatalogBackup: Sendable {
   private func attempt(_ catalog: Catalog, withHeartbeat: Bool) {
     progress.withLock { progress in
       do {
-        try store(catalog, withHeartbeat: withHeartbeat && progress.nextHeartbeat <= .now, &progress)
+        try store(catalog, withHeartbeat: withHeartbeat && progress.nextHeartbeat <= platform.now, &progress)
         failure.withLock { $0.problem = nil }
       } catch {
         progress.stored = nil
@@ -82,7 +82,7 @@ final class CatalogBackup: Sendable {
     }
     guard withHeartbeat else { return }
     try archive.sendHeartbeat(of: identity.id)
-    progress.nextHeartbeat = .now + .seconds(CatalogArchive.heartbeatSeconds)
+    progress.nextHeartbeat = platform.now + .seconds(CatalogArchive.heartbeatSeconds)
   }
 }
 
@@ -195,12 +195,12 @@ extension CatalogBackup {
       guard let pid = isServing && copy.process != getpid() ? copy.process : others.first else { return }
       throw refusal("whose process \(pid) is still running")
     }
-    let (last, now) = (try archive.lastHeartbeat(of: copy.service.id), SystemClock.wallClock)
+    let (last, now) = (try archive.lastHeartbeat(of: copy.service.id), platform.wallClock)
     // If the last heartbeat is recent, wait to see whether another follows. A heartbeat counts as recent for as long as
     // ten minutes, because the other machine's clock may differ.
     guard let last, last + Duration.seconds(600).nanoseconds > now else { return }
     for _ in 0..<CatalogArchive.heartbeatSeconds {
-      ThreadSignal().wait(milliseconds: 2500)
+      platform.sleep(milliseconds: 2500)
       guard try archive.lastHeartbeat(of: copy.service.id) == last else {
         throw refusal("which is running on another machine")
       }

@@ -109,8 +109,7 @@ extension StepRunner {
 
   /// Marks the recovery as complete once the cluster runs and is backed up again.
   func confirmRecovery() throws {
-    // Opening the backup for `.latest` makes the running cluster archive its commits first.
-    _ = try BackupSource(directory, named: nil, for: .latest)
+    try platform.awaitArchive(of: directory)
     try update { $0.isRecovering = nil }
     post("The cluster has been recovered", "recovery")
   }

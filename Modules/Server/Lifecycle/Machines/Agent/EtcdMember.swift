@@ -9,7 +9,7 @@
   /// Each of the three zones has one member. Until the leader's orders assign its zone's member, a machine runs one if
   /// it has etcd data or is a *founder*, one of the service's first three machines. A member without data joins in
   /// place of its zone's former member.
-  final class EtcdMember: Sendable {
+  final class EtcdMember: RunningEtcdMember {
     private struct State: Sendable {
       /// The machines according to the leader's orders, or nil until orders have arrived.
       var machines: [MachineRecord]?

@@ -23,7 +23,7 @@
       var problems: [String] = []
       var isStopping = false
       var hasStopped = false
-      var leaderProcess: ChildProcess?
+      var leaderProcess: (any LeaderProcess)?
     }
 
     package let directory: String
@@ -31,16 +31,16 @@
     let reports: MachineReports
     let log: Log
     /// Raised to send the next report immediately.
-    let changed = ThreadSignal()
+    let changed = platform.makeSignal()
     private let disk: String
     private let lock: Int32
     private let state = Guarded(State())
-    private let ordered = ThreadSignal()
+    private let ordered = platform.makeSignal()
     private let files: MachineFiles
     private let volumes: MachineVolumes
     private let hosts: MachineHosts
-    private let gateway: MachineGateway
-    private let etcd: EtcdMember
+    private let gateway: any RunningGateway
+    private let etcd: any RunningEtcdMember
 
     /// Starts the machine; blocks.
     ///
@@ -57,7 +57,7 @@
       let (path, folder) = (URL(fileURLWithPath: given).standardizedFileURL.path, options.machine ?? "")
       try ServiceDirectory.check(path, options)
       try ClusterDirectory.prepare(path)
-      lock = try ServiceDirectory.lock(path, file: "machine.lock", seconds: 2)
+      lock = try platform.lock(path, file: "machine.lock", seconds: 2)
       disk = try MachineDisk.claim(path, for: MachineIdentity(in: folder), folder: folder)
       reports = try MachineReports(folder: folder, isListening: true)
       directory = path
@@ -66,16 +66,22 @@
       files = try MachineFiles(in: path, hostsFile: options.hostsFile)
       volumes = try MachineVolumes(in: path, reports, changed: changed, log: log)
       hosts = try MachineHosts(in: path, program: options.program, reports, changed: changed)
-      gateway = MachineGateway(reports, changed: changed)
-      etcd = try EtcdMember(in: path, variables: etcdVariables, reports, log: log)
+      gateway = platform.startGateway(reports, changed: changed)
+      etcd = try platform.startEtcdMember(in: path, variables: etcdVariables, reports, log: log)
       let lease = try LeaderLease(reports)
-      reports.link.serve { [self] (peer, request: MachineRequest) in await answer(request, of: peer) }
-      _ = WorkerThread("machine reports") { [self] in sendReports() }
-      _ = WorkerThread("machine orders") { [self] in applyOrders() }
-      _ = WorkerThread("leader watch") { [self] in watch(lease, arguments: leaderArguments) }
+      reports.link.serve { [self] peer, request in
+        answer(request, of: peer)
+      } forUsers: { [self] request in
+        do throws(LifecycleError) { return try await forward(request) } catch { return .refused(error.description) }
+      }
+      platform.startThread("machine reports") { [self] in sendReports() }
+      platform.startThread("machine orders") { [self] in applyOrders() }
+      platform.startThread("leader watch") { [self] in watch(lease, arguments: leaderArguments) }
     }
 
     private var hasStopped: Bool { state.withLock { $0.hasStopped } }
+    /// The process that has last sent orders or a catalog replica.
+    var leader: PeerID? { state.withLock { $0.leader } }
     private var own: MachineIdentity.Member { reports.identity.own }
 
     /// Waits up to a minute for the leader to move the instances to other machines, and then stops everything; blocks.
@@ -99,7 +105,7 @@
       _ = leader?.signal(SIGTERM)
       gateway.stop()
       volumes.stop()
-      _ = leader?.waitForEnd(milliseconds: 10_000)
+      leader?.waitForExit(milliseconds: 10_000)
       etcd.stop()
       reports.link.close()
       Files.closeLocked(lock)
@@ -128,7 +134,7 @@
         report.used = gateway.usedNetworks
         report.problems += hosts.problems + volumes.problems + [etcd.problem].compactMap(\.self)
         reports.receive(report, from: PeerID(rawValue: 0))
-        reports.link.announce(report)
+        reports.link.broadcast(report)
         gateway.disconnectFromLostMachines()
         changed.wait(milliseconds: 500)
       }
@@ -157,10 +163,8 @@
       }
     }
 
-    private func answer(_ request: MachineRequest, of peer: PeerID) async -> MachineReply {
+    private func answer(_ request: MachineRequest, of peer: PeerID) -> MachineReply {
       switch request {
-      case .http, .status, .setState:
-        do { return try await forward(request) } catch { return .refused(error.description) }
       case .orders(let term, _, _), .store(let term, _, _):
         let isCurrent = state.withLock { state in
           guard term >= state.term else { return false }
@@ -173,9 +177,7 @@
         ordered.raise()
       default: break
       }
-      return await onThread { [self] in
-        do { return try perform(request) } catch { return .refused("machine \(own.name): \(error)") }
-      }
+      do { return try perform(request) } catch { return .refused("machine \(own.name): \(error)") }
     }
     private func perform(_ request: MachineRequest) throws -> MachineReply {
       switch request {
@@ -205,16 +207,16 @@
     ///
     /// A request is never repeated if the leader may have begun it.
     private func forward(_ request: MachineRequest) async throws(LifecycleError) -> MachineReply {
-      let deadline = ContinuousClock.now + .seconds(20)
+      let deadline = platform.now + .seconds(20)
       repeat {
-        guard let leader = state.withLock({ $0.leader }), reports.link.isConnected(leader) else { continue }
+        guard let leader, reports.link.isConnected(leader) else { continue }
         // A dead leader can still appear connected, and a request to it would have an unknown outcome. An empty request
         // therefore checks first that the leader responds.
-        let isCurrent: @Sendable () -> Bool = { [self] in state.withLock { $0.leader } == leader }
-        let probe: MachineReply? = try? await reports.link.call(leader, MachineRequest.events([]), while: isCurrent)
+        let isCurrent: @Sendable () -> Bool = { [self] in self.leader == leader }
+        let probe: MachineReply? = try? await reports.link.forward(.events([]), to: leader, while: isCurrent)
         guard probe != nil else { continue }
         do throws(ServiceLink.Failure) {
-          let reply: MachineReply = try await reports.link.call(leader, request)
+          let reply: MachineReply = try await reports.link.forward(request, to: leader) { true }
           guard case .notReady = reply else { return reply }
         } catch {
           if error == .outcomeUnknown { throw LifecycleError.outcomeUnknown("The leader has failed.") }
@@ -225,32 +227,31 @@
       )
     }
     private static func sleep(milliseconds: Int, until deadline: ContinuousClock.Instant) async -> Bool {
-      (try? await Task.sleep(for: .milliseconds(milliseconds))) != nil && .now < deadline
+      (try? await Task.sleep(for: .milliseconds(milliseconds))) != nil && platform.now < deadline
     }
 
     /// Starts a leader process whenever there is no lease, or it has not been renewed for `LeaderLease.duration`.
     private func watch(_ lease: LeaderLease, arguments: [String]) {
-      var seen: (text: String?, since: ContinuousClock.Instant) = (nil, .now)
+      var seen: (text: String?, since: ContinuousClock.Instant) = (nil, platform.now)
       while !state.withLock({ $0.isStopping }) {
-        ThreadSignal().wait(milliseconds: 500)
+        platform.sleep(milliseconds: 500)
         // No leader is started while the lease cannot be read. `EtcdMember` reports the problems of etcd.
         let text = try? lease.read()
-        if text != seen.text { seen = (text, .now) }
+        if text != seen.text { seen = (text, platform.now) }
         // Each machine adds a different delay, so that usually only one machine starts a leader process.
         let rank =
           reports.recent(.seconds(2)).filter { !$0.report.isStopping }.firstIndex { $0.report.machine == own } ?? 0
         let delay = (text?.isEmpty == true ? .zero : LeaderLease.duration) + .seconds(rank) * 1.5
-        guard let text, .now - seen.since >= delay else { continue }
-        var program = Program.inheriting(
-          options.program, arguments, adding: ["\(LeaderLease.expectationVariable)=\(text)"])
-        program.files = (nil, STDOUT_FILENO, STDERR_FILENO)
-        program.directory = FileManager.default.currentDirectoryPath
+        guard let text, platform.now - seen.since >= delay else { continue }
         state.withLock { state in
           _ = state.leaderProcess?.signal(SIGKILL)
-          do { state.leaderProcess = try ChildProcess(program, failing: SystemError.self) } catch { log("\(error)") }
+          do {
+            state.leaderProcess = try platform.startLeader(
+              program: options.program, arguments: arguments, expiredLease: text)
+          } catch { log("\(error)") }
         }
         // The new process gets ten more seconds to take the lease before this loop replaces it.
-        seen.since = .now + .seconds(10)
+        seen.since = platform.now + .seconds(10)
       }
     }
   }

@@ -38,7 +38,9 @@
       guard replica.version.allSatisfy({ $0.isHexDigit || $0 == "-" }) else {
         throw ControlError("the version is invalid")
       }
-      try Files.write(StoredJSON.encode(replica), to: "\(replicas)/\(replica.version)", mode: 0o600)
+      try platform.writing {
+        try Files.write(StoredJSON.encode(replica), to: "\(replicas)/\(replica.version)", mode: 0o600)
+      }
       // A version begins with a 16-digit sequence number. Any other replica with the same number was left by a failed
       // request, and is deleted too. A file that cannot be deleted only takes space, and the next call tries again.
       for other in versions where other != current && other != replica.version {

@@ -10,7 +10,7 @@
   ///
   /// It finds the hosts in the machines' own reports, so it can route clients to a new writer even while the service
   /// has no leader.
-  final class MachineGateway: Sendable {
+  final class MachineGateway: RunningGateway {
     private struct Table: Sendable {
       var routes: [EngineAddress: MachineOrders.Route] = [:]
       /// The IP address of each machine, by its configured host name or address.
@@ -31,7 +31,7 @@
     private let table = Guarded(Table())
     private let gateway: Gateway
 
-    init(_ reports: MachineReports, changed: ThreadSignal) {
+    init(_ reports: MachineReports, changed: any Signal) {
       self.reports = reports
       gateway = Gateway { [table] client in
         Self.decide(client, table, reports, changed)
@@ -102,7 +102,7 @@
     }
 
     private static func decide(
-      _ client: Gateway.Client, _ table: Guarded<Table>, _ reports: MachineReports, _ changed: ThreadSignal
+      _ client: Gateway.Client, _ table: Guarded<Table>, _ reports: MachineReports, _ changed: any Signal
     )
       -> Gateway.Decision
     {
@@ -151,7 +151,10 @@
         }
       }
       let best = all.map(\.rank).min()
-      return all.filter { $0.rank == best }.randomElement().map { ($0.machine, $0.port) }
+      let equal = all.filter { $0.rank == best }
+      guard !equal.isEmpty else { return nil }
+      let chosen = equal[Int(platform.random(in: 0...UInt64(equal.count - 1)))]
+      return (chosen.machine, chosen.port)
     }
   }
 #endif

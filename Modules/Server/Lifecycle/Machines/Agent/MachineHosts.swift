@@ -1,7 +1,6 @@
 #if Router && Etcd
   import Borealis
   import BorealisClusterDirectory
-  import BorealisControl
   import BorealisService
   import BorealisSystem
   import Foundation
@@ -15,7 +14,7 @@
     private struct State: Sendable {
       var orders: [String: MachineOrders.Host] = [:]
       var authority: [String: String] = [:]
-      var threads: [String: ThreadSignal] = [:]
+      var threads: [String: any Signal] = [:]
       var reports: [String: MachineReport.Host] = [:]
       /// When each start in progress began.
       var starts: [String: ContinuousClock.Instant] = [:]
@@ -27,12 +26,12 @@
     private let folder: String
     private let program: String
     private let machines: MachineReports
-    private let changed: ThreadSignal
+    private let changed: any Signal
     private let state = Guarded(State())
     private let sampler = SystemSampler()
 
     /// Finds the hosts that an earlier agent has left running, so that they get clients before any orders arrive.
-    init(in directory: String, program: String, _ machines: MachineReports, changed: ThreadSignal) throws {
+    init(in directory: String, program: String, _ machines: MachineReports, changed: any Signal) throws {
       folder = directory + "/hosts"
       self.program = program
       self.machines = machines
@@ -65,11 +64,11 @@
       }
     }
     private func begin(_ names: [String], _ state: inout State) {
-      for signal in state.threads.values { signal.raise() }
-      for name in names where state.threads[name] == nil {
-        let signal = ThreadSignal()
+      for signal in state.threads.sortedValues { signal.raise() }
+      for name in names.sorted() where state.threads[name] == nil {
+        let signal = platform.makeSignal()
         state.threads[name] = signal
-        _ = WorkerThread("host") { [self] in run(name, signal) }
+        platform.startThread("host") { [self] in run(name, signal) }
       }
     }
     /// Stops all hosts gracefully, and keeps their directories; blocks.
@@ -83,7 +82,7 @@
 
     // MARK: One host
 
-    private func run(_ name: String, _ signal: ThreadSignal) {
+    private func run(_ name: String, _ signal: any Signal) {
       var failures = 0
       var applied: MachineOrders.Host?
       var portsVersion: Files.Version?
@@ -133,7 +132,7 @@
     private func start(_ order: MachineOrders.Host) throws {
       guard var file = order.file, let network = order.addresses else { return }
       let (process, directory) = (process(order.name), process(order.name).directory)
-      try ClusterDirectory.prepare(directory)
+      try platform.writing { try ClusterDirectory.prepare(directory) }
       try process.whileAbsent {
         // Only `isBegun`, which marks an incomplete first start, is kept from the old `cluster.json`. If that file is
         // missing or damaged, this start counts as the first one.
@@ -150,8 +149,8 @@
       // A start counts towards the limit only during its first three seconds.
       _ = waitUntil(seconds: 600) {
         state.withLock { state in
-          let mayStart = state.starts.values.count { .now - $0 < .seconds(3) } < max(2, SystemInfo.processors)
-          if mayStart { state.starts[order.name] = .now }
+          let mayStart = state.starts.values.count { platform.now - $0 < .seconds(3) } < max(2, platform.processors)
+          if mayStart { state.starts[order.name] = platform.now }
           return mayStart
         }
       }
@@ -166,7 +165,7 @@
       let old = try ManagedNetwork.load(from: directory)
       var network = order.addresses
       network?.port = old?.port ?? order.addresses?.port ?? 0
-      if network != old { try network?.save(in: directory) }
+      if network != old { try platform.writing { try network?.save(in: directory) } }
       guard var file = try ClusterFile.load(from: directory), file.readerScaling != order.file?.readerScaling else {
         return
       }
@@ -192,7 +191,7 @@
         return false
       }
       report = MachineReport.Host(name: name, network: report.network)
-      if case .left = ClusterLease.state(of: process.directory) { report.wasKilled = true }
+      if case .left = platform.processState(in: process.directory) { report.wasKilled = true }
       report.backup = BackupState.load(from: process.directory)
       if order?.reportsEnd == true { publish(report) }
       // If the directory cannot be deleted, `apply` finds it with the next orders, and the deletion is retried.
@@ -222,7 +221,7 @@
       return process(name).directory
     }
     func deliver(_ line: String, to name: String) throws -> [String] {
-      try ControlTunnel.deliver(line, to: directory(of: name))
+      try platform.deliver(line, to: directory(of: name))
     }
     func sample(_ name: String) throws -> MachineReply {
       .sample(sampler.sample(for: name, ofClusterIn: try directory(of: name)))

@@ -12,7 +12,7 @@
       /// The volumes that the machine is to delete.
       var garbage: [String] = []
       var etcd: [String] = []
-      var threads: [String: ThreadSignal] = [:]
+      var threads: [String: any Signal] = [:]
       var states: [String: MachineReport.Volume] = [:]
       /// The number of consecutive failures of `takeOver` for each volume.
       var takeoverFailures: [String: Int] = [:]
@@ -23,13 +23,12 @@
 
     private let folder: String
     private let reports: MachineReports
-    private let changed: ThreadSignal
+    private let changed: any Signal
     private let log: MachineAgent.Log
     private let state = Guarded(State())
     private var own: MachineIdentity.Member { reports.identity.own }
 
-    init(in directory: String, _ reports: MachineReports, changed: ThreadSignal, log: @escaping MachineAgent.Log) throws
-    {
+    init(in directory: String, _ reports: MachineReports, changed: any Signal, log: @escaping MachineAgent.Log) throws {
       folder = directory + "/volumes"
       self.reports = reports
       self.changed = changed
@@ -53,11 +52,11 @@
         state.orders = Dictionary(orders.volumes.map { ($0.name, $0) }) { first, _ in first }
         state.garbage = garbage
         state.etcd = orders.etcdAddresses.map { address($0, MachineIdentity.Port.etcd) }
-        for signal in state.threads.values { signal.raise() }
+        for signal in state.threads.sortedValues { signal.raise() }
         for name in orders.volumes.map(\.name) + garbage where state.threads[name] == nil {
-          let signal = ThreadSignal()
+          let signal = platform.makeSignal()
           state.threads[name] = signal
-          _ = WorkerThread("volume") { [self] in run(name, signal) }
+          platform.startThread("volume") { [self] in run(name, signal) }
         }
       }
     }
@@ -66,23 +65,23 @@
       state.withLock { state in
         state.isStopped = true
         state.orders = [:]
-        for signal in state.threads.values { signal.raise() }
+        for signal in state.threads.sortedValues { signal.raise() }
       }
       _ = waitUntil(seconds: 30) { state.withLock { $0.threads.isEmpty } }
     }
 
-    private func run(_ name: String, _ signal: ThreadSignal) {
+    private func run(_ name: String, _ signal: any Signal) {
       let path = "\(folder)/\(name)"
-      var open: (server: NodeServer, isScrub: Bool)?
-      var lastUse = ContinuousClock.now
+      var open: (server: any RunningNodes, isScrub: Bool)?
+      var lastUse = platform.now
       while true {
         let (order, isGarbage, isStopped) = state.withLock {
           ($0.orders[name], $0.garbage.contains(name), $0.isStopped)
         }
-        if order != nil || open?.server.hasClients == true { lastUse = .now }
+        if order != nil || open?.server.hasClients == true { lastUse = platform.now }
         // Except on a deletion or `stop`, unused nodes stay open for two seconds, so that gossip can bring the last
         // records to all of them.
-        let isUnused = order == nil && (isGarbage || isStopped || .now - lastUse > .seconds(2))
+        let isUnused = order == nil && (isGarbage || isStopped || platform.now - lastUse > .seconds(2))
         // The nodes are also restarted when a scrub begins or ends, because they take `scrubPeriod` at their start.
         if let running = open, isUnused || order.map({ $0.isScrub != running.isScrub }) == true {
           running.server.stop()
@@ -93,7 +92,7 @@
           let result = step(order, in: path, &open)
           if state.withLock({ $0.states.updateValue(result, forKey: name) }) != result { changed.raise() }
         } else {
-          if isGarbage { Files.removeAll(path) }
+          if isGarbage || platform.plantedBug == .deleteClosedVolume { Files.removeAll(path) }
           let hasEnded = state.withLock { [isClosed = open == nil] state in
             state.states[name] = nil
             if isClosed, state.orders[name] == nil { state.threads[name] = nil }
@@ -106,7 +105,7 @@
     }
 
     private func step(
-      _ order: MachineOrders.Volume, in path: String, _ open: inout (server: NodeServer, isScrub: Bool)?
+      _ order: MachineOrders.Volume, in path: String, _ open: inout (server: any RunningNodes, isScrub: Bool)?
     )
       -> MachineReport.Volume
     {
@@ -124,7 +123,7 @@
           options.reportInterval = 400
           options.scrubPeriod = order.isScrub ? Self.scrubPeriod : nil
           options.onEvent = { [log] level, text in if level != .info { log("volume \(order.name): \(text)") } }
-          open = (try NodeServer(options), order.isScrub)
+          open = (try platform.startNodes(options), order.isScrub)
         }
       } catch { return .failed("\(error)") }
       guard let others = order.rebuildFrom else { return .open }

@@ -1,0 +1,90 @@
+import Borealis
+import BorealisMachines
+import BorealisSystem
+
+/// Everything outside a process on which the decisions of the leader and the agents depend.
+///
+/// `SystemPlatform` is the real machine. The simulator runs the same leader and agents on a platform that runs one
+/// thread at a time on a virtual clock. Their code must therefore wait only through `platform`, must hold no lock but
+/// `Serialized` while it waits, and must not start or wake threads in the order of a `Set` or a `Dictionary`.
+protocol Platform: ClusterProcesses, ServiceBackups, Sendable {
+  var plantedBug: ServiceBug? { get }
+  var now: ContinuousClock.Instant { get }
+  /// The time in nanoseconds since the Unix epoch.
+  var wallClock: UInt64 { get }
+  var processors: Int { get }
+  func random(in range: ClosedRange<UInt64>) -> UInt64
+  func startThread(_ name: String, _ body: @escaping @Sendable () -> Void)
+  func makeSignal() -> any Signal
+
+  /// Runs `body`, which writes to the machine's directory; the simulator can delay it, or throw instead.
+  func writing(_ body: () throws -> Void) throws
+  /// Locks a file of a directory, waiting for up to `seconds`, and returns its descriptor.
+  func lock(_ directory: String, file: String, seconds: Int) throws -> Int32
+
+  func openLink(service: String, bundle: String, listening: String?) throws -> any MachineLink
+  func openEtcd(_ endpoints: [String], bundle: String) throws -> any ClusterStore
+
+  /// Starts a leader, which takes the lease only if etcd still has the value `expiredLease`.
+  func startLeader(program: String, arguments: [String], expiredLease: String) throws -> any LeaderProcess
+  func startNodes(_ options: NodeServer.Options) throws -> any RunningNodes
+  #if Router && Etcd
+    func startGateway(_ reports: MachineReports, changed: any Signal) -> any RunningGateway
+    func startEtcdMember(
+      in directory: String, variables: [String], _ reports: MachineReports, log: @escaping MachineAgent.Log
+    ) throws -> any RunningEtcdMember
+  #endif
+}
+
+/// The platform of the calling thread.
+var platform: any Platform { ThreadPlatform.current.get() }
+
+enum ThreadPlatform {
+  /// Only the simulator's threads bind another value.
+  static let current: TaskLocal<any Platform> = TaskLocal(wrappedValue: SystemPlatform())
+}
+
+/// A process's connections to the other processes of a service; `ServiceLink` describes them.
+protocol MachineLink: Sendable {
+  func close()
+  func dial(_ address: String)
+  func isConnected(_ peer: PeerID) -> Bool
+  func broadcast(_ report: MachineReport)
+  func listen(_ listener: @escaping @Sendable (PeerID, MachineReport) -> Void)
+  /// Answers the requests of users with `forUsers`, and all others with `answer`, which may block.
+  func serve(
+    _ answer: @escaping @Sendable (PeerID, MachineRequest) -> MachineReply,
+    forUsers: @escaping @Sendable (MachineRequest) async -> MachineReply)
+  /// Returns the reply to a request, or nil if the other process does not respond; blocks.
+  func ask(_ peer: PeerID, _ request: MachineRequest) -> MachineReply?
+  /// Sends the request of a user, without occupying a thread.
+  func forward(_ request: MachineRequest, to peer: PeerID, while isWanted: @escaping @Sendable () -> Bool)
+    async throws(ServiceLink.Failure) -> MachineReply
+}
+
+protocol LeaderProcess: Sendable {
+  func signal(_ number: Int32) -> Bool
+  func waitForExit(milliseconds: UInt64)
+}
+
+/// The storage nodes of one volume on this machine, which `NodeServer` implements.
+protocol RunningNodes: Sendable {
+  var hasClients: Bool { get }
+  func stop()
+}
+
+/// The listeners of all endpoints on this machine, which `MachineGateway` implements.
+protocol RunningGateway: Sendable {
+  var usedNetworks: [String] { get }
+  func apply(_ orders: MachineOrders?) -> [String]
+  func disconnectFromLostMachines()
+  func stop()
+}
+
+/// The supervision of this machine's etcd process, which `EtcdMember` implements.
+protocol RunningEtcdMember: Sendable {
+  var isRunning: Bool { get }
+  var problem: String? { get }
+  func apply(_ orders: MachineOrders)
+  func stop()
+}

@@ -1,0 +1,13 @@
+/// A deliberate bug in the service, which a test enables to prove that the simulator detects it.
+enum ServiceBug: CaseIterable, Sendable {
+  /// The leader answers a request although its lease does not name the new catalog replica.
+  case answerBeforeCommit
+  /// An agent deletes a volume that its orders do not mention, such as that of a paused cluster.
+  case deleteClosedVolume
+  /// A host keeps answering as the writer after its writer lease has expired.
+  case serveWithoutLease
+  /// A host stops its database server when its writer lease expires.
+  case stopWriterWithoutLease
+  /// A host soon takes the writer back from a host that it cannot reach.
+  case takeWriterBack
+}

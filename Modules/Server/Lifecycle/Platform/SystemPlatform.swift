@@ -1,0 +1,85 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisSystem
+import Foundation
+
+/// The clocks, threads, connections and processes of the real machine.
+struct SystemPlatform: Platform {
+  var plantedBug: ServiceBug? { nil }
+  var now: ContinuousClock.Instant { .now }
+  var wallClock: UInt64 { SystemClock.wallClock }
+  var processors: Int { SystemInfo.processors }
+  func random(in range: ClosedRange<UInt64>) -> UInt64 { .random(in: range) }
+  func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) { _ = WorkerThread(name, body) }
+  func makeSignal() -> any Signal { ThreadSignal() }
+
+  func writing(_ body: () throws -> Void) throws { try body() }
+  func lock(_ directory: String, file: String, seconds: Int) throws -> Int32 {
+    let lock: Int32 = open("\(directory)/\(file)", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
+    guard lock >= 0 else { throw ControlError("cannot write \(directory)/\(file): \(Files.reason())") }
+    // A process that was just killed keeps its lock for a moment.
+    guard waitUntil(seconds: seconds, { flock(lock, LOCK_EX | LOCK_NB) == 0 }) else {
+      close(lock)
+      throw ControlError("another process serves \(directory); stop it first")
+    }
+    return lock
+  }
+
+  func openLink(service: String, bundle: String, listening: String?) throws -> any MachineLink {
+    try ServiceLink(service: service, bundle: bundle, listening: listening)
+  }
+  func openEtcd(_ endpoints: [String], bundle: String) throws -> any ClusterStore {
+    try etcdStore(endpoints, bundle: bundle)
+  }
+
+  func startLeader(program: String, arguments: [String], expiredLease: String) throws -> any LeaderProcess {
+    var leader: Program = .inheriting(
+      program, arguments, adding: ["\(LeaderLease.expectationVariable)=\(expiredLease)"])
+    leader.files = (nil, STDOUT_FILENO, STDERR_FILENO)
+    leader.directory = FileManager.default.currentDirectoryPath
+    return try ChildProcess(leader, failing: SystemError.self)
+  }
+  func startNodes(_ options: NodeServer.Options) throws -> any RunningNodes { try NodeServer(options) }
+  #if Router && Etcd
+    func startGateway(_ reports: MachineReports, changed: any Signal) -> any RunningGateway {
+      MachineGateway(reports, changed: changed)
+    }
+    func startEtcdMember(
+      in directory: String, variables: [String], _ reports: MachineReports, log: @escaping MachineAgent.Log
+    ) throws -> any RunningEtcdMember {
+      try EtcdMember(in: directory, variables: variables, reports, log: log)
+    }
+  #endif
+}
+
+extension NodeServer: RunningNodes {}
+
+extension ChildProcess: LeaderProcess {
+  func waitForExit(milliseconds: UInt64) { _ = waitForEnd(milliseconds: milliseconds) }
+}
+
+extension ServiceLink: MachineLink {
+  func broadcast(_ report: MachineReport) { announce(report) }
+  func listen(_ listener: @escaping @Sendable (PeerID, MachineReport) -> Void) { onReport(listener) }
+  func serve(
+    _ answer: @escaping @Sendable (PeerID, MachineRequest) -> MachineReply,
+    forUsers: @escaping @Sendable (MachineRequest) async -> MachineReply
+  ) {
+    serve { (peer: PeerID, request: MachineRequest) -> MachineReply in
+      switch request {
+      case .http, .status, .setState: await forUsers(request)
+      default: await onThread { answer(peer, request) }
+      }
+    }
+  }
+  func ask(_ peer: PeerID, _ request: MachineRequest) -> MachineReply? {
+    // Callers treat every transport error as a process that does not respond.
+    blocking { [self] in try? await call(peer, request) as MachineReply }
+  }
+  func forward(_ request: MachineRequest, to peer: PeerID, while isWanted: @escaping @Sendable () -> Bool)
+    async throws(Failure) -> MachineReply
+  {
+    try await call(peer, request, while: isWanted)
+  }
+}
