@@ -51,6 +51,10 @@ public struct FailoverPolicy: Sendable {
 
   /// The failure detector, which holds the hosts' reports.
   public var roll: FailureDetector
+  /// Whether the controller waits the longest time before it replaces an assigned host that it has never reached.
+  ///
+  /// The hosts of a service do so, because its leader meanwhile moves the hosts that cannot reach their writer.
+  package var yieldsToUnreachedHosts = false
   /// The result of the last read of the store; the outer optional is nil if there was none or it failed.
   private var stored: WriterAssignment??
   /// The assignment whose host reports a problem, and the time from which the problem is counted.
@@ -140,7 +144,7 @@ public struct FailoverPolicy: Sendable {
     if current != watched {
       wasNeverReached =
         !isReachable && watched != nil && now.nanoseconds(since: roll.listeningSince) >= FailureDetector.silence
-      if wasNeverReached { unreachedAssignments = min(unreachedAssignments + 1, 3) }
+      if wasNeverReached { unreachedAssignments = yieldsToUnreachedHosts ? 3 : min(unreachedAssignments + 1, 3) }
       watched = current
     }
     if isReachable { wasNeverReached = false }

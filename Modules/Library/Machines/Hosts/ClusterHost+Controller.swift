@@ -12,6 +12,7 @@ extension ClusterHost {
     state.withLock { state in
       guard var policy = state.policy else { return false }
       policy.roll = state.detector
+      policy.yieldsToUnreachedHosts = true
       state.proposal = policy.decide(now: now)
       state.policy = policy
       state.controllerSeenAt = now
