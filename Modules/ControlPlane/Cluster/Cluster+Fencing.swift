@@ -12,9 +12,9 @@ extension Cluster {
     directory.servesUntil.store(instant.nanoseconds, ordering: .releasing)
   }
   /// Whether this host's writer lease has expired, so that clients should connect to another host.
-  package nonisolated var isCutOff: Bool { directory.isCutOff.load(ordering: .acquiring) }
+  package nonisolated var isCutOff: Bool { directory.isCutOff }
   /// Sets `isCutOff`; the caller must then post a cluster event, which makes the routers read the new value.
-  package nonisolated func setCutOff(_ isCutOff: Bool) { directory.isCutOff.store(isCutOff, ordering: .releasing) }
+  package nonisolated func setCutOff(_ isCutOff: Bool) { directory.isCutOff = isCutOff }
 
   /// Whether a statement on an instance has to call `awaitLease` first.
   package nonisolated func isHeld(_ instance: InstanceIdentifier) -> Bool { directory.isHeld(instance) }
@@ -46,7 +46,7 @@ extension EndpointDirectory {
 
 extension ClusterEndpoint {
   /// Whether new clients should be refused at once, because the host is cut off and has no instance for them.
-  package var refusesClients: Bool { directory.isCutOff.load(ordering: .acquiring) && targets.isEmpty }
+  package var refusesClients: Bool { directory.isCutOff && targets.isEmpty }
   /// Whether a router must delay the requests of a connection to `target`, because the writer's deadline has passed.
   package func isHeld(_ target: EndpointTarget) -> Bool {
     target.role == .writer && directory.hasLapsed && (directory.isHeld(target.instance) || !isCurrent(target))

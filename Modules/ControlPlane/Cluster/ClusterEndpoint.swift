@@ -319,7 +319,7 @@ public final class ClusterEndpoint: Sendable {
           .unavailable,
           "no instance of endpoint '\(endpoint)' accepted a connection within \(connectTimeoutMilliseconds) ms"
             + (last.map { "; the last attempt failed: \($0.message)" } ?? "")
-            + (directory.isCutOff.load(ordering: .acquiring) ? "; this host is cut off from the writer" : "")
+            + (directory.isCutOff ? "; this host is cut off from the writer" : "")
         ).stopped(by: .timeout)
       }
       do { try await Task.sleep(for: .milliseconds(isFull ? 10 : 2)) } catch {

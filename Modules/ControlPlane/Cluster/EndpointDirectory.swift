@@ -52,11 +52,22 @@ final class EndpointDirectory: Sendable {
     var failoverDue: (run: InstanceRun?, at: Instant)?
     var wake: (@Sendable () -> Void)?
     var routers: [@Sendable () async -> Void] = []
+    var isCutOff = false
 
+    /// The instances of this host as clients see them: a host that is cut off offers no writer, even if one still runs.
+    var offered: [Entry] {
+      guard isCutOff else { return entries }
+      return entries.map { entry in
+        var entry: Entry = entry
+        if entry.role == .writer { (entry.isAvailable, entry.isDraining) = (false, false) }
+        return entry
+      }
+    }
     func entry(of instance: InstanceIdentifier) -> Entry? {
-      entries.first { $0.instance == instance } ?? remoteEntries.first { $0.instance == instance }
+      offered.first { $0.instance == instance } ?? remoteEntries.first { $0.instance == instance }
     }
     func entries(for endpoint: Endpoint, at now: Instant) -> [Entry] {
+      let entries: [Entry] = offered
       guard endpoint == .reader else { return entries + remoteEntries }
       if now < readersDueAt { return [] }
       // A current reader is preferred to a stale one, and then a warm reader to a warming one.
@@ -83,7 +94,6 @@ final class EndpointDirectory: Sendable {
   /// The host keeps extending this time while its writer lease is valid. Outside a multi-host cluster, it is
   /// `UInt64.max`.
   let servesUntil = Atomic(UInt64.max)
-  let isCutOff = Atomic(false)
   let multipleWriters: MultipleWriters?
   /// The `CommitTicket`s that are free for reuse; a ticket identifies an attempt to commit a tentative transaction.
   let tickets = Guarded<[CommitTicket]>([])
@@ -221,11 +231,15 @@ final class EndpointDirectory: Sendable {
   }
 
   var isOver: Bool { state.withLock { $0.isOver } }
+  var isCutOff: Bool {
+    get { state.withLock { $0.isCutOff } }
+    set { state.withLock { $0.isCutOff = newValue } }
+  }
   /// The instances of this host.
-  var entries: [Entry] { state.withLock { $0.entries } }
+  var entries: [Entry] { state.withLock { $0.offered } }
   var members: [EndpointMember] { entries.map(\.member) }
   /// The instances of all hosts.
-  var allMembers: [EndpointMember] { state.withLock { $0.entries + $0.remoteEntries }.map(\.member) }
+  var allMembers: [EndpointMember] { state.withLock { $0.offered + $0.remoteEntries }.map(\.member) }
   /// Returns the instances to which an endpoint routes, ignoring any wait for readers after a resume.
   func members(of endpoint: Endpoint) -> [EndpointMember] {
     endpoint.eligible(state.withLock { $0.entries(for: endpoint, at: $0.readersDueAt) }.map(\.member))

@@ -69,6 +69,11 @@ package struct RoleController: Sendable {
     ///
     /// For example, its writer lease has expired, or an older process uses the same host name.
     package var isExcluded = false
+    /// Whether the writer lease has expired on a host that can keep all clients away from its database server.
+    ///
+    /// This has the effect of `isExcluded`, except that a running writer is kept for as long as it is assigned.
+    /// An overload can expire every lease, and restarting all writers would prolong it.
+    package var isSuspended = false
     /// Whether a writer accepts connections on this host, and whether one does so on another host of the cluster.
     package var (hasWriter, hasWriterElsewhere) = (false, false)
     /// Whether another process has opened the volume, or no instance of this host could replace a failed writer.
@@ -110,6 +115,8 @@ package struct RoleController: Sendable {
   /// Records the current inputs, and returns the action that they require.
   package mutating func step(_ inputs: Inputs, now: Instant) -> Action? {
     defer { assertInvariants() }
+    var inputs: Inputs = inputs
+    if inputs.isSuspended, state != .writing || inputs.hasFailed { inputs.isExcluded = true }
     self.inputs = inputs
     observe(now)
     if state != .following, state != .demoting {
@@ -220,6 +227,7 @@ package struct RoleController: Sendable {
     case .opening, .promoting, .demoting: return hasFailed ? .failed : .changes
     case .holding:
       return hasFailed || inputs.hasFailed ? .failed : inputs.region?.role == .secondary ? .writes : .changes
+    case .writing where inputs.isSuspended: return .failed
     case .writing: return inputs.hasWriter ? .writes : inputs.hasFailed ? .failed : .changes
     }
   }

@@ -55,7 +55,7 @@ final class AuroraService: Sendable {
   private func publish(ports open: [String: UInt16], of status: ClusterStatus, in network: ManagedNetwork) {
     var new = HostPorts()
     new.collation = (engine.engine as? PostgreSQLEngine)?.collationVersion(of: engine.cluster)
-    let available = status.instances.filter { $0.state == "available" }
+    let available = status.instances.filter { $0.state == "available" && !($0.role == "writer" && cluster.isCutOff) }
     for name in ["cluster", "reader"] + available.map(\.identifier) {
       if let host = network.host(of: name) { new.ports[host] = open[name] }
     }

@@ -54,14 +54,16 @@ actor RoleDriver {
     var inputs = RoleController.Inputs(region.map { WriterAssignment(term: 1, host: $0.name) })
     var isCutOff = false
     if let host {
-      let (detector, isExpired) = host.state.withLock { state in
+      let (detector, isExpired, isInService) = host.state.withLock { state in
         host.watch.feed(&state.detector, except: host.name, now: now)
-        return (state.detector, state.lease.isExpired)
+        return (state.detector, state.lease.isExpired, state.policy != nil)
       }
       (inputs.assignment, isCutOff) = (detector.appointment, isExpired)
-      (inputs.mayBegin, inputs.isExcluded) = (
-        detector.isToWrite(host.name, now: now), isCutOff || hasOlderDuplicate || host.keys == nil
-      )
+      inputs.mayBegin = detector.isToWrite(host.name, now: now)
+      // In a service, clients reach a server only through the endpoints, which `offer` closes. Elsewhere they can
+      // connect to the server's own port, so the server has to stop.
+      inputs.isSuspended = isCutOff && isInService
+      inputs.isExcluded = isCutOff && !isInService || hasOlderDuplicate || host.keys == nil
     }
     let others = host.map { host in host.watch.hosts.filter { $0.report.state.name != host.name } } ?? []
     let holder = others.first { other in
