@@ -86,7 +86,7 @@ final class Fleet: Sendable {
 
   /// Fetches the current replica from the machines, and writes its files to the service's directory.
   func installReplica() throws {
-    Files.removeAll(directory + "/clusters")
+    for name in ["/clusters", "/restores"] { Files.removeAll(directory + name) }
     guard let replica = fetchReplica() else { return }
     for name in ["/secrets", "/authority"] { try Files.makeDirectory(directory + name, mode: 0o700) }
     for name in ServiceReplica.fileNames

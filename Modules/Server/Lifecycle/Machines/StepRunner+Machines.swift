@@ -42,7 +42,11 @@ extension StepRunner {
     var file = ClusterTarget(current, in: catalog).newFile(replication: placement.replication)
     file.nodes = catalog.nodeAddresses(of: placement)
     file.bundle = driver.fleet.reports.bundle
-    try found.createVolume(file, in: directory, isCopied: isCopied, isRecovery: placement.isLost)
+    // The cluster's own directory cannot be used, because `ClusterViews` writes to it whenever the cluster is observed.
+    let work: String =
+      platform.plantedBug == .restoreIntoView ? directory : "\(supervisor.layout.path)/restores/\(record.id)"
+    defer { Files.removeAll(work) }
+    try found.createVolume(file, in: work, isCopied: isCopied, isRecovery: placement.isLost)
     supervisor.views?.remove(record.id)
     try update { current in
       current.placement?.isNew = false

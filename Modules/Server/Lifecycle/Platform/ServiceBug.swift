@@ -10,4 +10,6 @@ enum ServiceBug: CaseIterable, Sendable {
   case stopWriterWithoutLease
   /// A host soon takes the writer back from a host that it cannot reach.
   case takeWriterBack
+  /// A restore uses the directory that the leader also updates while it observes the cluster.
+  case restoreIntoView
 }

@@ -15,6 +15,7 @@ import Foundation
 ///     audit.json        the settings of the audit trail; audit/ has its latest records
 ///     ca.crt            the certificate authority of all clusters; its key is in authority/
 ///     clusters/ID/      the directory of each cluster
+///     restores/ID/      the temporary files of a restore or a clone, in a service on several machines
 ///     backups/ID/       the backup of each cluster, unless another destination is configured
 ///     backups/service/  the backup of the catalog and of the audit trail, in the same destination
 final class ServiceDirectory: Sendable {
