@@ -85,9 +85,12 @@ final class Fleet: Sendable {
   // MARK: The catalog
 
   /// Fetches the current replica from the machines, and writes its files to the service's directory.
-  func installReplica() throws {
+  ///
+  /// - Returns: Whether the service has only changed its leader, and the replica is the one that etcd names. Otherwise
+  ///   the backup may have a newer catalog, for example because the service was rebuilt while all machines were down.
+  func installReplica() throws -> Bool {
     for name in ["/clusters", "/restores"] { Files.removeAll(directory + name) }
-    guard let replica = fetchReplica() else { return }
+    guard let replica = fetchReplica() else { return false }
     for name in ["/secrets", "/authority"] { try Files.makeDirectory(directory + name, mode: 0o700) }
     for name in ServiceReplica.fileNames
     where Files.text(of: "\(directory)/\(name)", bytesMax: 1 << 30) != replica.files[name] {
@@ -98,6 +101,7 @@ final class Fleet: Sendable {
       try Files.write(text, to: "\(directory)/\(name)", mode: name == "ca.crt" ? 0o644 : 0o600)
     }
     state.withLock { $0.replica = replica }
+    return replica.version == namedVersion && reports.recent().contains { $0.report.term > 0 }
   }
   private func fetchReplica() -> ServiceReplica? {
     func fetch(_ version: String?) -> ServiceReplica? {

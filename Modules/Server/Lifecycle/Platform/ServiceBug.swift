@@ -12,4 +12,6 @@ enum ServiceBug: CaseIterable, Sendable {
   case takeWriterBack
   /// A restore uses the directory that the leader also updates while it observes the cluster.
   case restoreIntoView
+  /// A new leader and each change of the catalog wait for the backup destination.
+  case awaitDestination
 }

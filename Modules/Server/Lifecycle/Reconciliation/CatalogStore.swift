@@ -11,6 +11,8 @@ final class CatalogStore: Sendable {
   private static let bytesMax = 32 << 20
 
   let backup: CatalogBackup
+  /// Wakes the thread that copies the catalog to the backup destination.
+  let backupDue: any Signal = platform.makeSignal()
   let hosts: HostsFile?
   /// Replicates the catalog to the machines, or is nil in a service on one machine.
   let fleet: Fleet?
@@ -31,8 +33,8 @@ final class CatalogStore: Sendable {
     let (path, folder) = (layout.path + "/catalog.json", SecretFolder(layout.path))
     var found: (catalog: Catalog, backup: CatalogBackup, warnings: [String])
     do {
-      try fleet?.installReplica()
-      found = try Self.open(path, layout, options)
+      let continuesService: Bool = try fleet?.installReplica() == true && platform.plantedBug != .awaitDestination
+      found = try Self.open(path, layout, options, readsBackup: !continuesService)
       if let warning = try fleet?.checkIsCurrent(found.catalog) { found.warnings.append(warning) }
       try fleet?.publish(catalog: folder.sealed(Self.text(of: found.catalog)), revision: found.catalog.revision)
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
@@ -44,7 +46,7 @@ final class CatalogStore: Sendable {
       }
     (self.path, self.folder, catalog, backup) = (path, folder, Guarded(found.catalog), found.backup)
     hosts = options.hostsFile.map(HostsFile.init)
-    backup.update(found.catalog)
+    backUp(found.catalog)
     let label = "b" + hexadecimal(.random(in: 0..<1 << 44), digits: 11)
     do {
       try change { catalog in
@@ -58,7 +60,9 @@ final class CatalogStore: Sendable {
     }
     if let problem = hosts?.update(current) { throw LifecycleError(.unavailable, nil, problem) }
   }
-  private static func open(_ path: String, _ layout: ServiceDirectory, _ options: LifecycleService.Options) throws
+  private static func open(
+    _ path: String, _ layout: ServiceDirectory, _ options: LifecycleService.Options, readsBackup: Bool
+  ) throws
     -> (catalog: Catalog, backup: CatalogBackup, warnings: [String])
   {
     let folder = SecretFolder(layout.path)
@@ -73,7 +77,7 @@ final class CatalogStore: Sendable {
       }
       local = try StoredJSON.decode(text, at: path, advice: "move it away, so that its backup is restored") as Catalog
     }
-    let (backup, newer) = try CatalogBackup.open(layout, options, local: local)
+    let (backup, newer) = try CatalogBackup.open(layout, options, local: local, reads: readsBackup)
     if var local, newer == nil {
       local.revision = backup.revision
       return (local, backup, [])
@@ -94,8 +98,7 @@ final class CatalogStore: Sendable {
 
   /// Applies `body` to the catalog, and returns when the result is durable; blocks.
   ///
-  /// The changed catalog is also copied to the backup destination, unless that destination is failing. With
-  /// `isLimited`, a change is refused if the result exceeds `bytesMax` and has grown by more than 64 bytes. That
+  /// With `isLimited`, a change is refused if the result exceeds `bytesMax` and has grown by more than 64 bytes. That
   /// allowance is enough to mark a resource of a full catalog for deletion.
   func change<Value>(isLimited: Bool = false, _ body: (inout Catalog) throws -> Value) throws -> Value {
     try isOpen.withLock { isOpen in
@@ -124,13 +127,17 @@ final class CatalogStore: Sendable {
       } catch {
         throw LifecycleError(.unavailable, nil, "The request could not be stored, so nothing was changed: \(error)")
       }
-      backup.update(after)
       // `hosts` lists the endpoints' names in a file like `/etc/hosts`. If that file cannot be written, `Supervisor`
       // reports that and tries again.
       hosts?.update(after)
       catalog.withLock { [after] in $0 = after }
+      backUp(after)
       return value
     }
+  }
+  /// Copies a catalog to the backup destination, in the background if machines of two zones already have it.
+  private func backUp(_ catalog: Catalog) {
+    if fleet == nil || platform.plantedBug == .awaitDestination { backup.update(catalog) } else { backupDue.raise() }
   }
   /// Refuses all later changes; blocks.
   func close() { isOpen.withLock { $0 = false } }

@@ -26,7 +26,6 @@ final class Supervisor: Sendable {
   let backups = BackupMonitor()
   private let state = Guarded(State())
   private let maintenance = platform.makeSignal()
-  private let stopping = platform.makeSignal()
 
   /// Opens a service's directory and catalog, as the leader if it has several machines; blocks.
   init(directory: String, _ options: LifecycleService.Options, expiredLease: String?) throws(LifecycleError) {
@@ -80,7 +79,7 @@ final class Supervisor: Sendable {
     }
     for worker in workers { worker.wake() }
     maintenance.raise()
-    stopping.raise()
+    store.backupDue.raise()
     backups.stopping.raise()
     store.fleet?.end()
     let isIdle = waitUntil(seconds: withClusters ? 60 : store.fleet == nil ? 3 : 1) {
@@ -178,7 +177,8 @@ final class Supervisor: Sendable {
         post("The catalog is backed up again", "backup")
       }
       hasReported = problem != nil
-    } while !stopping.wait(milliseconds: 2000)
+      store.backupDue.wait(milliseconds: 2000)
+    } while !isStopped
   }
   private func maintainBackups() {
     var reported: [String: String] = [:]

@@ -89,8 +89,10 @@ final class CatalogBackup: Sendable {
 extension CatalogBackup {
   /// Finds the backup that belongs to a directory, and takes it over if the directory replaces a lost one.
   ///
+  /// If `reads` is false, `local` is known to be current, and the call does not wait for the destination.
+  ///
   /// - Returns: The backup, and its contents if they are newer than `local`.
-  static func open(_ layout: ServiceDirectory, _ options: LifecycleService.Options, local: Catalog?) throws
+  static func open(_ layout: ServiceDirectory, _ options: LifecycleService.Options, local: Catalog?, reads: Bool) throws
     -> (backup: CatalogBackup, newer: CatalogCopy.Contents?)
   {
     let archive = CatalogArchive(place: try BackupDestination(saved: layout.backupLocation(of: "service")))
@@ -99,7 +101,9 @@ extension CatalogBackup {
     let known = try ServiceIdentity.load(from: layout.path)
     var copies: [CatalogCopy] = []
     // A service that has its catalog starts even if the destination is unavailable.
-    do { copies = try archive.newestCopies(of: known?.id) } catch { if local == nil { throw error } }
+    do { if reads || known == nil || local == nil { copies = try archive.newestCopies(of: known?.id) } } catch {
+      if local == nil { throw error }
+    }
     let copy = try known == nil ? predecessor(among: copies, of: layout, local, keyring) : copies.first
     guard copy != nil || local != nil || Files.names(in: layout.path + "/clusters").isEmpty else {
       throw ControlError(
