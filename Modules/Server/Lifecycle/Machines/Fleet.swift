@@ -31,11 +31,12 @@ final class Fleet: Sendable {
   let directory: String
   let term: UInt64
   let began = platform.now
+  let overload = OverloadDetector()
   let state = Guarded(State())
   let changed = platform.makeSignal()
   /// Answers an HTTP request that a machine has received.
   let onHTTP = Callback<@Sendable (Data) async -> Data>()
-  /// Called once if the lease is lost, because another process has become the leader or etcd cannot be reached.
+  /// Called once if another process has become the leader, etcd cannot be reached, or the leader has resigned.
   let onLoss = Callback<@Sendable () -> Void>()
   private let lease: LeaderLease
   private let namedVersion: String?
@@ -63,10 +64,20 @@ final class Fleet: Sendable {
       reports.link.close()
       throw error
     }
-    platform.startThread("leader lease") { [self] in
-      while !hasEnded, lease.renew() { platform.sleep(milliseconds: 700) }
-      lose()
+    // A user's program that has opened the service does not resign, because no other machine would run that program.
+    let mayResign: Bool = expiredLease != nil && platform.plantedBug != .keepUnfitLeader
+    platform.startThread("leader lease") { [self] in keepLease(mayResign: mayResign) }
+  }
+  /// Renews the lease until it is lost, or until another machine has been more suitable for two seconds.
+  private func keepLease(mayResign: Bool) {
+    var unsuitableSince: ContinuousClock.Instant?
+    while !hasEnded, lease.renew() {
+      let choice = LeaderChoice(on: reports.identity.own, among: reports.recent(.seconds(1)).map(\.report))
+      unsuitableSince = mayResign && choice.shouldResign ? unsuitableSince ?? platform.now : nil
+      if let unsuitableSince, platform.now - unsuitableSince >= .seconds(2) { break }
+      overload.wait(for: platform.makeSignal(), milliseconds: 700)
     }
+    lose()
   }
 
   var hasEnded: Bool { state.withLock { $0.hasEnded } }

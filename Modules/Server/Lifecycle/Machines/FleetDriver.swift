@@ -30,7 +30,7 @@ struct FleetDriver: Sendable {
       var problems: [String] = []
       do { try round() } catch { problems.append("The placement could not be stored: \(error)") }
       report(problems)
-      fleet.changed.wait(milliseconds: 500)
+      fleet.overload.wait(for: fleet.changed, milliseconds: 500)
     }
   }
 
@@ -64,7 +64,7 @@ struct FleetDriver: Sendable {
     }
   }
 
-  func view(of catalog: Catalog) -> FleetView {
+  private func machineView(of catalog: Catalog) -> FleetView {
     var view = FleetView(now: platform.wallClock)
     for machine in catalog.machines { view.machines[machine.name] = .init(silence: platform.now - fleet.began) }
     for (name, received) in fleet.reports.all {
@@ -76,6 +76,13 @@ struct FleetDriver: Sendable {
       view.machines[name] = .init(
         report: received.report, silence: received.silence, uptime: platform.now - received.since)
     }
+    view.isLeaderOverloaded = fleet.overload.isOverloaded
+    let reached: Set<String> = Set(fleet.reports.recent(.seconds(2)).flatMap(\.report.peers))
+    view.witnessed = Set(catalog.machines.filter { reached.contains($0.address) }.map(\.name))
+    return view
+  }
+  func view(of catalog: Catalog) -> FleetView {
+    var view: FleetView = machineView(of: catalog)
     let used = Set(fleet.reports.recent().flatMap(\.report.used))
     let running = catalog.clusters.filter { $0.placement?.activity == .running }
     let writers = fleet.reports.recent().flatMap(\.report.hosts).filter { $0.ports?.writer != nil }
@@ -104,7 +111,7 @@ struct FleetDriver: Sendable {
   }
 
   func status(of catalog: Catalog, countsClusters: Bool = true) -> ServiceStatus {
-    let received = fleet.reports.all
+    let (received, view) = (fleet.reports.all, machineView(of: catalog))
     let placements = countsClusters ? catalog.clusters.compactMap { one in one.placement.map { (one, $0) } } : []
     func responds(_ name: String) -> Bool {
       (received[name]?.silence ?? platform.now - fleet.began) < FleetView.hostTimeout
@@ -113,6 +120,10 @@ struct FleetDriver: Sendable {
       let report = responds(machine.name) ? received[machine.name]?.report : nil
       var problems = (report?.problems ?? []).map { "Machine \(machine.name): \($0)" }
       if !responds(machine.name) { problems.append("Machine \(machine.name) does not respond") }
+      for other in catalog.machines where other.state != .removed && view.isLinkBroken(machine.name, other.name) {
+        if platform.plantedBug == .hideBrokenLink { break }
+        problems.append("Machine \(machine.name) cannot reach machine \(other.name); repair the network between them")
+      }
       if let other = report?.machine, (other.address, other.zone) != (machine.address, machine.zone) {
         problems.append(
           "The machine at \(other.address) is ignored, because \(machine.name) has another address or zone")

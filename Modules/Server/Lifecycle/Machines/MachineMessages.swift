@@ -95,9 +95,14 @@ struct MachineReport: Codable, Equatable, Sendable {
   var totalBytes: UInt64?
   var isStopping = false
   var runsEtcd = false
+  /// True if the machine's `DiskProbe` fails, and otherwise nil.
+  var hasDiskProblem: Bool?
+  var canWrite: Bool { hasDiskProblem != true }
+  /// True if the agent has recently had too little CPU time, and otherwise nil.
+  var isOverloaded: Bool?
   /// The version of glibc, which is empty if the machine lacks the locale en_US.UTF-8, and nil in release 0.4.0.
   var collation: String?
-  /// The addresses of the machines that the reporting machine knows.
+  /// The addresses of the machines whose reports have arrived within `FleetView.hostTimeout`, including its own.
   var peers: [String] = []
   /// The highest leader term that the machine has seen; this number increases with each new leader of the service.
   var term: UInt64 = 0

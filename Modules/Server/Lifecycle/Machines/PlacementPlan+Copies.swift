@@ -109,7 +109,8 @@ extension Catalog {
   /// Machines that store the volume of `placement`, or have yet to delete it, are excluded.
   func emptiestMachine(inZone zone: String?, _ view: FleetView, without placement: ClusterPlacement? = nil) -> String? {
     let candidates = machines.filter { machine in
-      machine.zone == zone && [.active, .draining].contains(machine.state) && view.report(of: machine.name) != nil
+      machine.zone == zone && [.active, .draining].contains(machine.state)
+        && view.report(of: machine.name)?.canWrite == true
         && placement.map { ($0.machines + $0.leaving).contains(machine.name) || machine.garbage.contains($0.volume) }
           != true
     }
@@ -127,7 +128,7 @@ extension Catalog {
     let chosen = try ["a", "b", "c"].map { zone throws(LifecycleError) in
       if let machine = emptiestMachine(inZone: zone, view) { return machine }
       throw LifecycleError(
-        .unavailable, .cluster, "a new volume needs all zones, but no machine of zone \(zone) responds")
+        .unavailable, .cluster, "a new volume needs all zones, but no machine of zone \(zone) responds and can write")
     }
     // The port of a volume that was just deleted may still be open, so the first port to try changes with the catalog's
     // revision, which makes an immediate reuse unlikely.

@@ -25,10 +25,13 @@ extension PlacementPlan {
     }
     noteCollation(writer: writer, &placement)
     let collation = requiredCollation(of: cluster, placement, hasWriter: writer != nil)
-    let candidates = catalog.machines.filter { view.accepts($0) && (collation == nil || $0.collation == collation) }
+    func reachesWriter(_ machine: String) -> Bool { writer.map { !view.isLinkBroken($0.machine, machine) } ?? true }
+    let candidates = catalog.machines.filter {
+      view.accepts($0) && reachesWriter($0.name) && (collation == nil || $0.collation == collation)
+    }
     guard !candidates.isEmpty else { return }
     let staying = placement.hosts.filter { host in
-      guard wanted.contains(where: { $0.id == host.instance }) else { return false }
+      guard wanted.contains(where: { $0.id == host.instance }), reachesWriter(host.machine) else { return false }
       guard collation == nil || catalog.machine(host.machine)?.collation == collation else { return false }
       return mayStay(host, isWriter: host == writer || writer == nil, placement, candidates: candidates)
     }
@@ -50,7 +53,7 @@ extension PlacementPlan {
     }
   }
   private func hasFormerHost(_ cluster: ClusterRecord, besides hosts: [ClusterPlacement.Host]) -> Bool {
-    view.machines.keys.flatMap { view.report(of: $0)?.hosts ?? [] }.contains { found in
+    view.machines.keys.filter { !view.hasFailed($0) }.flatMap { view.report(of: $0)?.hosts ?? [] }.contains { found in
       found.network == cluster.network && found.isRunning && !hosts.contains { $0.name == found.name }
     }
   }
@@ -60,7 +63,7 @@ extension PlacementPlan {
   )
     -> Bool
   {
-    guard let machine = catalog.machine(host.machine), machine.state == .active, !view.isLost(machine.name),
+    guard let machine = catalog.machine(host.machine), machine.state == .active, !view.hasFailed(machine.name),
       view.report(of: machine.name)?.isStopping != true
     else { return false }
     guard !isWriter else { return true }
@@ -111,7 +114,7 @@ extension PlacementPlan {
     var ends: [UInt64] = []
     var isComplete = true
     for host in placement.hosts {
-      guard !view.isLost(host.machine) else {
+      guard !view.hasFailed(host.machine) else {
         isComplete = false
         continue
       }

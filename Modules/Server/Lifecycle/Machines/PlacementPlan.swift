@@ -1,45 +1,5 @@
 import BorealisSystem
 
-/// The leader's current knowledge of the machines and the clusters, which is the input of `PlacementPlan`.
-struct FleetView: Sendable {
-  struct Machine: Sendable {
-    /// The last report, or nil if this leader has had none.
-    var report: MachineReport?
-    /// The time since that report, or since this process became the leader if there is no report.
-    var silence: Duration
-    /// For how long the machine has reported without a gap.
-    var uptime = Duration.zero
-  }
-  /// The state of the copies of a volume, as its running cluster reports it.
-  struct Copies: Sendable {
-    var areComplete: Bool
-    /// The time since all storage nodes last finished a scrub.
-    var scrubAge: Duration?
-  }
-  /// The time without a report after which a machine counts as lost, and its instances start elsewhere.
-  static let hostTimeout = Duration.seconds(5)
-
-  /// The time in nanoseconds since the Unix epoch.
-  var now: UInt64
-  /// The machines in the catalog and those that have reported, by name.
-  var machines: [String: Machine] = [:]
-  /// The time since each running cluster last had a client, keyed by its cluster network.
-  var idleTimes: [String: Duration] = [:]
-  /// The networks of the clusters that have had a writer in the last 20 seconds.
-  var recentWriters: Set<String> = []
-  /// The state of the copies of each running cluster's volume, keyed by the cluster's resource ID.
-  var copies: [String: Copies] = [:]
-
-  func isLost(_ machine: String) -> Bool { machines[machine].map { $0.silence >= Self.hostTimeout } ?? true }
-  func report(of machine: String) -> MachineReport? { isLost(machine) ? nil : machines[machine]?.report }
-  func report(of host: ClusterPlacement.Host) -> MachineReport.Host? {
-    report(of: host.machine)?.hosts.first { $0.name == host.name }
-  }
-  func accepts(_ machine: MachineRecord) -> Bool {
-    machine.state == .active && report(of: machine.name)?.isStopping == false
-  }
-}
-
 /// Decides where instances and volumes are placed, and which clusters pause or start for a repair, without any I/O.
 ///
 /// Wrongly treating a running machine as lost costs availability but no data, because the volume epoch fences a

@@ -14,4 +14,12 @@ enum ServiceBug: CaseIterable, Sendable {
   case restoreIntoView
   /// A new leader and each change of the catalog wait for the backup destination.
   case awaitDestination
+  /// An agent does not report that it cannot write to its disk.
+  case ignoreBrokenDisk
+  /// A leader stays although its machine cannot write, or reaches fewer machines than another one.
+  case keepUnfitLeader
+  /// The leader takes a machine for lost although an overload explains its silence.
+  case ignoreOverload
+  /// The status does not report that two machines cannot reach each other.
+  case hideBrokenLink
 }

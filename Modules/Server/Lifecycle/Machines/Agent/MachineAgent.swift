@@ -36,6 +36,7 @@
     private let lock: Int32
     private let state = Guarded(State())
     private let ordered = platform.makeSignal()
+    private let probe: DiskProbe
     private let files: MachineFiles
     private let volumes: MachineVolumes
     private let hosts: MachineHosts
@@ -63,6 +64,7 @@
       directory = path
       self.options = options
       self.log = log
+      probe = DiskProbe(in: path)
       files = try MachineFiles(in: path, hostsFile: options.hostsFile)
       volumes = try MachineVolumes(in: path, reports, changed: changed, log: log)
       hosts = try MachineHosts(in: path, program: options.program, reports, changed: changed)
@@ -74,6 +76,7 @@
       } forUsers: { [self] request in
         do throws(LifecycleError) { return try await forward(request) } catch { return .refused(error.description) }
       }
+      platform.startThread("disk probe") { [self] in probe.run { !hasStopped } }
       platform.startThread("machine reports") { [self] in sendReports() }
       platform.startThread("machine orders") { [self] in applyOrders() }
       platform.startThread("leader watch") { [self] in watch(lease, arguments: leaderArguments) }
@@ -114,6 +117,7 @@
     // MARK: Reports and orders
 
     private func sendReports() {
+      let overload = OverloadDetector()
       while !hasStopped {
         var report = MachineReport(machine: own, disk: disk)
         report.memory = options.memory.value
@@ -125,6 +129,11 @@
           report.orders = state.applied
           report.problems = state.problems
         }
+        if let problem = probe.problem {
+          report.hasDiskProblem = true
+          report.problems.append("it cannot write, so it gets no instances until its disk is repaired: \(problem)")
+        }
+        report.isOverloaded = overload.isOverloaded ? true : nil
         report.runsEtcd = etcd.isRunning
         report.peers = Set(reports.recent().map(\.report.machine.address) + [own.address]).sorted()
         report.replica = files.newestReplica
@@ -136,7 +145,7 @@
         reports.receive(report, from: PeerID(rawValue: 0))
         reports.link.broadcast(report)
         gateway.disconnectFromLostMachines()
-        changed.wait(milliseconds: 500)
+        overload.wait(for: changed, milliseconds: 500)
       }
     }
 
@@ -233,14 +242,16 @@
     /// Starts a leader process whenever there is no lease, or it has not been renewed for `LeaderLease.duration`.
     private func watch(_ lease: LeaderLease, arguments: [String]) {
       var seen: (text: String?, since: ContinuousClock.Instant) = (nil, platform.now)
+      var yieldsUntil: ContinuousClock.Instant = platform.now
       while !state.withLock({ $0.isStopping }) {
         platform.sleep(milliseconds: 500)
         // No leader is started while the lease cannot be read. `EtcdMember` reports the problems of etcd.
         let text = try? lease.read()
         if text != seen.text { seen = (text, platform.now) }
         // Each machine adds a different delay, so that usually only one machine starts a leader process.
-        let rank =
-          reports.recent(.seconds(2)).filter { !$0.report.isStopping }.firstIndex { $0.report.machine == own } ?? 0
+        guard var rank = LeaderChoice(on: own, among: reports.recent(.seconds(2)).map(\.report)).rank else { continue }
+        // A machine whose leader has not lasted lets the others try first.
+        if platform.now < yieldsUntil { rank += 3 }
         let delay = (text?.isEmpty == true ? .zero : LeaderLease.duration) + .seconds(rank) * 1.5
         guard let text, platform.now - seen.since >= delay else { continue }
         state.withLock { state in
@@ -252,6 +263,7 @@
         }
         // The new process gets ten more seconds to take the lease before this loop replaces it.
         seen.since = platform.now + .seconds(10)
+        yieldsUntil = platform.now + .seconds(30)
       }
     }
   }
