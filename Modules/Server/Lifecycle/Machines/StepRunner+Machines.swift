@@ -31,6 +31,16 @@ extension StepRunner {
     return true
   }
 
+  /// Returns whether a machine or the backup destination has a fault that keeps any volume from being created.
+  ///
+  /// A restore then waits for the end of the fault, instead of failing permanently.
+  func isHinderedByFault() -> Bool {
+    guard let driver = supervisor.driver, platform.plantedBug != .giveUpDuringFault else { return false }
+    let view: FleetView = driver.view(of: supervisor.store.current)
+    let healthy = view.machines.keys.compactMap(view.report(of:)).filter { $0.canWrite && $0.isOverloaded != true }
+    return Set(healthy.map(\.machine.zone)).count < 3 || !supervisor.store.backup.isReachable()
+  }
+
   /// Places a new volume, and restores the commit `found` to it unless that is nil.
   private func createVolume(from found: (any RestorableCommit)?, isCopied: Bool, _ driver: FleetDriver) throws {
     supervisor.views?.remove(record.id)

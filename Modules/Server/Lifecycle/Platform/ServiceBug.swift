@@ -22,4 +22,6 @@ enum ServiceBug: CaseIterable, Sendable {
   case ignoreOverload
   /// The status does not report that two machines cannot reach each other.
   case hideBrokenLink
+  /// A restore fails permanently because of a fault of a machine or of the backup destination.
+  case giveUpDuringFault
 }

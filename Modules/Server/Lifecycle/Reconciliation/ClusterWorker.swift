@@ -129,10 +129,11 @@ final class ClusterWorker: Sendable {
   }
   private func note(_ error: any Error, of step: ClusterStep, _ runner: StepRunner) {
     guard !supervisor.isStopped else { return }
+    let isExcused: Bool = step == .prepare && runner.isHinderedByFault()
     let (count, shouldReport) = state.withLock { state in
       var failures = state.failures[step.subject] ?? Failures()
-      failures.count += 1
-      failures.nextAttempt = platform.now + .seconds(min(60, 1 << min(6, failures.count - 1)))
+      failures.count = isExcused ? 1 : failures.count + 1
+      failures.nextAttempt = platform.now + .seconds(isExcused ? 5 : min(60, 1 << min(6, failures.count - 1)))
       let shouldReport = failures.message != "\(error)" && failures.count <= Failures.limit
       failures.message = "\(error)"
       state.failures[step.subject] = failures

@@ -76,7 +76,12 @@ struct StepRunner {
   /// Records in the catalog that a step keeps failing, if it is a restore, start, snapshot, command or blue/green step.
   func giveUp(_ step: ClusterStep, _ error: any Error) throws {
     switch step {
-    case .prepare where record.startingPoint != nil: try update { $0.failure = "\(error)" }
+    case .prepare where record.startingPoint != nil:
+      try supervisor.change { catalog in
+        // No server has run on the unfinished volume, whose storage nodes would otherwise stay open.
+        catalog.discard(catalog.cluster(id: record.id)?.placement)
+        catalog.update(cluster: record.id) { ($0.failure, $0.placement) = ("\(error)", nil) }
+      }
     case .start: try update { $0.cannotStart = true }
     case .snapshot(let id):
       try supervisor.change { catalog in

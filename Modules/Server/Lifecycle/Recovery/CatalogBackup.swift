@@ -39,6 +39,9 @@ final class CatalogBackup: Sendable {
   /// The error message if another service has taken over the backup, after which this one must change nothing.
   var takeover: String? { failure.withLock { $0.takeover } }
 
+  /// Returns whether the destination answers a request now, and has accepted the last copy.
+  func isReachable() -> Bool { failure.withLock { $0.problem } == nil && (try? archive.copies(of: identity.id)) != nil }
+
   /// Stores a changed catalog, unless the last attempt has failed, in which case retrying is left to `maintain`.
   func update(_ catalog: Catalog) {
     if failure.withLock({ $0.problem }) == nil { attempt(catalog, withHeartbeat: false) }
