@@ -76,7 +76,8 @@ struct FleetDriver: Sendable {
       view.machines[name] = .init(
         report: received.report, silence: received.silence, uptime: platform.now - received.since)
     }
-    view.isLeaderOverloaded = fleet.overload.isOverloaded
+    view.isOverloaded =
+      fleet.overload.isOverloaded || fleet.reports.recent().contains { $0.report.isOverloaded == true }
     let reached: Set<String> = Set(fleet.reports.recent(.seconds(2)).flatMap(\.report.peers))
     view.witnessed = Set(catalog.machines.filter { reached.contains($0.address) }.map(\.name))
     return view

@@ -25,7 +25,8 @@ struct FleetView: Sendable {
   var machines: [String: Machine] = [:]
   /// The machines whose reports still reach some machine that the leader reaches.
   var witnessed: Set<String> = []
-  var isLeaderOverloaded = false
+  /// Whether the leader, or a machine that still reports, has too little CPU time.
+  var isOverloaded = false
   /// The time since each running cluster last had a client, keyed by its cluster network.
   var idleTimes: [String: Duration] = [:]
   /// The networks of the clusters that have had a writer in the last 20 seconds.
@@ -35,7 +36,7 @@ struct FleetView: Sendable {
 
   func isLost(_ name: String) -> Bool {
     guard let machine = machines[name] else { return true }
-    let isDoubtful: Bool = witnessed.contains(name) || isLeaderOverloaded || machine.report?.isOverloaded == true
+    let isDoubtful: Bool = witnessed.contains(name) || isOverloaded
     return machine.silence >= (isDoubtful ? Self.doubtfulTimeout : Self.hostTimeout)
   }
   /// Returns whether a machine is lost or cannot write, so that its hosts may never report a change again.

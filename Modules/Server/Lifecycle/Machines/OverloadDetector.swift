@@ -4,8 +4,8 @@ import BorealisSystem
 final class OverloadDetector: Sendable {
   private let lateAt: Guarded<ContinuousClock.Instant?> = Guarded(nil)
 
-  /// Whether a wait has ended late in the last 30 seconds.
-  var isOverloaded: Bool { lateAt.withLock { $0 }.map { platform.now - $0 < .seconds(30) } ?? false }
+  /// Whether a wait has ended late in the last 15 seconds.
+  var isOverloaded: Bool { lateAt.withLock { $0 }.map { platform.now - $0 < .seconds(15) } ?? false }
 
   func wait(for signal: any Signal, milliseconds: UInt64) {
     let limit: ContinuousClock.Instant = platform.now + .milliseconds(milliseconds + 1000)
