@@ -627,7 +627,10 @@ let package = Package(
       ], path: "Tests/Plugins/GRDBTests"),
     .testTarget(
       name: "LifecycleTests",
-      dependencies: ["Borealis", "BorealisCluster", "BorealisClusterDirectory", "BorealisLifecycle", "BorealisSystem"],
+      dependencies: [
+        "Borealis", "BorealisCluster", "BorealisClusterDirectory", "BorealisLeadership", "BorealisLifecycle",
+        "BorealisMachines", "BorealisSystem",
+      ],
       path: "Tests/Server/LifecycleTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MachinesTests",

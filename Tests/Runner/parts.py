@@ -26,6 +26,7 @@ COMPUTING = (
 COMPUTING_CONTROL = r"^ControlTests\.SettingDeclarationTests/aSealedText|^AWSProtocolTests\.FuzzTests"
 PLANTED_BUGS = r"^SimulationTests\.(PlantedBugTests/isFound|MachineTests/plantedBugsAreFound)"
 SLOW_SIMULATION = r"^SimulationTests\.(BackupSeedTests|OwnPolicyTests|RegionTests/plantedBugIsFound)"
+SIMULATED_SERVICE = r"^LifecycleTests\.ServiceSimulationTests/"
 SLOW_MOUNT = r"^MountTests\.ScratchTests/contentsAreWhatWasWritten"
 PG = r"^PostgreSQLTests\."
 SLOW_PG_ENGINE = PG + r"PostgreSQLTests/(EngineTests/conforms|ScratchTests|HealthTests/whatUsersDrop|QuorumTests)"
@@ -153,7 +154,10 @@ PARTS = [
          reads_manual=True),
     Part("control-fuzzing", PRODUCT, 60, 900, tests=COMPUTING_CONTROL, computes=True, width=1),
     Part("aws-units", PRODUCT, 90, 900, tests=targets("AWSProtocol", "API", "Metrics", "Lifecycle"), width=1,
-         skip=COMPUTING_CONTROL, reads_manual=True),
+         skip=f"{COMPUTING_CONTROL}|{SIMULATED_SERVICE}", reads_manual=True),
+    Part("sim-service", PRODUCT, 40, 1200, tests=SIMULATED_SERVICE + "theService", computes=True),
+    Part("sim-service-long", LONG, 400, 3600, 'env BOREALIS_SERVICE_SEED="$SEED" BOREALIS_SERVICE_SEEDS=100',
+         tests=SIMULATED_SERVICE, computes=True),
     Part("etcd", PRODUCT, 15, 600, tests=targets("Etcd"), width=4, alone=True,
          needs=("etcd",)),
     Part("postgresql-clusters", PRODUCT, 140, 1500, tests=PG_CLUSTERS, skip=SLOW_PG, width=4),
@@ -323,6 +327,8 @@ PARTS = [
     Part("aws-metrics", LONG, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL),
     Part("service", LONG, 170, 1800, aws("machines.py", "features lost_requests"), alone=True,
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
+    Part("service-faults", LONG, 240, 1800, aws("partial_faults.py"), alone=True, needs=("aws", "etcd"),
+         needs_root=True),
     Part("vanished-clients", LONG, 120, 1800, aws("vanished_clients.py"), alone=True,
          needs=(*AWS_MYSQL, "etcd", "nftables"), needs_root=True),
     Part("service-long", LONG, 1200, 3600,

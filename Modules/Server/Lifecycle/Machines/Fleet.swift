@@ -155,8 +155,7 @@ final class Fleet: Sendable {
       let number = (UInt64(last.prefix(16), radix: 16) ?? 0) + 1
       let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)
       try storeInTwoZones(new, keeping: old?.version)
-      let skipsLease: Bool = platform.plantedBug == .answerBeforeCommit && old != nil
-      guard skipsLease || lease.renew(version: new.version, revision: revision) else {
+      guard lease.renew(version: new.version, revision: revision) else {
         lose()
         throw LifecycleError.outcomeUnknown("The leader has changed.")
       }

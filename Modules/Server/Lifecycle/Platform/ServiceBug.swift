@@ -1,6 +1,6 @@
 /// A deliberate bug in the service, which a test enables to prove that the simulator detects it.
 enum ServiceBug: CaseIterable, Sendable {
-  /// The leader answers a request although its lease does not name the new catalog replica.
+  /// The leader answers a request that changes no cluster before any machine has stored it.
   case answerBeforeCommit
   /// An agent deletes a volume that its orders do not mention, such as that of a paused cluster.
   case deleteClosedVolume

@@ -118,7 +118,8 @@ final class CatalogStore: Sendable {
       do {
         // With several machines, the local file is not written, because the next leader starts from a catalog replica.
         if let fleet {
-          try fleet.publish(catalog: folder.sealed(text), revision: after.revision)
+          let isSkipped: Bool = platform.plantedBug == .answerBeforeCommit && after.clusters == before.clusters
+          if !isSkipped { try fleet.publish(catalog: folder.sealed(text), revision: after.revision) }
         } else {
           try folder.write(text, to: path)
         }

@@ -68,7 +68,7 @@ final class Supervisor: Sendable {
   }
   /// Ends the workers, stops the clusters too if `withClusters` is set, and unlocks the service's directory.
   ///
-  /// The call blocks only for a limited time for the workers' current steps, because an interrupted step can be repeated
+  /// The call waits only for a limited time for the workers' current steps, because an interrupted step can be repeated
   /// when the service next runs. In a service on one machine, the directory stays locked if a thread is still running
   /// after that time, so that a new service cannot start while that thread is still making changes. On several
   /// machines, the call first closes the connections through which such a thread would reach the machines.

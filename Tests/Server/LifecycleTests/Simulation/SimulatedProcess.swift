@@ -1,0 +1,206 @@
+#if Router && Etcd
+  import Borealis
+  import BorealisClusterDirectory
+  import BorealisMachines
+  import BorealisSystem
+  import Foundation
+
+  @testable import BorealisLifecycle
+
+  /// The platform of one agent or leader, or of the users if it has no machine.
+  final class SimulatedProcess: Platform, LeaderProcess, @unchecked Sendable {
+    let world: ServiceWorld
+    let machine: SimulatedMachine?
+    let stopRequested: any Signal
+    private(set) var isAlive = true
+    var agent: MachineAgent?
+    var gateway: SimulatedGateway?
+    /// The leader's supervisor, once it takes requests.
+    var supervisor: Supervisor?
+    private(set) var openVolumes: Set<String> = []
+    private var tunnels: [String: @Sendable (String) throws -> [String]] = [:]
+
+    init(on machine: SimulatedMachine?, _ world: ServiceWorld) {
+      (self.machine, self.world, stopRequested) = (machine, world, SimulatedSignal(world.scheduler))
+    }
+    private var own: SimulatedMachine {
+      guard let machine else { preconditionFailure("the users have no machine") }
+      return machine
+    }
+
+    func run(_ main: @escaping @Sendable () throws -> Void) {
+      startThread("main") { [self] in
+        do { try main() } catch { world.note("a process on \(own.name) exits: \(error)") }
+        end()
+      }
+    }
+    func end() {
+      (isAlive, agent, gateway, supervisor, tunnels) = (false, nil, nil, nil, [:])
+      world.cleanups.append(stopRequested.raise)
+    }
+    func signal(_ number: Int32) -> Bool {
+      if number == SIGKILL { end() } else { stopRequested.raise() }
+      return true
+    }
+    func waitForExit(milliseconds: UInt64) { _ = waitUntil(seconds: Int(milliseconds / 1000)) { !isAlive } }
+
+    // MARK: Time, threads and the disk
+
+    var plantedBug: ServiceBug? { world.bug }
+    var now: ContinuousClock.Instant { world.origin + .milliseconds(Int(world.now)) }
+    var wallClock: UInt64 { (1_800_000_000_000 + world.now) * 1_000_000 }
+    var processors: Int { 2 }
+    func random(in range: ClosedRange<UInt64>) -> UInt64 { world.chance.within(range) }
+    func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) {
+      world.scheduler.startThread(in: self, body)
+    }
+    func makeSignal() -> any Signal { SimulatedSignal(world.scheduler) }
+
+    func writing(_ body: () throws -> Void) throws {
+      while own.disk == .silent { sleep(milliseconds: 500) }
+      guard own.disk == .working else { throw ControlError("Read-only file system") }
+      try body()
+    }
+    func lock(_ directory: String, file: String, seconds: Int) throws -> Int32 {
+      try writing {}
+      return -1
+    }
+
+    // MARK: Other parts of a machine
+
+    func openLink(service: String, bundle: String, listening: String?) -> any MachineLink {
+      SimulatedLink(of: self, on: own)
+    }
+    func openEtcd(_ endpoints: [String], bundle: String) -> any ClusterStore { SimulatedEtcd(machine: own) }
+    func startEtcdMember(in: String, variables: [String], _: MachineReports, log: @escaping MachineAgent.Log)
+      -> any RunningEtcdMember
+    {
+      SimulatedEtcd(machine: own)
+    }
+    func startGateway(_ reports: MachineReports, changed: any Signal) -> any RunningGateway {
+      let gateway = SimulatedGateway(reports, on: own, changed: changed)
+      self.gateway = gateway
+      return gateway
+    }
+    func startNodes(_ options: NodeServer.Options) throws -> any RunningNodes {
+      try writing {
+        try Files.makeDirectory(options.directory, mode: 0o700)
+        try Files.write("", to: options.directory + "/node.json", mode: 0o600)
+      }
+      let name = URL(fileURLWithPath: options.directory).lastPathComponent
+      openVolumes.insert(name)
+      return Handle { [self] in openVolumes.remove(name) }
+    }
+    private struct Handle: RunningNodes, Tunnel {
+      let onStop: @Sendable () -> Void
+      var hasClients: Bool { false }
+      func stop() { onStop() }
+    }
+
+    /// Does what `borealis serve --lead` does.
+    func startLeader(program: String, arguments: [String], expiredLease: String) -> any LeaderProcess {
+      let leader = SimulatedProcess(on: own, world)
+      own.leader = leader
+      if world.isOver { leader.end() }
+      leader.run { [own, world] in
+        platform.sleep(milliseconds: 100)
+        let supervisor = try Supervisor(directory: own.directory, own.options, expiredLease: expiredLease)
+        supervisor.start()
+        supervisor.store.fleet?.onLoss.current = { leader.stopRequested.raise() }
+        world.note("\(own.name) leads")
+        leader.supervisor = supervisor
+        if supervisor.store.fleet?.hasEnded == false { leader.stopRequested.wait() }
+        world.note("\(own.name) no longer leads")
+        supervisor.stop(withClusters: false)
+        // These functions refer to the supervisor, which matters only in a process that runs many of them.
+        supervisor.log.onLine.current = nil
+        supervisor.store.fleet?.reports.onChange.current = nil
+      }
+      return leader
+    }
+
+    // MARK: Hosts
+
+    private func host(in directory: String) -> SimulatedHost? { world.hosts.first { $0.directory == directory } }
+    func processState(in directory: String) -> ClusterLease.State {
+      if let host = host(in: directory) { return .held(process: Int32(host.number)) }
+      return own.killed.contains(directory) ? .left(process: 1) : .none
+    }
+    func startProcess(in directory: String, program: String, options: [String], while isWanted: () -> Bool) throws {
+      try writing { try SimulatedHost(in: directory, on: own).start() }
+      while isWanted(), host(in: directory)?.takesRequests == false { sleep(milliseconds: 50) }
+    }
+    func kill(process: Int32) { world.hosts.first { $0.number == process }?.exit(isKilled: true) }
+
+    func send(_ request: ManagementRequest, to directory: String, within seconds: Int) throws -> ClusterStatus? {
+      if request == .stop {
+        host(in: directory)?.stop()
+        return nil
+      }
+      let lines = try forward(request == .status ? "status" : "archive", to: directory)
+      if request == .archive { try useDestination() }
+      return try lines.first.map { try JSONDecoder().decode(ClusterStatus.self, from: Data($0.utf8)) }
+    }
+    func perform(_ operation: ManagementOperation, in directory: String) throws -> [String: String] {
+      _ = try forward(operation.name, to: directory)
+      return [:]
+    }
+    private func forward(_ line: String, to directory: String) throws -> [String] {
+      guard let tunnel = tunnels[directory] else {
+        sleep(milliseconds: 1)
+        throw ControlError("the cluster is not running")
+      }
+      return try tunnel(line)
+    }
+    func openTunnel(in directory: String, forward: @escaping @Sendable (String) throws -> [String]) throws -> any Tunnel
+    {
+      try writing { tunnels[directory] = forward }
+      return Handle { [self] in tunnels[directory] = nil }
+    }
+    func deliver(_ line: String, to directory: String) throws -> [String] {
+      guard let host = host(in: directory), host.takesRequests else { throw ControlError("the host is not running") }
+      return line == "status" ? [host.status] : []
+    }
+
+    // MARK: The backup destination
+
+    func useDestination(for time: ClosedRange<UInt64> = 5...60) throws {
+      let health = world.isOver ? .failing : world.destination
+      sleep(milliseconds: health == .silent ? 20_000 : random(in: time))
+      guard health == .working else { throw ControlError("the backup destination does not answer") }
+    }
+    func access<Value: Sendable>(
+      _ place: BackupDestination, _ body: @escaping @Sendable (any BackupSink) async throws -> Value
+    ) throws -> Value {
+      try useDestination()
+      return try blocking { [sink = world.sink] in try await body(sink) }
+    }
+    func commit(of origin: ClusterRecord.Origin, for runner: StepRunner) throws -> any RestorableCommit {
+      try useDestination(for: 50...600)
+      return Commit(leader: self)
+    }
+    func lastCommitTime(in backup: ClusterBackup) throws -> UInt64? {
+      try useDestination()
+      return wallClock
+    }
+    func awaitArchive(of directory: String) throws { try useDestination() }
+
+    /// Takes the steps of `BackupSource.makeCluster` that can fail.
+    private struct Commit: RestorableCommit {
+      let leader: SimulatedProcess
+
+      func createVolume(_ file: ClusterFile, in directory: String, isCopied: Bool, isRecovery: Bool) throws {
+        try leader.useDestination(for: 200...3000)
+        try leader.writing { try RestoreTarget.checkIsEmpty(directory) }
+        let isOpen = waitUntil(seconds: 10) {
+          leader.world.machines.allSatisfy {
+            $0.storesData && $0.process?.openVolumes.contains(file.identifier) == true
+              && leader.world.connects($0, leader.own)
+          }
+        }
+        guard isOpen else { throw ControlError("a storage node does not respond") }
+        try leader.writing { try file.save(in: directory) }
+      }
+    }
+  }
+#endif
