@@ -42,6 +42,9 @@ zones:
   label: topology.kubernetes.io/zone
   # Whether one of the first three pods stays pending rather than share a zone while another zone has none.
   required: false
+  # Whether one of them stays pending rather than share a node, or a required zone, even during a drain. `auto` turns this
+  # on once an installation or an upgrade finds three usable ones. Argo CD and `helm template` see no nodes, so set `true`.
+  keepApart: auto
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

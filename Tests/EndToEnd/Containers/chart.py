@@ -14,6 +14,7 @@ from unittest import mock
 from xml.etree import ElementTree
 
 import kubernetes_validate
+import mock_kubernetes
 import yaml
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -40,7 +41,7 @@ EVERYTHING = {
     "serviceMonitor": {"enabled": True, "labels": {"release": "1"}},
     "storage": {"className": "1"},
     "tolerations": [{"operator": "Exists"}],
-    "zones": {"required": True},
+    "zones": {"required": True, "keepApart": True},
 }
 
 
@@ -105,6 +106,44 @@ class Pods(unittest.TestCase):
         self.assertEqual(len({one["targetPort"] for one in first.values()}), 1000)
         self.assertEqual(first["rds-1"]["port"], 3306)
         self.assertEqual(wanted_ports(endpoints, first), first)
+
+
+class Spread(unittest.TestCase):
+    def setUp(self) -> None:
+        self.objects = self.enterContext(mock_kubernetes.running()).objects
+
+    def add_node(self, name: str, zone: str, *taints: dict[str, str]) -> None:
+        metadata = {"labels": {"kubernetes.io/hostname": name, "topology.kubernetes.io/zone": zone}}
+        self.objects[f"/api/v1/nodes/{name}"] = {"kind": "Node", "metadata": metadata, "spec": {"taints": taints}}
+
+    def minimums(self, **values: object) -> list[int | None]:
+        """Returns the minimum numbers of nodes and of zones."""
+        options = ["--namespace=db", "--dry-run=server", "--disable-openapi-validation", "--is-upgrade"]
+        done = helm(values, "template", "rds", *options, "--show-only=templates/statefulset.yaml")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.rendered = yaml.safe_load(done.stdout)
+        return [one.get("minDomains") for one in self.rendered["spec"]["template"]["spec"]["topologySpreadConstraints"]]
+
+    def test_the_pods_stay_apart_if_the_nodes_allow_it(self) -> None:
+        self.add_node("a", "east")
+        self.assertEqual(self.minimums(zones={"required": True}), [None, None])
+        self.assertEqual(self.minimums(zones={"keepApart": True}), [3, None])
+        self.add_node("b", "west")
+        self.add_node("c", "west", {"key": "reserved", "value": "db", "effect": "NoSchedule"})
+        self.assertEqual(self.minimums(tolerations=[{"key": "reserved", "value": "web"}]), [None, None])
+        for toleration in ({"key": "reserved", "value": "db"}, {"operator": "Exists"}):
+            self.assertEqual(self.minimums(tolerations=[toleration], zones={"required": True}), [3, None])
+        self.add_node("d", "north")
+        self.assertEqual(self.minimums(zones={"required": True}), [3, 3])
+        self.assertEqual(self.minimums(nodeSelector={"topology.kubernetes.io/zone": "east"}), [None, None])
+        # With --reuse-values, the values of an earlier chart lack the key.
+        self.assertEqual(self.minimums(zones={"keepApart": None}), [3, None])
+
+    def test_an_upgrade_while_a_node_is_away_keeps_the_minimum(self) -> None:
+        self.minimums(zones={"keepApart": True})
+        self.objects["/apis/apps/v1/namespaces/db/statefulsets/rds"] = self.rendered | {"status": {"replicas": 3}}
+        self.assertEqual(self.minimums(), [3, None])
+        self.assertEqual(self.minimums(zones={"keepApart": False}), [None, None])
 
 
 class RelayTests(unittest.TestCase):

@@ -31,7 +31,11 @@ spec:
         {{- range $key := list "kubernetes.io/hostname" .Values.zones.label | uniq }}
         - topologyKey: {{ quote $key }}
           maxSkew: 1
-          whenUnsatisfiable: {{ or $.Values.zones.required (eq $key "kubernetes.io/hostname") | ternary "DoNotSchedule" "ScheduleAnyway" }}
+          {{- $required := or $.Values.zones.required (eq $key "kubernetes.io/hostname") }}
+          whenUnsatisfiable: {{ ternary "DoNotSchedule" "ScheduleAnyway" $required }}
+          {{- if and $required (include "borealis.keepsApart" (list $ $key)) }}
+          minDomains: 3
+          {{- end }}
           nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: {{ $labels }}
