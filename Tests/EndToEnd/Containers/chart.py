@@ -7,6 +7,7 @@ Run it with the Python of `Tests/install-dependencies.sh helm`, which is .build-
 import json
 import subprocess
 import sys
+import tempfile
 import unittest
 from pathlib import Path
 from typing import Any
@@ -20,10 +21,13 @@ import yaml
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / "Modules/Server/Container/entrypoint"))
 
+import pod_keys
 import relays
+from mock_kubernetes import CORE
 from pod_endpoints import wanted_ports
 from pod_keys import choose_zone
-from release import Conflict
+from release import Conflict, Release, decoded, encoded
+from system import Problem
 
 KUBERNETES = "1.34"
 REQUIRED = {"image": "localhost/borealis", "backup": {"destination": "s3://backups/rds"}}
@@ -146,6 +150,59 @@ class Spread(unittest.TestCase):
         self.assertEqual(self.minimums(zones={"keepApart": False}), [None, None])
 
 
+def ready_pod(number: int) -> dict[str, Any]:
+    conditions = [{"type": "Ready", "status": "True"}, {"type": "PodScheduled", "status": "True"}]
+    status = {"podIP": f"127.0.0.{number + 1}", "conditions": conditions}
+    return {"metadata": {"name": f"rds-{number}", "resourceVersion": "1"}, "status": status}
+
+
+class Keys(unittest.TestCase):
+    PATH = f"{CORE}/secrets/rds--keys"
+    FILES = dict.fromkeys(["storage.key", "api.key", "api.crt", "api-ca.crt"], "dummy")
+    FILES |= {"rds-0.pem": '"rds-0.rds--pods.db.svc.cluster.local"', "places.json": '{"rds-0": {}}'}
+
+    def setUp(self) -> None:
+        self.api = self.enterContext(mock_kubernetes.running())
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        replacements = {"RUNTIME": folder, "DIRECTORY": folder, "with_this_pod": lambda *_: self.FILES}
+        self.enterContext(mock.patch.multiple(pod_keys, **replacements))
+
+    def install(self) -> "pod_keys.Keys":
+        return pod_keys.install(Release(), {"clusterDomain": "cluster.local"})
+
+    def assert_protected(self, files: dict[str, str]) -> None:
+        metadata = self.api.objects[self.PATH]["metadata"]
+        self.assertNotIn("app.kubernetes.io/instance", metadata["labels"])
+        self.assertEqual(metadata["annotations"]["argocd.argoproj.io/sync-options"], "Prune=false,Delete=false")
+        self.assertEqual(decoded(self.api.objects[self.PATH]), files)
+
+    def test_a_new_secret_is_exempt_from_pruning(self) -> None:
+        self.install()
+        self.assert_protected(self.FILES)
+
+    def test_the_secret_of_an_earlier_release_is_changed_once(self) -> None:
+        self.api.objects[self.PATH] = {"metadata": {"labels": Release().labels("keys")}, "data": encoded(self.FILES)}
+        for _ in range(2):
+            self.install().protect()
+        self.assert_protected(self.FILES)
+        self.assertEqual(self.api.writes, [self.PATH])
+
+    def test_a_deleted_secret_returns_with_later_pods_and_the_key_in_use(self) -> None:
+        keys, grown = self.install(), self.FILES | {"rds-3.pem": "dummy"}
+        self.api.objects[self.PATH]["data"] = encoded(grown)
+        keys.protect()
+        self.api.objects[self.PATH]["data"] = encoded({"storage.key": "other"})
+        self.assertRaisesRegex(Problem, "another storage.key", keys.protect)
+        del self.api.objects[self.PATH]
+        keys.protect()
+        self.assert_protected(grown)
+
+    def test_an_empty_pod_generates_no_key_for_a_running_service(self) -> None:
+        self.api.objects[f"{CORE}/pods/rds-1"] = ready_pod(1)
+        self.assertRaises(Conflict, self.install)
+        self.assertEqual(self.api.writes, [])
+
+
 class RelayTests(unittest.TestCase):
     def test_a_change_that_the_api_shows_late_is_followed(self) -> None:
         api = mock.Mock()
@@ -162,4 +219,4 @@ class RelayTests(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(buffer=True)

@@ -93,6 +93,9 @@ def access(release: Installation) -> None:
 
 def failures(release: Installation) -> None:
     release.install()
+    keys = release.secret("rds--keys")
+    release.kubectl("delete", "secret", "rds--keys", "--wait=false")
+    equal(release.secret("rds--keys"), keys)
     pod = pod_of_writer(release)
     with release.writing("Killing the writer's pod"):
         os.kill(release.process(pod), signal.SIGKILL)

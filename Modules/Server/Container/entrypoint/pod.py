@@ -21,7 +21,7 @@ def serve(options: list[str]) -> int:
     prepare_directories()
     release = Release()
     settings = release.settings()
-    join(release, settings)
+    keys = join(release, settings)
     run("ip", "route", "replace", "local", settings["endpointNetwork"], "dev", "lo")
     server = Server(
         f"--machine={RUNTIME}/etc/borealis/rds",
@@ -38,6 +38,7 @@ def serve(options: list[str]) -> int:
     machine, api = Machine(release), rds.API(RUNTIME / "api-ca.crt")
     repeat("update the Services", 0.5, machine.endpoints.update)
     repeat("apply the values", 10, lambda: pod_values.apply(release, api) if machine.is_leader() else None)
+    repeat("protect the keys", 10, keys.protect)
     repeat("become ready yet", 2, machine.become_ready)
     server.wait_until()
     if server.is_stopping:
@@ -45,20 +46,16 @@ def serve(options: list[str]) -> int:
     return server.stop()
 
 
-def join(release: Release, settings: Object) -> None:
+def join(release: Release, settings: Object) -> pod_keys.Keys:
     while True:
         try:
-            pod_keys.install(release, settings)
+            keys = pod_keys.install(release, settings)
             break
         except Conflict as conflict:
             print(f"Waiting for the other pods: {conflict}")
             time.sleep(1)
     run("borealis", "join", RUNTIME / f"{release.pod}.pem", "--root", RUNTIME)
-
-
-def is_serving(pod: Object) -> bool:
-    conditions = {one["type"]: one["status"] for one in pod["status"].get("conditions", [])}
-    return conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
+    return keys
 
 
 class Machine:
@@ -84,14 +81,10 @@ class Machine:
         if not own.get("responds") or not self.endpoints.rules:
             raise Problem("the machine has not joined the service")
         # After a restart of all pods, one cluster that cannot be repaired must not make the others unreachable.
-        if degraded and self.others_serve():
+        if degraded and self.release.others_serve():
             raise Problem(f"these clusters lack a copy: {', '.join(degraded[:10])}")
         READY.touch()
         return True
-
-    def others_serve(self) -> bool:
-        pods = self.release.select("pods", "machine")
-        return any(is_serving(pod) for name, pod in pods.items() if name != self.release.pod)
 
     def prepare_to_stop(self) -> None:
         # The nodes need a moment to stop sending new connections to this pod.

@@ -9,17 +9,55 @@ import secrets
 import tempfile
 from pathlib import Path
 
-from release import Conflict, Object, Release, decoded, encoded
+from release import INSTANCE, Conflict, Object, Release, decoded, encoded
 from system import DIRECTORY, RUNTIME, Problem, run, write_private
 
 # For each pod, the first pod of its zone in Borealis, and the zone or the name of its node at its first start.
 Places = dict[str, dict[str, str]]
+DO_NOT_PRUNE = {
+    "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
+    "helm.sh/resource-policy": "keep",
+    "kustomize.toolkit.fluxcd.io/prune": "disabled",
+}
 
 
-def install(release: Release, settings: Object) -> None:
+class Keys:
+    """A running pod's copy of the Secret."""
+
+    def __init__(self, release: Release, files: dict[str, str]) -> None:
+        self.release, self.files = release, files
+
+    def protect(self) -> None:
+        """Restores a deleted Secret, and exempts one that an earlier release has created from pruning."""
+        name = f"{self.release.name}--keys"
+        if not (secret := self.release.find(f"secrets/{name}")):
+            create_secret(self.release, self.files)
+            print(f"warning: the Secret {name} was deleted, so this pod has restored it")
+            return
+        files = decoded(secret)
+        if files.get("storage.key") != self.files["storage.key"]:
+            raise Problem(f"the Secret {name} has another storage.key than this pod; replace it with your saved copy")
+        self.files = files
+        # This happens only once, so that it does not compete with a tool through which the user manages the Secret.
+        present = secret["metadata"].get("annotations", {})
+        if missing := {key: value for key, value in DO_NOT_PRUNE.items() if key not in present}:
+            metadata = {"labels": {INSTANCE: None}, "annotations": missing}
+            self.release.request("PATCH", f"secrets/{name}", {"metadata": metadata})
+
+
+def create_secret(release: Release, files: dict[str, str]) -> None:
+    # Argo CD prunes an object that has the instance label, but neither an owner nor a manifest in the chart.
+    labels = {key: value for key, value in release.labels("keys").items() if key != INSTANCE}
+    metadata = {"name": f"{release.name}--keys", "labels": labels, "annotations": DO_NOT_PRUNE}
+    release.request("POST", "secrets", {"metadata": metadata, "data": encoded(files)})
+
+
+def install(release: Release, settings: Object) -> Keys:
     """Writes this pod's files to the runtime directory."""
     name = f"{release.name}--keys"
     secret = release.find(f"secrets/{name}")
+    if not secret and release.others_serve():
+        raise Conflict(f"the Secret {name} is missing, and no running pod has restored it yet")
     if not secret and (DIRECTORY / "disk.json").exists():
         raise Problem(f"the volume has data, but the Secret {name} is missing; restore it, or delete the volumes")
     files = decoded(secret)
@@ -28,12 +66,12 @@ def install(release: Release, settings: Object) -> None:
         if secret:
             release.request("PUT", f"secrets/{name}", secret | {"data": encoded(files)})
         else:
-            metadata = {"name": name, "labels": release.labels("keys")}
-            release.request("POST", "secrets", {"metadata": metadata, "data": encoded(files)})
+            create_secret(release, files)
     if json.dumps(address(release.pod, release, settings)) not in files[f"{release.pod}.pem"]:
         raise Problem(f"the Secret {name} belongs to another namespace or clusterDomain; use the former ones")
     for file in (f"{release.pod}.pem", "storage.key", "api.key", "api.crt", "api-ca.crt"):
         write_private(RUNTIME / file, files[file])
+    return Keys(release, files)
 
 
 def address(pod: str, release: Release, settings: Object) -> str:

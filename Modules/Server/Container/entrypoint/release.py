@@ -14,6 +14,7 @@ from system import Problem
 
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 COMPONENT = "app.kubernetes.io/component"
+INSTANCE = "app.kubernetes.io/instance"
 Object = dict[str, Any]
 
 
@@ -31,6 +32,11 @@ def encoded(files: dict[str, str]) -> dict[str, str]:
 
 def decoded(secret: Object) -> dict[str, str]:
     return {name: base64.b64decode(text).decode() for name, text in secret.get("data", {}).items()}
+
+
+def is_serving(pod: Object) -> bool:
+    conditions = {one["type"]: one["status"] for one in pod["status"].get("conditions", [])}
+    return conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
 
 
 class Release:
@@ -75,8 +81,12 @@ class Release:
             one["metadata"]["name"]: one for one in self.request("GET", f"{kind}?labelSelector={selector}")["items"]
         }
 
+    def others_serve(self) -> bool:
+        pods = self.select("pods", "machine")
+        return any(is_serving(pod) for name, pod in pods.items() if name != self.pod)
+
     def labels(self, component: str) -> dict[str, str]:
-        return {"app.kubernetes.io/name": "borealis", "app.kubernetes.io/instance": self.name, COMPONENT: component}
+        return {"app.kubernetes.io/name": "borealis", INSTANCE: self.name, COMPONENT: component}
 
     def stateful_set(self) -> Object:
         return self.request("GET", f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/{self.name}")
