@@ -24,6 +24,7 @@ sys.path.append(str(ROOT / "Modules/Server/Container/entrypoint"))
 import pod_keys
 import relays
 from mock_kubernetes import CORE
+from pod import disable_group_kill
 from pod_endpoints import wanted_ports
 from pod_keys import choose_zone
 from release import Conflict, Release, decoded, encoded
@@ -103,6 +104,16 @@ class Pods(unittest.TestCase):
         rows = [("a", "a", "east"), ("b", "b", "west"), ("c", "c", "north"), ("d", "a", "east")]
         places = {pod: {"zone": zone, "location": location} for pod, zone, location in rows}
         self.assertEqual([choose_zone(one, founders, places) for one in ("east", "north", "south")], ["a", "c", "b"])
+
+    def test_only_the_own_control_group_stops_killing_all_its_processes(self) -> None:
+        for membership, expected in [("0::/", "011"), ("0::/pods/a:b", "101"), ("4:memory:/pods/c\n0::/v1", "111")]:
+            root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+            settings = [root / "sys/fs/cgroup" / group / "memory.oom.group" for group in ("", "pods/a:b", "pods/c")]
+            for path, text in (dict.fromkeys(settings, "1") | {root / "proc/self/cgroup": membership}).items():
+                path.parent.mkdir(parents=True)
+                path.write_text(f"{text}\n")
+            disable_group_kill(root)
+            self.assertEqual("".join(path.read_text().strip() for path in settings), expected)
 
     def test_target_ports_are_unique_and_stable(self) -> None:
         endpoints = {f"rds-{number}": ("198.18.0.1", None) for number in range(1000)}

@@ -2,6 +2,7 @@
 
 import json
 import time
+from pathlib import Path
 
 import pod_keys
 import pod_values
@@ -23,6 +24,8 @@ def serve(options: list[str]) -> int:
     settings = release.settings()
     keys = join(release, settings)
     run("ip", "route", "replace", "local", settings["endpointNetwork"], "dev", "lo")
+    # The container runtime can apply its setting again when it updates the container's resources.
+    repeat("limit an out-of-memory kill to one process", 10, disable_group_kill)
     server = Server(
         f"--machine={RUNTIME}/etc/borealis/rds",
         "--listen=0.0.0.0",
@@ -56,6 +59,16 @@ def join(release: Release, settings: Object) -> pod_keys.Keys:
             time.sleep(1)
     run("borealis", "join", RUNTIME / f"{release.pod}.pem", "--root", RUNTIME)
     return keys
+
+
+def disable_group_kill(root: Path = Path("/")) -> None:
+    """On cgroup v2, the kubelet has Linux kill all processes of a container when one query exhausts its memory."""
+    for line in (root / "proc/self/cgroup").read_text().splitlines():
+        # A privileged container usually sees all control groups of its node, so its own is not the topmost one.
+        if line.startswith("0::/"):
+            setting = root / "sys/fs/cgroup" / line.removeprefix("0::/") / "memory.oom.group"
+            if setting.exists() and setting.read_text().strip() != "0":
+                setting.write_text("0")
 
 
 class Machine:
