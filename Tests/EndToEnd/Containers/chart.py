@@ -5,6 +5,7 @@ Run it with the Python of `Tests/install-dependencies.sh helm`, which is .build-
 """
 
 import json
+import socket
 import subprocess
 import sys
 import tempfile
@@ -22,12 +23,13 @@ ROOT = Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / "Modules/Server/Container/entrypoint"))
 
 import pod_keys
+import pod_peers
 import relays
 from mock_kubernetes import CORE
 from pod import disable_group_kill
 from pod_endpoints import wanted_ports
 from pod_keys import choose_zone
-from release import Conflict, Release, decoded, encoded
+from release import Conflict, Release, decoded, encoded, is_serving
 from system import Problem
 
 KUBERNETES = "1.34"
@@ -82,6 +84,12 @@ class Chart(unittest.TestCase):
         self.assertEqual(pod["metadata"]["annotations"]["note"], TEXT)
         self.assertEqual(pod["spec"]["containers"][0]["args"], ["pod", TEXT.replace("$", "$$")])
         self.assertEqual(kinds["ServiceMonitor"]["metadata"]["labels"]["release"], "1")
+
+    def test_the_pods_may_change_only_the_status_of_their_peers(self) -> None:
+        (role,) = (one for one in self.render({"replicas": 4}) if one["kind"] == "Role")
+        rules = {one["resources"][0]: (one["verbs"], one.get("resourceNames")) for one in role["rules"]}
+        self.assertEqual(rules["pods"], (["list"], None))
+        self.assertEqual(rules["pods/status"], (["patch"], ["on-0", "on-1", "on-2", "on-3"]))
 
     def test_mistakes_are_refused(self) -> None:
         for values, message in [
@@ -212,6 +220,58 @@ class Keys(unittest.TestCase):
         self.api.objects[f"{CORE}/pods/rds-1"] = ready_pod(1)
         self.assertRaises(Conflict, self.install)
         self.assertEqual(self.api.writes, [])
+
+
+class DeadNodes(unittest.TestCase):
+    def setUp(self) -> None:
+        self.api = self.enterContext(mock_kubernetes.running())
+        self.report_ready()
+        self.now, self.peers = 0.0, pod_peers.Peers(Release())
+        self.enterContext(mock.patch("time.monotonic", lambda: self.now))
+        self.serving_after(1)
+
+    def report_ready(self) -> None:
+        self.api.objects = {f"{CORE}/pods/rds-{number}": ready_pod(number) for number in range(3)}
+
+    def serving_after(self, seconds: float, *silent: int) -> list[int]:
+        end, addresses = self.now + seconds, [ready_pod(number)["status"]["podIP"] for number in silent]
+        with mock.patch("pod_peers.is_reachable", lambda address: address not in addresses):
+            while self.now < end:
+                self.peers.check()
+                self.now += pod_peers.PROBE_INTERVAL + (pod_peers.PROBE_TIMEOUT if silent else 0)
+        return [number for number, pod in enumerate(self.api.objects.values()) if is_serving(pod)]
+
+    def test_a_dead_pod_leaves_the_services_each_time(self) -> None:
+        for _ in range(2):
+            self.assertEqual(self.serving_after(7, 2), [0, 1])
+            self.report_ready()
+            self.assertEqual(self.serving_after(10), [0, 1, 2])
+        self.assertEqual(self.api.writes, 2 * [f"{CORE}/pods/rds-2/status"])
+
+    def test_short_interruptions_do_not_add_up(self) -> None:
+        for _ in range(5):
+            self.serving_after(4, 2)
+            self.assertEqual(self.serving_after(1), [0, 1, 2])
+
+    def test_a_pod_that_is_cut_off_or_not_ready_removes_no_other(self) -> None:
+        self.assertEqual(self.serving_after(60, 1, 2), [0, 1, 2])
+        self.api.objects[f"{CORE}/pods/rds-0"]["status"]["conditions"] = []
+        self.assertEqual(self.serving_after(60, 2), [1, 2])
+
+    def test_a_live_kubelet_prevails(self) -> None:
+        self.serving_after(7, 2)
+        self.report_ready()
+        self.assertEqual(self.serving_after(120, 2), [0, 1, 2])
+
+    def test_a_process_that_is_slow_or_restarts_is_reachable(self) -> None:
+        with socket.socket() as listener:
+            listener.bind(("127.0.0.1", 0))
+            with mock.patch("pod_peers.API_PORT", listener.getsockname()[1]):
+                self.assertTrue(pod_peers.is_reachable("127.0.0.1"))
+                listener.listen()
+                self.assertTrue(pod_peers.is_reachable("127.0.0.1"))
+        with mock.patch("socket.create_connection", side_effect=TimeoutError):
+            self.assertFalse(pod_peers.is_reachable("127.0.0.1"))
 
 
 class RelayTests(unittest.TestCase):

@@ -112,6 +112,33 @@ def failures(release: Installation) -> None:
         release.kubectl("delete", "pods", "rds-0", "rds-1", "rds-2")
 
 
+def dead_node(release: Installation) -> None:
+    """A silent pod whose kubelet is stopped leaves the Services within 15 s, and returns with the kubelet."""
+    release.install()
+    pod, kubelet = pod_of_writer(release), int((work() / "kubernetes/kubelet.pid").read_text())
+    nft = ["nsenter", "--net", "--target", release.process(pod), "nft", "--file", "-"]
+    chains = [f"chain {hook} {{ type filter hook {hook} priority 0; policy drop; }};" for hook in ("input", "output")]
+
+    def targets() -> set[str]:
+        slices = release.get("endpointslices", "--selector=kubernetes.io/service-name in (rds,rds-shop)")["items"]
+        return {one["targetRef"]["name"] for part in slices for one in part["endpoints"] if one["conditions"]["ready"]}
+
+    others = targets() - {pod}
+    with release.writing("Losing the writer's node"):
+        os.kill(kubelet, signal.SIGSTOP)
+        try:
+            run(*nft, text=f"table ip outage {{ {' '.join(chains)} }}\n")
+            began = time.monotonic()
+            wait_until("only the other pods get connections", lambda: targets() == others, 0.5)
+            seconds = time.monotonic() - began
+            run(*nft, text="delete table ip outage\n")
+        finally:
+            os.kill(kubelet, signal.SIGCONT)
+        print(f"The pod left the Services after {seconds:.0f} s.")
+        expect(seconds < 15, "the pod got connections for more than 15 s")
+        wait_until("the pod gets connections again", lambda: pod in targets(), 1)
+
+
 def upgrade(release: Installation) -> None:
     release.install(clusters={"shop": {}, "blog": {"engine": MYSQL}})
     first = pods(release)
@@ -203,4 +230,4 @@ def opentofu(release: Installation) -> None:
 if __name__ == "__main__":
     enter()
     subprocess.run([HERE / "start-kubernetes.sh"], stdout=subprocess.DEVNULL, check=True)
-    run_chosen(access, failures, upgrade, resize, rebuild, opentofu, setup=Installation)
+    run_chosen(access, failures, dead_node, upgrade, resize, rebuild, opentofu, setup=Installation)

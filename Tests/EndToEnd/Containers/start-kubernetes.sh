@@ -116,6 +116,7 @@ start controllers kube-controller-manager --kubeconfig="$KUBECONFIG" --leader-el
   --service-account-private-key-file=api.key --root-ca-file=api.crt --flex-volume-plugin-dir=volume-plugins
 start scheduler kube-scheduler --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0
 start kubelet unshare --mount --propagation unchanged "$script" kubelet
+echo $! >kubelet.pid
 start proxy unshare --mount sh -ec 'mount --bind -o ro /proc/sys /proc/sys; exec "$@"' sh \
   kube-proxy --kubeconfig="$KUBECONFIG" --proxy-mode=nftables --oom-score-adj=0 --conntrack-max-per-core=0 \
   --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0

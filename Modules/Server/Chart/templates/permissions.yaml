@@ -11,6 +11,14 @@ metadata: {{- include "borealis.metadata" (list . "machine") | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [services], verbs: [list, create, patch, delete]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
+  # The pods mark the pod of a dead node as not ready.
+  - apiGroups: [""]
+    resources: [pods/status]
+    verbs: [patch]
+    resourceNames:
+      {{- range until (int .Values.replicas) }}
+      - {{ $.Release.Name }}-{{ . }}
+      {{- end }}
   - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ .Release.Name | quote }}]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ .Release.Name | quote }}]}
   - {apiGroups: [""], resources: [secrets], verbs: [create]}

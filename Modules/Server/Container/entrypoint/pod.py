@@ -5,6 +5,7 @@ import time
 from pathlib import Path
 
 import pod_keys
+import pod_peers
 import pod_values
 import privileges
 import rds
@@ -42,6 +43,7 @@ def serve(options: list[str]) -> int:
     repeat("update the Services", 0.5, machine.endpoints.update)
     repeat("apply the values", 10, lambda: pod_values.apply(release, api) if machine.is_leader() else None)
     repeat("protect the keys", 10, keys.protect)
+    repeat("check the other pods", pod_peers.PROBE_INTERVAL, pod_peers.Peers(release).check)
     repeat("become ready yet", 2, machine.become_ready)
     server.wait_until()
     if server.is_stopping:

@@ -15,6 +15,7 @@ from system import Problem
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 COMPONENT = "app.kubernetes.io/component"
 INSTANCE = "app.kubernetes.io/instance"
+TIMEOUT = 15
 Object = dict[str, Any]
 
 
@@ -48,14 +49,14 @@ class Release:
         self.domain = f"{self.namespace}.svc"
         self.tls = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
 
-    def request(self, method: str, path: str, body: Object | None = None) -> Object:
+    def request(self, method: str, path: str, body: Object | None = None, timeout: float = TIMEOUT) -> Object:
         """Sends a request. A relative path names an object of the core group in this namespace."""
         host, port = os.environ["KUBERNETES_SERVICE_HOST"], int(os.environ["KUBERNETES_SERVICE_PORT"])
         # The kubelet replaces the token before it expires.
         headers = {"Authorization": f"Bearer {(ACCOUNT / 'token').read_text()}"}
         headers["Content-Type"] = "application/merge-patch+json" if method == "PATCH" else "application/json"
         url = path if path.startswith("/") else f"/api/v1/namespaces/{self.namespace}/{path}"
-        connection = http.client.HTTPSConnection(host, port, timeout=15, context=self.tls)
+        connection = http.client.HTTPSConnection(host, port, timeout=timeout, context=self.tls)
         try:
             connection.request(method, url, json.dumps(body) if body else None, headers)
             response = connection.getresponse()
@@ -75,11 +76,10 @@ class Release:
         except Missing:
             return {}
 
-    def select(self, kind: str, component: str) -> dict[str, Object]:
+    def select(self, kind: str, component: str, timeout: float = TIMEOUT) -> dict[str, Object]:
         selector = quote(",".join(f"{name}={value}" for name, value in self.labels(component).items()))
-        return {
-            one["metadata"]["name"]: one for one in self.request("GET", f"{kind}?labelSelector={selector}")["items"]
-        }
+        found = self.request("GET", f"{kind}?labelSelector={selector}", timeout=timeout)
+        return {one["metadata"]["name"]: one for one in found["items"]}
 
     def others_serve(self) -> bool:
         pods = self.select("pods", "machine")
