@@ -70,6 +70,7 @@ package: setup-package tool
 	$(DEBIAN)/make.sh .build/package/borealis .build/package $(COMPRESSION)
 
 # Builds the container image with Podman, from the package and Debian's packages. It needs no registry.
+# IMAGE_POSTGRESQL lists its major versions of PostgreSQL, by default 15, and IMAGE_PACKAGES lists further packages.
 image: setup-image package
 	Modules/Server/Container/make.sh $(PACKAGE_FILE) '$(IMAGE)'
 

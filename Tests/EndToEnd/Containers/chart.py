@@ -274,6 +274,28 @@ class DeadNodes(unittest.TestCase):
             self.assertFalse(pod_peers.is_reachable("127.0.0.1"))
 
 
+class Image(unittest.TestCase):
+    def commands(self, **variables: str) -> str:
+        """Runs the build script with programs that only print their arguments."""
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        programs = {"podman": 'printf "<%s>" "$@"', "unshare": '"${@:2}"', "mmdebstrap": 'echo "$@"; touch "${@: -1}"'}
+        for name, script in programs.items():
+            (folder / name).write_text(f"#!/bin/bash\n{script}\n")
+            (folder / name).chmod(0o755)
+        command = [ROOT / "Modules/Server/Container/make.sh", "/dev/null", "image"]
+        return subprocess.check_output(command, env=variables | {"PATH": f"{folder}:/usr/bin:/bin"}, text=True)
+
+    def test_the_version_does_not_depend_on_the_release_of_debian(self) -> None:
+        commands = self.commands()
+        self.assertEqual([word for word in commands.split() if word.startswith("postgresql")], ["postgresql-15"])
+        self.assertIn("<POSTGRESQL=15>", commands)
+
+    def test_versions_and_packages_can_be_chosen(self) -> None:
+        commands = self.commands(IMAGE_POSTGRESQL="16 17", IMAGE_PACKAGES="jq less")
+        for expected in (" postgresql-16 postgresql-17 jq less ", "<POSTGRESQL=16 17>", "<PACKAGES=jq less>"):
+            self.assertIn(expected, commands)
+
+
 class RelayTests(unittest.TestCase):
     def test_a_change_that_the_api_shows_late_is_followed(self) -> None:
         api = mock.Mock()

@@ -63,6 +63,8 @@ def first_run(_: None) -> None:
     start()
     login = printed_login()
     login.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (1)")
+    labels = json.loads(run("podman", "image", "inspect", IMAGE))[0]["Labels"]
+    equal([labels["borealis.postgresql"], run("podman", "exec", NAME, "ls", "/usr/lib/postgresql")], ["15", "15"])
     code = re.findall(rf"{API}/console\S*#code=(\S+)", log())[0]
     with urllib.request.urlopen(f"{API}/console/api/login", json.dumps({"code": code}).encode()) as response:
         expect(json.load(response)["token"], "the console has returned no session")

@@ -83,7 +83,7 @@ else
   base=$cache/base-$recipe.tar
   if [ ! -e "$base" ]; then
     rm -rf "$cache"/base-* "$cache/storage"
-    "$root/Modules/Server/Container/make-base.sh" "$base" librados2 # The tests' build has all traits.
+    "$root/Modules/Server/Container/make-base.sh" "$base" postgresql-15 librados2 # The tests' build has all traits.
   fi
   WORK=$(mktemp -d -t containers-XXXXXX)
   mkdir "$WORK/logs"
