@@ -42,6 +42,9 @@ def expired_lease(fleet: Fleet) -> None:
             wait_until("the lease has expired", lambda: "is cut off" in (host / "up.log").read_text())
             wait_until("the writer is withdrawn", lambda: '"writer"' not in (host / "ports.json").read_text())
             time.sleep(5)
+        for one in fleet.machines.values():
+            # nsenter suspends itself together with its child.
+            one.process.send_signal(signal.SIGCONT)
         began = time.monotonic()
         report("lease expired", running)
         print(f"Commits resumed {time.monotonic() - began:.1f} s after the fault.")

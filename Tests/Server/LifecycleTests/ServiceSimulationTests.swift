@@ -37,6 +37,7 @@
         case .giveUpDuringFault: (.powerLoss, "failed request")
         case .awaitDestination: (.leaderKilled, "no answer")
         case .ignoreBrokenDisk: (.readOnlyDisk, "no commit")
+        case .leaveNodesStopped: (.readOnlyDisk, "not quiet")
         case .keepUnfitLeader, .hideBrokenLink: (.brokenLink, "wrong report")
         }
       for seed in stride(from: fault.rawValue, to: 400, by: ServiceScenario.Fault.allCases.count) {

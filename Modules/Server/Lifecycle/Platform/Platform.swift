@@ -70,6 +70,8 @@ protocol LeaderProcess: Sendable {
 /// The storage nodes of one volume on this machine, which `NodeServer` implements.
 protocol RunningNodes: Sendable {
   var hasClients: Bool { get }
+  /// Whether a node has failed or could not be opened; blocks.
+  var hasStoppedNode: Bool { get }
   func stop()
 }
 

@@ -24,4 +24,6 @@ enum ServiceBug: CaseIterable, Sendable {
   case hideBrokenLink
   /// A restore fails permanently because of a fault of a machine or of the backup destination.
   case giveUpDuringFault
+  /// Storage nodes that could not be opened stay stopped after their disk has been repaired.
+  case leaveNodesStopped
 }

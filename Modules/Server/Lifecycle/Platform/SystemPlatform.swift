@@ -53,7 +53,9 @@ struct SystemPlatform: Platform {
   #endif
 }
 
-extension NodeServer: RunningNodes {}
+extension NodeServer: RunningNodes {
+  var hasStoppedNode: Bool { measurements.nodes.contains { $0.1 == nil } }
+}
 
 extension ChildProcess: LeaderProcess {
   func waitForExit(milliseconds: UInt64) { _ = waitForEnd(milliseconds: milliseconds) }

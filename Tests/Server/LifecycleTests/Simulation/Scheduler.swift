@@ -44,7 +44,7 @@
       gate.wait()
     }
     private func resume(_ gate: ThreadSignal, in process: SimulatedProcess) {
-      after(process.machine?.delay() ?? 0) { [self] in
+      after(process.delay()) { [self] in
         guard process.isAlive || process.world.isOver else {
           // A thread cannot be destroyed, so that of a killed process stays suspended until the simulation is over.
           return process.world.cleanups.append { self.resume(gate, in: process) }

@@ -89,7 +89,8 @@
 
     private func endure(_ fault: Fault) throws {
       let leading = users.leader?.machine ?? world.machines[0]
-      let victim = any(world.machines + [leading])
+      let drawn = any(world.machines + [leading])
+      let victim = fault == .overload ? writer(of: "single")?.machine ?? drawn : drawn
       users.entrance = any(world.machines.filter { $0 !== victim })
       let third = any(world.machines.filter { $0 !== victim && $0 !== users.entrance })
       let before = ["single", "pair"].map { (name: $0, host: writer(of: $0), epoch: writer(of: $0)?.epoch ?? 0) }
@@ -149,9 +150,9 @@
       case .silentEtcd: world.isEtcdSilent = true
       case .overload:
         for machine in world.machines {
-          machine.load = world.chance.within(machine === victim ? 3000...5000 : 1500...2500)
+          machine.load = world.chance.within(machine === victim ? 6000...10_000 : 2000...3000)
         }
-        world.etcdPriority = any([1, 8])
+        world.priority = any([1, 8])
       }
     }
 

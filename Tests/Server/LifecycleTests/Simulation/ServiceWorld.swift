@@ -32,8 +32,8 @@
 
     var destination = Health.working
     var isEtcdSilent = false
-    /// How many times less an overload delays etcd than the agents.
-    var etcdPriority: UInt64 = 1
+    /// How many times less an overload delays etcd and the leader than the agents, which run the storage nodes.
+    var priority: UInt64 = 1
     /// The pairs of machines without a route; TCP fails in both directions even if packets are lost in only one.
     var cuts: [Set<String>] = []
 
@@ -67,7 +67,7 @@
       let members = isEtcdSilent ? [] : machines.filter(\.storesData)
       for member in members where connects(client, member) {
         guard let other = members.first(where: { $0 !== member && connects(member, $0) }) else { continue }
-        let latency = 3 + (member.delay() + other.delay() + member.delay()) / etcdPriority
+        let latency = 3 + (member.delay() + other.delay() + member.delay()) / priority
         return latency < 4000 ? latency : nil
       }
       return nil

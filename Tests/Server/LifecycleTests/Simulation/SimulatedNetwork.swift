@@ -35,7 +35,7 @@
     func listen(_ listener: @escaping @Sendable (PeerID, MachineReport) -> Void) { self.listener = listener }
     func broadcast(_ report: MachineReport) {
       for other in world.links where other !== self && reaches(other) {
-        let arrival = max(other.arrivals[peer] ?? 0, world.now + 1 + other.machine.delay())
+        let arrival = max(other.arrivals[peer] ?? 0, world.now + 1 + other.process.delay())
         other.arrivals[peer] = arrival
         world.scheduler.after(arrival - world.now) { [peer] in
           guard other.process.isAlive else { return }

@@ -28,6 +28,7 @@
       return machine
     }
 
+    func delay() -> UInt64 { (machine?.delay() ?? 0) / (machine?.leader === self ? world.priority : 1) }
     func run(_ main: @escaping @Sendable () throws -> Void) {
       startThread("main") { [self] in
         do { try main() } catch { world.note("a process on \(own.name) exits: \(error)") }
@@ -83,6 +84,7 @@
       return gateway
     }
     func startNodes(_ options: NodeServer.Options) throws -> any RunningNodes {
+      if own.disk == .failing, Files.exists(options.directory) { return Handle(hasStoppedNode: true) {} }
       try writing {
         try Files.makeDirectory(options.directory, mode: 0o700)
         try Files.write("", to: options.directory + "/node.json", mode: 0o600)
@@ -92,6 +94,7 @@
       return Handle { [self] in openVolumes.remove(name) }
     }
     private struct Handle: RunningNodes, Tunnel {
+      var hasStoppedNode = false
       let onStop: @Sendable () -> Void
       var hasClients: Bool { false }
       func stop() { onStop() }

@@ -16,12 +16,13 @@ final class DiskProbe: Sendable {
     return failure
   }
 
-  /// Writes and syncs a file every two seconds; blocks.
-  func run(while isWanted: () -> Bool) {
+  /// Writes and syncs a file every two seconds, and calls `onRepair` when that works again; blocks.
+  func run(while isWanted: () -> Bool, onRepair: () -> Void) {
     while isWanted(), platform.plantedBug != .ignoreBrokenDisk {
       state.withLock { $0.began = platform.now }
       do {
         try platform.writing { try Files.write("\n", to: directory + "/disk.probe", mode: 0o600) }
+        if problem != nil { onRepair() }
         state.withLock { $0 = (nil, nil) }
       } catch {
         // The first error is kept, because each new text would be posted as an event.

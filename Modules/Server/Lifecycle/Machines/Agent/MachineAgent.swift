@@ -76,7 +76,9 @@
       } forUsers: { [self] request in
         do throws(LifecycleError) { return try await forward(request) } catch { return .refused(error.description) }
       }
-      platform.startThread("disk probe") { [self] in probe.run { !hasStopped } }
+      platform.startThread("disk probe") { [self] in
+        probe.run(while: { !hasStopped }, onRepair: volumes.restartStoppedNodes)
+      }
       platform.startThread("machine reports") { [self] in sendReports() }
       platform.startThread("machine orders") { [self] in applyOrders() }
       platform.startThread("leader watch") { [self] in watch(lease, arguments: leaderArguments) }

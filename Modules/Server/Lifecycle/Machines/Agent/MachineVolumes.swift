@@ -16,6 +16,8 @@
       var states: [String: MachineReport.Volume] = [:]
       /// The number of consecutive failures of `takeOver` for each volume.
       var takeoverFailures: [String: Int] = [:]
+      /// The volumes that have not been checked for stopped nodes since the disk was repaired.
+      var unchecked: Set<String> = []
       var isStopped = false
     }
     /// The time within which the nodes verify all data when the leader orders a scrub, in nanoseconds.
@@ -60,6 +62,10 @@
         }
       }
     }
+    /// Reopens each volume that has a stopped node, because a node does not retry after an error of its disk.
+    func restartStoppedNodes() {
+      if platform.plantedBug != .leaveNodesStopped { state.withLock { $0.unchecked = Set($0.threads.keys) } }
+    }
     /// Closes all volumes; blocks.
     func stop() {
       state.withLock { state in
@@ -82,8 +88,9 @@
         // Except on a deletion or `stop`, unused nodes stay open for two seconds, so that gossip can bring the last
         // records to all of them.
         let isUnused = order == nil && (isGarbage || isStopped || platform.now - lastUse > .seconds(2))
+        let isBroken: Bool = state.withLock { $0.unchecked.remove(name) } != nil && open?.server.hasStoppedNode == true
         // The nodes are also restarted when a scrub begins or ends, because they take `scrubPeriod` at their start.
-        if let running = open, isUnused || order.map({ $0.isScrub != running.isScrub }) == true {
+        if let running = open, isUnused || isBroken || order.map({ $0.isScrub != running.isScrub }) == true {
           running.server.stop()
           open = nil
           if isUnused, !isStopped, !isGarbage { Self.releaseLogSpace(in: path) }
