@@ -121,7 +121,7 @@
       for (name, host, epoch) in before {
         let starts =
           (users.catalog.cluster(id: name)?.placement.flatMap { world.volumes[$0.volume] }?.epoch ?? 0) - epoch
-        // A host cannot tell an overloaded or unreachable writer from a dead one, so a reader may replace such a writer.
+        // A host cannot tell an overloaded or unreachable writer from a dead one, so a reader may replace it.
         let allowed =
           switch fault {
           case .leaderKilled, .silentEtcd: 0
