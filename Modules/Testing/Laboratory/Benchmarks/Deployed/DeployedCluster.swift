@@ -46,10 +46,6 @@ struct DeployedCluster: Sendable {
     }
     return EngineAddress(host: address.host, port: address.port + 1)
   }
-  /// Restarts the writer, which empties its cache.
-  func rebootWriter(_ interruption: Interruption) async throws {
-    _ = try await interruption.output(of: Self.command("reboot", home, BenchCluster.name + "-1"), seconds: 600)
-  }
   private static func command(_ arguments: String...) -> Program {
     let environment = ProcessInfo.processInfo.environment["LD_LIBRARY_PATH"].map { ["LD_LIBRARY_PATH=\($0)"] } ?? []
     return Program(path: SystemInfo.sibling(named: "borealis"), arguments: arguments, environment: environment)
@@ -87,7 +83,7 @@ struct DeployedCluster: Sendable {
     _ processes: Guarded<[FleetProcess]>, _ interruption: Interruption
   ) async throws -> DeployedCluster {
     func launch(_ arguments: [String]) throws -> FleetProcess {
-      let process = try FleetProcess(arguments)
+      let process = try FleetProcess(arguments, environment: setup.environment)
       processes.withLock { $0.append(process) }
       return process
     }

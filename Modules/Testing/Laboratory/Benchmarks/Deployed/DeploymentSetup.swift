@@ -8,6 +8,8 @@ struct DeploymentSetup: Sendable {
   var parameters: [String: String] = [:]
   /// Further arguments of `borealis up`.
   var arguments: [String] = []
+  /// Further environment variables of a cluster's processes, as `NAME=VALUE`.
+  var environment: [String] = []
   /// Whether a cluster serves the metrics that `DeployedCluster.logBytes` reads.
   var servesMetrics = false
 }

@@ -19,17 +19,18 @@ extension SustainedPostgreSQL {
         try wait { try await compare { try await acrossZones($0, in: work, commits) } }
       },
       Benchmark(names: [Self.readsName, Self.besideName]) { work, _ in
-        try wait { try await acrossZones(.cluster, in: work, coldReads) }
+        // The shared cache would grow until it has the whole file, and it even survives a reboot of the writer.
+        try wait { try await acrossZones(.cluster, in: work, environment: ["BOREALIS_SHARED_IO=off"], coldReads) }
       },
     ]
   }
 
-  private func acrossZones<T: Sendable>(_ side: Side, in work: String, _ body: (Server, ZoneLinks) async throws -> T)
-    async throws -> T
-  {
+  private func acrossZones<T: Sendable>(
+    _ side: Side, in work: String, environment: [String] = [], _ body: (Server, ZoneLinks) async throws -> T
+  ) async throws -> T {
     try await ZoneLinks.with { links in
-      try await deploy(side, DeploymentSetup(links: links, parameters: ["max_connections": "100"]), in: work) {
-        server in
+      let setup = DeploymentSetup(links: links, parameters: ["max_connections": "100"], environment: environment)
+      return try await deploy(side, setup, in: work) { server in
         try await server.clients.sql("CREATE TABLE commits (key uuid)")
         let (script, path) = ("INSERT INTO commits VALUES (md5(random()::text)::uuid)\n", server.directory + "/insert")
         try await onThread(throwing: { try Files.write(script, to: path, mode: 0o644) })
@@ -62,10 +63,7 @@ extension SustainedPostgreSQL {
   /// Runs all rounds on one cluster, and has no peer because a primary reads nothing from other zones.
   private func coldReads(_ server: Server, _ links: ZoneLinks) async throws -> [Measurement] {
     let (mebibytes, seconds) = (scale * 4, max(1, options.seconds / 10))
-    func findFile() async throws -> String {
-      try await server.clients.sql("SHOW data_directory").joined() + "/cold-pages"
-    }
-    let path = try await findFile()
+    let path = try await server.clients.sql("SHOW data_directory").joined() + "/cold-pages"
     for offset in stride(from: 0, to: mebibytes, by: 100) {
       printToStderr("  writing random pages: \(offset) of \(mebibytes) MiB")
       let range = ["bs=1M", "seek=\(offset)", "count=\(min(100, mebibytes - offset))"]
@@ -73,7 +71,7 @@ extension SustainedPostgreSQL {
       _ = try await options.interruption.output(of: fill, seconds: 600)
     }
     try await comparison.settle(server, secondsMax: 20)
-    var file = ColdFile(path: path, pages: (mebibytes << 20) / Self.pageSize)
+    let file = ColdFile(path: path, pages: (mebibytes << 20) / Self.pageSize)
     var (rates, alone, beside): ([Figures], [Figures], [Figures]) = ([], [], [])
     func latency() async throws -> Figures {
       [Figure(Self.besideName, try await insert(server, links, clients: 1, seconds: seconds).p50, "ms")]
@@ -81,10 +79,6 @@ extension SustainedPostgreSQL {
     let before = try links.forwardedBytes().reduce(0, +)
     for round in 1...comparison.rounds {
       printToStderr("round \(round) of \(comparison.rounds)")
-      // The writer's cache grows into free memory, so it has every page that was written or read.
-      try await server.cluster?.rebootWriter(options.interruption)
-      try await comparison.settle(server, secondsMax: 20)
-      file.path = try await findFile()
       if options.wants(Self.besideName) {
         alone.append(try await latency())
         _ = try await file.read { beside.append(try await latency()) }
@@ -112,9 +106,9 @@ extension SustainedPostgreSQL {
       }
   }
 
-  /// A file on the volume whose pages are not in the writer's cache.
+  /// A file on the volume that is larger than the writer's cache.
   private struct ColdFile: Sendable {
-    var path: String
+    let path: String
     let pages: Int
     let reads = Guarded(0)
     var count: Int { reads.withLock { $0 } }
