@@ -31,8 +31,8 @@ extension Cluster {
   func checkAndSchedule() -> Instant? {
     let vdl = volume?.vdl ?? hosts?.writer?.vdl
     if idleness.isIdle, let before = idleness.vdl, vdl != before { noteFirstCommit(after: before) }
-    let isInactive =
-      vdl == idleness.vdl && !isChanging && abandoned.isEmpty && members.allSatisfy { watchIfHealthy($0) }
+    let areHealthy: Bool = members.allSatisfy { watchIfHealthy($0) }
+    let isInactive = vdl == idleness.vdl && !isChanging && abandoned.isEmpty && areHealthy
     if !isInactive { leaveIdleness() }
     if !hasUnansweredCheck { idleness.hasFailedCheck = false }
     (idleness.idleRounds, idleness.vdl) = (isInactive ? idleness.idleRounds + 1 : 0, vdl)
@@ -50,7 +50,12 @@ extension Cluster {
     guard member.state == .available, member.failureScore == 0, !member.isBeingChecked,
       let engine = member.run.flatMap(host.engine) as? any EndReportingEngineInstance
     else { return false }
-    engine.whenEnded { [weak self] in Task { [self] in await self?.endIdleness() } }
+    engine.whenEnded { [weak self, checkAlarm] in
+      Task { [self] in
+        await self?.endIdleness()
+        checkAlarm.ring()
+      }
+    }
     return true
   }
   /// Marks the readers that had reached `vdl`, the VDL of the idle period, as up to date now.

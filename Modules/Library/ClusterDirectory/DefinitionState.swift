@@ -85,8 +85,9 @@ package struct DefinitionState: Codable, Equatable, Sendable {
   /// Brings the settings of `file` that were not edited up to date.
   package mutating func update(_ file: inout ClusterFile) {
     let before = file.settings
-    for key in definition.entries.keys.sorted() where file.has(key) {
+    for key in definition.entries.keys.sorted() {
       let wanted = value(of: key)
+      guard before[key] != wanted || seen[key] != wanted, file.has(key) else { continue }
       if before[key] == wanted {
         seen[key] = wanted
       } else if before[key] == seen[key] {

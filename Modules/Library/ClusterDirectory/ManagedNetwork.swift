@@ -70,8 +70,11 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   /// Reads the file, or returns nil if no service manages the directory; blocks.
   package static func load(from directory: String) throws(ControlError) -> ManagedNetwork? {
     guard let text = try StoredJSON.text(at: path(in: directory)) else { return nil }
-    return try StoredJSON.decode(text, at: path(in: directory)) as ManagedNetwork
+    return try lastRead.value(for: text) { () throws(ControlError) in
+      try StoredJSON.decode(text, at: path(in: directory))
+    }
   }
+  private static let lastRead: LastResult<String, ManagedNetwork> = LastResult()
   /// Writes the file; durable on return.
   package func save(in directory: String) throws(SystemError) {
     try Files.write(StoredJSON.encode(self) + "\n", to: Self.path(in: directory), mode: 0o600)

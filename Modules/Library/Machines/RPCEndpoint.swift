@@ -157,10 +157,12 @@ final class RPCEndpoint: MessageReceiver {
   }
   /// Broadcasts a notice to all connected processes, without a guarantee of delivery.
   func broadcast(_ topic: RPCMessage.Topic, _ notice: some Encodable) { broadcast(topic, json: notice.json) }
-  /// Broadcasts a notice that is already encoded.
-  func broadcast(_ topic: RPCMessage.Topic, json: [UInt8]) {
-    let message = RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: json)
-    for other in others() { send(message, to: other) }
+  /// Broadcasts a notice, which is encoded only if it has a recipient.
+  func broadcast(_ topic: RPCMessage.Topic, json: @autoclosure () -> [UInt8], except excluded: [PeerID] = []) {
+    let recipients: [PeerID] = others().filter { !excluded.contains($0) }
+    guard !recipients.isEmpty else { return }
+    let message = Encoded(RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: json()))
+    for other in recipients { _ = send(message, to: other) }
   }
 
   /// Registers a listener for the binary notices of a topic; it runs on a connection's thread and must not block.

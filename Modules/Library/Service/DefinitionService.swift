@@ -76,17 +76,15 @@ final class DefinitionService: Sendable {
     addManagedOperations(to: &hooks, passwords)
     if let failover = store.failover { deployment.host?.relocate(failover.store) }
     var tasks = [
-      repeating { [self] in await apply() }, repeating { [self] in await backUp() },
+      reviewing { [self] in await apply() }, reviewing { [self] in await backUp() },
       Task { [self] in await backUpFirst() },
     ]
-    if engine != nil { tasks.append(repeating { [self] in await reviewParameters() }) }
-    if store.failover != nil { tasks.append(repeating { [self] in if isExchangeDue { await exchangeWithStore() } }) }
+    if engine != nil { tasks.append(reviewing { [self] in await reviewParameters() }) }
+    if store.failover != nil { tasks.append(reviewing { [self] in await exchangeWithStore() }) }
     if let host = deployment.host { tasks.append(Task { [onStop = hooks.onStop] in await Self.watch(host, onStop) }) }
     deployment.host?.definitionReceiver.use { [self] in await receive($0) }
     deployment.region?.definitionReceiver.use { [self] in betweenRegions(await receive(betweenRegions($0))) }
-    if !receivers.isEmpty {
-      tasks.append(repeating { [self] in if isExchangeDue { await exchangeWithPeers() } })
-    }
+    if !receivers.isEmpty { tasks.append(reviewing { [self] in await exchangeWithPeers() }) }
     state.withLock { [tasks] in $0.tasks = tasks }
   }
   /// Ends the loops, and then makes a last attempt to store any change that they have not stored yet.
@@ -110,6 +108,18 @@ final class DefinitionService: Sendable {
   }
   func repeating(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
     Task { repeat { await body() } while (try? await Task.sleep(for: SystemClock.untilNextSecond)) != nil }
+  }
+  /// Repeats `body` every second, but in a host of a service only every fifth second while the definition is unchanged.
+  ///
+  /// A machine runs many such hosts, whose files no user edits. Adding the process ID spreads them over the seconds.
+  func reviewing(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+    guard engine?.network?.service != nil else { return repeating(body) }
+    let seen: Guarded<Int?> = Guarded(nil)
+    return repeating { [self] in
+      let revision: Int? = state.withLock { $0.revision }
+      let isDue: Bool = (SystemClock.now.nanoseconds / 1_000_000_000 + UInt64(getpid())) % 5 == 0
+      if seen.withLock({ exchange(&$0, with: revision) }) != revision || isDue { await body() }
+    }
   }
   /// Throws unless the cluster supports a feature.
   func require(_ feature: Feature) throws(ManagementError) {
@@ -234,14 +244,6 @@ final class DefinitionService: Sendable {
 
   // MARK: Other copies
 
-  /// Whether to exchange the definition with etcd and the peers in this second.
-  ///
-  /// An API service on several machines runs many hosts, so each of them exchanges an unchanged definition only every
-  /// five seconds. Adding the process ID spreads their exchanges over those seconds.
-  private var isExchangeDue: Bool {
-    engine?.network?.service == nil || state.withLock { $0.stored?.revision != $0.revision }
-      || (SystemClock.now.nanoseconds / 1_000_000_000 + UInt64(getpid())) % 5 == 0
-  }
   /// Sends the definition to every other copy, and waits for those that respond within ten seconds.
   func distribute() async {
     let tasks = [Task { await exchangeWithStore() }, Task { await exchangeWithPeers() }, Task { await backUp() }]

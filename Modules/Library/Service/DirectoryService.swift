@@ -164,6 +164,13 @@ package struct DirectoryService: Sendable {
       audited.auditor = SQLiteEngine.Auditor { audit.add(AuditRecord("sql", caller: "on \($0)", $1)) }
       configuration.engine = audited
     }
+    if engine?.network?.service != nil, configuration.healthChecks == HealthChecks() {
+      // The many hosts of a machine share its CPUs, so each checks its server less often, and allows a slower reply.
+      // A host has one instance, which needs four misses for each failure, so a hung server is replaced after 8 s.
+      configuration.healthChecks.intervalMilliseconds = 500
+      configuration.healthChecks.timeoutMilliseconds = 2000
+      configuration.healthChecks.failuresMax = 1
+    }
     try configuration.validate()
     // A capacity range whose minimum is 0 ACU asks for pausing. A cluster that cannot pause still scales, so it only
     // gets a warning.

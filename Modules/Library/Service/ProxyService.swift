@@ -93,7 +93,7 @@ package enum ProxyOperation {
       access?.isProxyConnecting.current = { [self] role, token in blocking { await self.isConnecting(as: role, token) }
       }
       await follow()
-      let task = definition.repeating { [self] in
+      let task = definition.reviewing { [self] in
         await follow()
         await followIdleLimit()
       }

@@ -123,7 +123,8 @@ public final class ClusterHost: Sendable {
       region = nil
     }
     secrets = SecretReplica(of: cluster)
-    monitor = FleetMonitor(options.failover?.store, isShared: options.includesController) {
+    // In a service, the agents probe etcd on behalf of all hosts.
+    monitor = FleetMonitor(options.includesController ? nil : options.failover?.store) {
       cluster.post($0, $1, level: $2)
     }
     var own = HostState(name: name)
@@ -219,8 +220,8 @@ public final class ClusterHost: Sendable {
     rpc.serve(.host) { [self] (request: HostRequest) in await audited(request) }
     rpc.listen(to: .controlReport) { [self] (sender, report: ControlReport) in receive(report, from: sender) }
     rpc.acceptApplications(with: .host(cluster, sql) { [self] in await auditRefusal(of: $0, from: $1) })
-    // Wait briefly for the reports of running hosts, in order to detect a duplicate name.
-    for _ in 0..<(link.hosts.isEmpty ? 1 : 10) {
+    // Wait briefly for the reports of running hosts, in order to detect a duplicate name. A service has none.
+    for _ in 0..<(link.hosts.isEmpty ? 1 : 10) where state.withLock({ $0.policy == nil }) {
       state.withLock { watch.feed(&$0.detector, except: name, now: SystemClock.now) }
       try? await Task.sleep(for: .milliseconds(30))
     }
@@ -254,6 +255,8 @@ public final class ClusterHost: Sendable {
 
   /// The highest writer assignment that this host knows.
   var assignment: WriterAssignment? { state.withLock { $0.detector.appointment } }
+  /// Whether the host has no evidence that the writer that it knows is still the current one.
+  package var isLeaseExpired: Bool { state.withLock { $0.lease.isExpired } }
   /// Whether a reachable host process has the same name and started earlier.
   var hasOlderDuplicate: Bool {
     let (now, own) = (SystemClock.now, state.withLock { $0.report.startedAt })
@@ -316,16 +319,19 @@ public final class ClusterHost: Sendable {
       cluster.extendLease(until: lease.servesUntil)
       if decideFailover(now: now) || lease.awaitsEvidence && !awaitedEvidence { storeWanted.raise() }
       awaitedEvidence = lease.awaitsEvidence
-      link.rpc.broadcast(.hostReport, report)
+      link.rpc.broadcast(.hostReport, json: report.json, except: link.machinePeers)
       // Nothing else wakes the role driver when these values change, so compare them with the previous ones.
-      let reachable = state.withLock { $0.detector.heard(now: now).count }
+      let (reachable, isInService) = state.withLock { ($0.detector.heard(now: now).count, $0.policy != nil) }
       let inputs = [
         report.state.appointment?.term ?? 0, lease.isExpired ? 1 : 0, UInt64(reachable),
         cluster.openedVolume?.vdl.value ?? 0,
       ]
       if Swift.exchange(&seen, with: inputs) != inputs { driver.wake() }
       if now >= next {
-        (next, rounds) = (now.advanced(byMilliseconds: Self.reportPeriod), rounds + 1)
+        // A writer without other hosts only renews its lease. The longer period is below the gap that counts as a
+        // suspension of the process.
+        let isAlone: Bool = isInService && reachable == 1 && report.writer != nil
+        (next, rounds) = (now.advanced(byMilliseconds: Self.reportPeriod * (isAlone ? 4 : 1)), rounds + 1)
         sql.tick(isConnected: link.rpc.transport.isListening)
         if rounds % 5 == 1, let address = report.address { link.rpc.broadcast(.hostAddress, address) }
       }

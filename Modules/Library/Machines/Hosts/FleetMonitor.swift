@@ -35,21 +35,16 @@ final class FleetMonitor: Sendable {
   private static let (etcdInterval, portInterval, validity): (UInt64, UInt64, UInt64) = (10_000, 5000, 15_000)
 
   private let store: (any ReplicatedClusterStore)?
-  /// Whether etcd is shared by the many hosts of the API service.
-  ///
-  /// To limit the load on a shared etcd, only `etcdMembers` probes it, at most once per `etcdInterval`.
-  private let isShared: Bool
   private let announce: Announce
   private let state = Guarded(State())
 
-  init(_ store: (any ClusterStore)?, isShared: Bool = false, announce: @escaping Announce) {
-    self.isShared = isShared
+  init(_ store: (any ClusterStore)?, announce: @escaping Announce) {
     (self.store, self.announce) = (store as? any ReplicatedClusterStore, announce)
   }
 
   /// Runs the probes that are due; the caller repeats this once a second.
   func tick(writer: TCPAddress?) async {
-    if !isShared { probeEtcd(ifOlderThan: Self.etcdInterval) }
+    probeEtcd(ifOlderThan: Self.etcdInterval)
     await probePort(writer)
   }
   private static func age(_ time: Instant) -> UInt64 { SystemClock.now.nanoseconds(since: time) / 1_000_000 }
@@ -58,14 +53,13 @@ final class FleetMonitor: Sendable {
 
   /// Returns the health of the members of etcd, or nil if there is no recent result.
   ///
-  /// If the last result is a second old, or ten seconds with `isShared`, the call starts a probe and waits up to 2.5
-  /// seconds for it.
+  /// If the last result is a second old, the call starts a probe and waits up to 2.5 seconds for it.
   ///
   /// While a member times out, the call returns the last result instead of waiting for that member each time, and
   /// probes less often, because the member may be overloaded.
   func etcdMembers() async -> [StoreMemberHealth]? {
     let age: UInt64 = state.withLock { $0.etcd?.hasTimedOut } == true ? 5000 : 1000
-    probeEtcd(ifOlderThan: isShared ? Self.etcdInterval : age)
+    probeEtcd(ifOlderThan: age)
     let start = SystemClock.now
     while true {
       let (last, isProbing) = state.withLock { ($0.etcd, $0.isProbingEtcd) }

@@ -39,6 +39,7 @@ final class NodeLink: Sendable {
 
   /// The machines with storage nodes, which can be added and removed while the process runs.
   var addresses: [TCPAddress] { state.withLock { $0.addresses } }
+  var machinePeers: [PeerID] { state.withLock { $0.reports.values.map(\.peer) } }
 
   /// Starts connecting to the machines; blocks while the listening address is resolved.
   init(

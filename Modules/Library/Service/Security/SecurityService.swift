@@ -56,7 +56,7 @@ final class SecurityService: Sendable {
     _ = await withTimeout(milliseconds: 10_000) { [self] in await reviewWriter() }
     var tasks = [Task { [audit] in await audit.keepShipping() }]
     if access != nil {
-      tasks.append(definition.repeating { [self] in await onThread { [self] in _ = updateAccess() } })
+      tasks.append(definition.reviewing { [self] in await onThread { [self] in _ = updateAccess() } })
       tasks.append(definition.repeating { [self] in await reviewWriter() })
     }
     if let keys, cluster.fleet.machineKeys != nil {

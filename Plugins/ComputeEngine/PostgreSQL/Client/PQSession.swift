@@ -25,6 +25,7 @@ final class PQSession: ServerSession {
   var isReadOnly = false
   let connection: OpaquePointer
   private var isClosed = false
+  private var preparedNames: Set<String> = []
 
   /// Connects to a server, and blocks for at most the timeout.
   ///
@@ -87,6 +88,12 @@ final class PQSession: ServerSession {
       return true
     }
     return rows
+  }
+  /// Runs a frequent query as the prepared statement `name`, so that the server plans it only once.
+  func query(_ sql: String, preparedAs name: String) throws(SQLError) -> [SQLRow] {
+    if !preparedNames.contains(name) { _ = try execute("PREPARE \(name) AS \(sql)", parameters: []) }
+    preparedNames.insert(name)
+    return try query("EXECUTE \(name)", parameters: [])
   }
   /// Runs one statement and passes its rows to `body` as they arrive, until that returns false.
   func forEachRow(_ sql: String, parameters: [SQLValue], _ body: ([SQLRow]) -> Bool) throws(SQLError) {

@@ -22,7 +22,7 @@ extension PostgreSQLEngineInstance: ActivityReportingEngineInstance {
   /// Samples the active sessions, reusing the health checks' connection so that no further connection slot is needed.
   package func activity(slowQueryTime: Duration) async -> EngineActivity? {
     guard let database = attachment()?.database, let probe = state.withLock({ $0.own.probe }),
-      let rows = try? await probe.perform({ try $0.query(Self.activityQuery, parameters: []) })
+      let rows = try? await probe.perform({ try $0.query(Self.activityQuery, preparedAs: "borealis_activity") })
     else { return nil }
     return EngineActivity(rows: rows, mount: database.mount) { Self.commitWaits.contains($0.waitEvent.lowercased()) }
   }
