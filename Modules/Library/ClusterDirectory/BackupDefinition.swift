@@ -73,6 +73,10 @@ package struct BackupDefinition: Sendable {
     }
     return StoredJSON.encode(document) + "\n"
   }
+  /// All settings and secrets without encryption, or nil if they include no private key and so could be guessed.
+  package var plainText: String? {
+    secretFiles["ca.key"] == nil ? nil : StoredJSON.encode(original) + StoredJSON.encode(secretFiles)
+  }
   /// Returns whether a backup of `other` would restore the same settings and secrets.
   package func isEquivalent(to other: BackupDefinition) -> Bool {
     func relevant(_ definition: BackupDefinition) -> (ClusterFile, [String: String]) {

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisCrypto
 import BorealisSystem
 
 /// Keeps the current cluster definition in the backup of a running cluster.
@@ -80,10 +81,26 @@ actor DefinitionBackup {
     if let problem = current.secretsProblem {
       throw ControlError("the definition in the backup is not replaced, because a secret cannot be read: \(problem)")
     }
+    stored = (current, try await save(current, revision: revision, in: history))
+    return true
+  }
+  /// Stores a definition unless an earlier process of this host has stored it, and returns the text of its object.
+  ///
+  /// The encryption takes half a second of CPU time, which each resume of a paused cluster in a service would repeat.
+  /// A local digest of the definition and its object shows that it is unnecessary. Any error only makes it run.
+  private func save(_ current: BackupDefinition, revision: Int, in history: BackupHistory) async throws -> String {
+    let path: String = store.directory + "/definition.digest"
+    let plain: String? = current.original.host == nil ? nil : current.plainText
+    func digest(_ text: String) -> String? { plain.map { Crypto.base64(Crypto.hmac(Array($0.utf8), text)) } }
+    if stored == nil, let known = await onThread({ Files.text(of: path) }),
+      let text = try? await BackupDefinition.newest(in: history)?.text, digest(text) == known
+    {
+      return text
+    }
     let text = await onThread { current.text(revision: revision) }
     _ = try await BackupDefinition.store(text, in: history)
-    stored = (current, text)
-    return true
+    if let new = digest(text) { await onThread { try? Files.write(new, to: path, mode: 0o600) } }
+    return text
   }
 
   /// Copies the backup's settings to a new directory on existing storage nodes; returns false if the backup has none.
