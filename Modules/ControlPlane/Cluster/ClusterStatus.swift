@@ -143,6 +143,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var unrepairedSeconds: UInt64?
     /// A damaged page whose later changes keep the node from freeing its log; nil if there is none.
     public var blockingPage: String?
+    /// The sector size of the node's disk; above 512 bytes, the log is written through the page cache, which is slower.
+    public var sectorBytes: UInt64?
   }
   /// The number of available copies, for the protection group that has the fewest.
   public struct Redundancy: Sendable, Codable, Hashable {
@@ -362,7 +364,8 @@ extension Cluster {
         diskUsedBytes: statistics?.diskBytes, uncoalescedBytes: statistics?.uncoalescedBytes,
         indexBytes: statistics?.indexBytes, memoryLimitBytes: statistics?.memoryLimitBytes,
         isUnverified: statistics?.scrub?.isUnverified, fastScrubPercent: statistics?.scrub?.fastPercent,
-        unrepairedSeconds: statistics?.scrub?.unrepairedSeconds, blockingPage: statistics?.scrub?.blockingPage)
+        unrepairedSeconds: statistics?.scrub?.unrepairedSeconds, blockingPage: statistics?.scrub?.blockingPage,
+        sectorBytes: disk?.sector)
     }
   }
   /// Describes the segments that a replacement node on a storage machine still lacks, or returns nil if there are none.

@@ -33,6 +33,7 @@ extension StorageFleet {
       return backend
     }
     fleet.diskSize.current = { DirectoryBackupSink.bytesOfDisk(at: path($0)) }
+    fleet.sectorSize.current = { FileStorageBackend.directAlignment(of: path($0) + "/log") }
     fleet.diskIdentity.current = { Files.device(of: path($0)) }
     return fleet
   }

@@ -46,7 +46,7 @@ extension ClusterStatus {
       lines.append(
         "  data size \(ByteCount(dataBytes - free))\(rest); each full copy stores it, compressed if possible")
     }
-    if let scrubLine { lines.append(scrubLine) }
+    lines += [scrubLine, sectorLine].compactMap(\.self)
     lines += copyLines.map { "  \($0)" }
     lines += ([writeQuorumProblem, recoveryProblem].compactMap(\.self) + indexMemoryProblems.map(\.message))
       .map { "  \($0)" }
@@ -95,6 +95,11 @@ extension ClusterStatus {
       lines.append("\(node.identifier): the requested scrub is \(percent) % done")
     }
     return lines.compactMap(\.self)
+  }
+  private var sectorLine: String? {
+    let names: String = nodes.filter { $0.sectorBytes ?? 0 > 512 }.map(\.identifier).joined(separator: ", ")
+    guard !names.isEmpty else { return nil }
+    return "  direct writes are off on \(names), which slows commits, because their sectors are larger than 512 bytes"
   }
   /// The scrubbing progress of the storage node whose last complete pass is the oldest.
   private var scrubLine: String? {

@@ -5,8 +5,8 @@ import BorealisStorageNodeHost
 import BorealisSystem
 import BorealisWire
 
-/// The free bytes on a storage node's disk, and the size of that disk if it is known.
-package typealias DiskSpace = (free: UInt64, total: UInt64?)
+/// The free bytes on a storage node's disk, and the size and the sector size of that disk if they are known.
+package typealias DiskSpace = (free: UInt64, total: UInt64?, sector: UInt64?)
 
 /// A snapshot of the status of a storage node.
 package struct NodeReport: Sendable {
@@ -46,7 +46,7 @@ extension StorageFleet {
     var disks: [NodeID: DiskSpace] = [:]
     for place in placements {
       guard let free = availableBytes(on: place) else { continue }
-      disks[place.node] = (free, diskSize.current?(place))
+      disks[place.node] = (free, diskSize.current?(place), sectorSize.current?(place))
     }
     return disks
   }

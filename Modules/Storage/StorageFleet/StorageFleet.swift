@@ -63,6 +63,8 @@ public final class StorageFleet: Sendable {
   let sharing = Guarded(Sharing())
   /// Returns the size of a node's disk in bytes, which a storage backend does not report.
   package let diskSize = Callback<@Sendable (NodePlacement) -> UInt64?>()
+  /// Returns the alignment that direct writes need on a node's disk.
+  package let sectorSize = Callback<@Sendable (NodePlacement) -> UInt64?>()
   /// Returns a number that is equal for nodes that share a disk and its free space; by default, all nodes share one.
   ///
   /// The number is unrelated to the identities in `knownDisks`.

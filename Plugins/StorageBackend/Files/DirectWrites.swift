@@ -188,3 +188,12 @@ final class DirectWrites: @unchecked Sendable {
     recent = end..<recent.upperBound
   }
 }
+
+extension FileStorageBackend {
+  /// Returns the alignment that direct writes to a file need, or nil if the file or the kernel does not tell; blocks.
+  package static func directAlignment(of path: String) -> UInt64? {
+    guard let file = try? Descriptor.open(path, flags: O_RDONLY) else { return nil }
+    defer { file.close() }
+    return file.directAlignment == 0 ? nil : file.directAlignment
+  }
+}

@@ -99,7 +99,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
       let state = states.first { $0.nodes.contains { $0.number == place.node.value } }
       return NodeReport(
         place: place, statistics: statistics, segments: segments, machine: (machine.address, machine.zone),
-        disk: state?.freeBytes.map { ($0, state?.totalBytes) })
+        disk: state?.freeBytes.map { ($0, state?.totalBytes, state?.sectorBytes) })
     }
   }
 }

@@ -74,6 +74,23 @@ struct MachineState: Equatable, Sendable, Codable {
   /// `keyProblem` says why the last check or rotation of that key failed.
   var keyProbe: String?
   var keyProblem: String?
+  /// The alignment that direct writes need on the disk, or nil if it is unknown.
+  var sectorBytes: UInt64?
+
+  /// Returns whether only the progress of the scrub and at most a thousandth of the free space have changed.
+  ///
+  /// Both change even while the volume is idle, and each changed report has to be encoded and decoded again.
+  func differsOnlyInEstimates(from old: MachineState) -> Bool {
+    var own: MachineState = self
+    if let free = freeBytes, let before = old.freeBytes, max(free, before) - min(free, before) <= free / 1000 {
+      own.freeBytes = before
+    }
+    for (index, node) in zip(nodes.indices, old.nodes) {
+      own.nodes[index].running?.scrub?.percent = node.running?.scrub?.percent ?? 0
+      own.nodes[index].running?.scrub?.ageSeconds = node.running?.scrub?.ageSeconds
+    }
+    return own == old
+  }
 }
 
 /// A request to the process that runs a machine's storage nodes.

@@ -89,7 +89,8 @@ final class NodeDirectory: Sendable {
     return formatted
   }
   /// Starts the machine's nodes, and formats them the first time.
-  func start(_ membership: Membership, on network: any Transport, scrubPeriod: UInt64? = nil) throws(MachinesError)
+  func start(_ membership: Membership, on network: any Transport, _ options: NodeServer.Options? = nil)
+    throws(MachinesError)
     -> StorageFleet
   {
     let (roster, isFormatted) = (membership.roster, membership.isFormatted)
@@ -106,7 +107,8 @@ final class NodeDirectory: Sendable {
     let formatted = Guarded<Set<NodeID>>([])
     let keyring = try keys.open(roster)
     var configuration = roster.configuration
-    configuration.scrubPeriod = scrubPeriod ?? configuration.scrubPeriod
+    configuration.scrubPeriod = options?.scrubPeriod ?? configuration.scrubPeriod
+    if options?.isOneOfMany == true { configuration.gossipInterval *= 4 }
     do throws(StorageBackendError) {
       return try StorageFleet.encrypted(with: keyring) { () throws(StorageBackendError) in
         try StorageFleet(

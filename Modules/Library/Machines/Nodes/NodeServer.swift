@@ -41,8 +41,8 @@ public final class NodeServer: Sendable {
     /// Is called after the server has stopped because the key provider has denied the cluster's encryption key for ten
     /// minutes.
     package var onRevoked: @Sendable (KeyProviderError) -> Void = { _ in }
-    /// The time between two reports while hosts are connected, in milliseconds.
-    package var reportInterval: UInt64 = 200
+    /// Whether the process runs the servers of many volumes, which then report and gossip less often.
+    package var isOneOfMany = false
     /// The time within which scrubbing verifies all data, in nanoseconds, or nil for the default.
     package var scrubPeriod: UInt64?
 
@@ -60,11 +60,14 @@ public final class NodeServer: Sendable {
     var machines: [PeerID: (membership: Membership, at: Instant)] = [:]
     var hosts: [String: Instant] = [:]
     var lastWarning = ""
+    var sectorBytes: UInt64?
     /// The last periodic report, whose encoding is reused while nothing changes.
-    var lastReport: (state: MachineState, json: [UInt8])?
+    var lastReport: (state: MachineState, json: [UInt8], at: Instant)?
+    /// The time after which the other storage machines get the next report.
+    var nextPeerReport = Instant.zero
   }
-  /// The interval between reports while no host is connected, and the time without a report after which a peer is
-  /// forgotten, both in milliseconds.
+  /// The usual interval between reports, and the time without a report after which a peer is forgotten, both in
+  /// milliseconds.
   private static let (interval, retention): (UInt64, UInt64) = (200, 5000)
   private static let hostsMax = 64
 
@@ -117,7 +120,7 @@ public final class NodeServer: Sendable {
       }
     }
     rpc.serve(.machine) { [self] (request: MachineRequest) in await onThread { [self] in answer(request) } }
-    every("machine report") { [self] in broadcastReport() }
+    _ = WorkerThread("machine report") { [self] in sendReports() }
     every("machine roster") { [self] in mergePeerRosters() }
   }
   /// Stops the nodes immediately and releases the directory.
@@ -149,9 +152,7 @@ public final class NodeServer: Sendable {
     _ = WorkerThread(name) { [self] in
       while !rpc.isClosed {
         body()
-        // While no host is connected, `Self.interval` replaces the possibly longer `options.reportInterval`, because
-        // the first host to start has to wait for this machine's next report.
-        ThreadSignal().wait(milliseconds: state.withLock { $0.hosts.isEmpty } ? Self.interval : options.reportInterval)
+        ThreadSignal().wait(milliseconds: options.isOneOfMany ? 1000 : Self.interval)
       }
     }
   }
@@ -175,9 +176,10 @@ public final class NodeServer: Sendable {
       let new = try directory.format(new)
       rpc.transport.adopt(cluster: new.roster.cluster)
       rpc.transport.raiseFormatLevel(to: new.format)
-      let fleet = try directory.start(new, on: rpc.transport, scrubPeriod: options.scrubPeriod)
+      let fleet = try directory.start(new, on: rpc.transport, options)
       rpc.transport.flush(through: fleet.transport)
-      state.withLock { [new] in ($0.membership, $0.fleet) = (new, fleet) }
+      let sector: UInt64? = FileStorageBackend.directAlignment(of: options.directory + "/node.json")
+      state.withLock { [new] in ($0.membership, $0.fleet, $0.sectorBytes) = (new, fleet, sector) }
       fleet.saveLostCommits(in: options.directory) { [options] in options.onEvent(.error, $0.message) }
       fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
       dialMembers(of: new)
@@ -322,11 +324,32 @@ public final class NodeServer: Sendable {
     }
   }
 
+  private func sendReports() {
+    let startupEnd: Instant = SystemClock.now.advanced(byMilliseconds: 2000)
+    while !rpc.isClosed {
+      broadcastReport()
+      // A service opens a volume together with its first host, which waits for the next report.
+      let (hasHost, isNew) = (state.withLock { !$0.hosts.isEmpty }, SystemClock.now < startupEnd)
+      let shared: UInt64 = hasHost ? 2 * Self.interval : isNew ? 25 : Self.interval
+      ThreadSignal().wait(milliseconds: options.isOneOfMany ? shared : Self.interval)
+    }
+  }
   private func broadcastReport() {
-    let (current, last) = (report, state.withLock { $0.lastReport })
-    let json = if let last, last.state == current { last.json } else { current.json }
-    state.withLock { $0.lastReport = (current, json) }
-    rpc.broadcast(.machineState, json: json)
+    let (current, now) = (report, SystemClock.now)
+    let last = state.withLock { $0.lastReport }.flatMap { last in
+      let mayLag: Bool = options.isOneOfMany && now < last.at.advanced(byMilliseconds: Self.retention)
+      return last.state == current || mayLag && current.differsOnlyInEstimates(from: last.state) ? last : nil
+    }
+    let sent = last ?? (current, current.json, now)
+    let skipped: [PeerID] = state.withLock { state in
+      defer { state.lastReport = sent }
+      if options.isOneOfMany, now < state.nextPeerReport, state.lastReport?.state.membership == current.membership {
+        return Array(state.machines.keys)
+      }
+      state.nextPeerReport = now.advanced(byMilliseconds: 2000)
+      return []
+    }
+    rpc.broadcast(.machineState, json: sent.json, except: skipped)
   }
   private var report: MachineState {
     let (membership, fleet, hosts) = state.withLock { ($0.membership, $0.fleet, $0.hosts.keys.sorted()) }
@@ -337,6 +360,7 @@ public final class NodeServer: Sendable {
     (report.keyProbe, report.keyProblem) = directory.keys.report
     let alerts = fleet.alerts + rollbacks.alerts
     report.alerts = alerts.isEmpty ? nil : alerts
+    report.sectorBytes = state.withLock { $0.sectorBytes }
     report.totalBytes = DirectoryBackupSink.bytesOfDisk(at: options.directory)
     report.freeBytes = fleet.topology.compactMap { fleet.availableBytes(on: $0) }.min()
     report.nodes = fleet.topology.map { place in

@@ -127,7 +127,7 @@
           var options = NodeServer.Options(
             path, listening: listening, zone: own.zone, security: .mutualTLS(bundle: reports.bundle))
           options.keyProvider = Self.keyProvider
-          options.reportInterval = 400
+          options.isOneOfMany = true
           options.scrubPeriod = order.isScrub ? Self.scrubPeriod : nil
           options.onEvent = { [log] level, text in if level != .info { log("volume \(order.name): \(text)") } }
           open = (try platform.startNodes(options), order.isScrub)
