@@ -5,8 +5,11 @@ No scenario fails for being slow. They print the longest pauses of their clients
 """
 
 import contextlib
+import json
 import os
+import select
 import signal
+import subprocess
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -31,17 +34,26 @@ def suspended(processes: list[int]) -> Iterator[None]:
 
 
 def expired_lease(fleet: Fleet) -> None:
-    """The agents and etcd get no CPU time. The writer refuses clients meanwhile, and continues without a restart."""
+    """The agents and etcd get no CPU time. The writer answers nothing meanwhile, and continues without a restart."""
     login = fleet.create("alone")
     started = login.sql(START_TIME)
     machine = fleet.machines[fleet.hosts()[0]]
     (host,) = (machine.directory / "hosts").iterdir()
     processes = [pair for one in fleet.machines.values() for pair in one.processes().items()]
-    with ledgers(login) as running:
+    # This session bypasses the gateways, which are suspended too.
+    port = json.loads((host / "ports.json").read_text())["ports"]["1"]
+    target = f"host={machine.address} port={port} user={login.user} dbname={login.database} password={login.password}"
+    client, pipe = machine.command("psql", "-XAtq", target), subprocess.PIPE
+    with ledgers(login) as running, subprocess.Popen(client, stdin=pipe, stdout=pipe, bufsize=0) as session:
+        assert session.stdin and session.stdout
+        session.stdin.write(b"SELECT 1;\n")
+        equal(session.stdout.readline(), b"1\n")
         with suspended([process for process, words in processes if "serve" in words or words[0].endswith("etcd")]):
-            wait_until("the lease has expired", lambda: "is cut off" in (host / "up.log").read_text())
+            wait_until("the lease has expired", lambda: "lease has expired" in (host / "up.log").read_text())
             wait_until("the writer is withdrawn", lambda: '"writer"' not in (host / "ports.json").read_text())
-            time.sleep(5)
+            session.stdin.write(b"SELECT 2;\n")
+            expect(not select.select([session.stdout], [], [], 5)[0], "the session was answered or closed")
+        equal(session.stdout.readline(), b"2\n")
         for one in fleet.machines.values():
             # nsenter suspends itself together with its child.
             one.process.send_signal(signal.SIGCONT)

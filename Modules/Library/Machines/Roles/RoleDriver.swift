@@ -20,6 +20,8 @@ actor RoleDriver {
   var routing = Routing()
   var membership = RegionMembership()
   private var lacksStore = false
+  /// The time since which the clients of this host's writer have been waiting for its lease.
+  private var heldSince: Instant?
   private let rounds = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
   /// - Parameter name: The name of the host, or of the Region if that runs in one process.
@@ -58,12 +60,14 @@ actor RoleDriver {
         host.watch.feed(&state.detector, except: host.name, now: now)
         return (state.detector, state.lease.isExpired, state.policy != nil)
       }
-      (inputs.assignment, isCutOff) = (detector.appointment, isExpired)
+      inputs.assignment = detector.appointment
+      let mayHold: Bool = isInService && detector.appointment?.host == host.name
+      isCutOff = !holdsClients(isExpired && mayHold, now) && isExpired
       inputs.mayBegin = detector.isToWrite(host.name, now: now)
-      // In a service, clients reach a server only through the endpoints, which `offer` closes. Elsewhere they can
+      // In a service, clients reach a server only through the endpoints, which hold them back. Elsewhere they can
       // connect to the server's own port, so the server has to stop.
-      inputs.isSuspended = isCutOff && isInService
-      inputs.isExcluded = isCutOff && !isInService || hasOlderDuplicate || host.keys == nil
+      inputs.isSuspended = isExpired && isInService
+      inputs.isExcluded = isExpired && !isInService || hasOlderDuplicate || host.keys == nil
     }
     let others = host.map { host in host.watch.hosts.filter { $0.report.state.name != host.name } } ?? []
     let holder = others.first { other in
@@ -90,6 +94,19 @@ actor RoleDriver {
     offer(others, isCutOff ? nil : inputs.assignment, isCutOff: isCutOff, now)
     await follow(holder, now)
     report(writerState.writer, tier: writerState.tier)
+  }
+
+  /// Returns whether the connections to a writer without a lease stay open, which they do for a minute.
+  ///
+  /// The endpoints forward no request meanwhile. After an overload, reconnecting clients would only add to the load.
+  private func holdsClients(_ isWanted: Bool, _ now: Instant) -> Bool {
+    if isWanted, heldSince == nil {
+      cluster.logEvent("the writer lease has expired, so clients wait until it is renewed", .warning)
+    } else if !isWanted, heldSince != nil {
+      cluster.logEvent("clients no longer wait for the writer lease", .info)
+    }
+    heldSince = isWanted ? heldSince ?? now : nil
+    return heldSince.map { now < $0.advanced(byMilliseconds: 60_000) } ?? false
   }
 
   // MARK: Actions
