@@ -55,7 +55,8 @@ final class AuroraService: Sendable {
   private func publish(ports open: [String: UInt16], of status: ClusterStatus, in network: ManagedNetwork) {
     var new = HostPorts()
     new.collation = (engine.engine as? PostgreSQLEngine)?.collationVersion(of: engine.cluster)
-    let available = status.instances.filter { $0.state == "available" && !($0.role == "writer" && cluster.isCutOff) }
+    let lacksLease: Bool = definition.deployment.host?.isLeaseExpired == true
+    let available = status.instances.filter { $0.state == "available" && !($0.role == "writer" && lacksLease) }
     for name in ["cluster", "reader"] + available.map(\.identifier) {
       if let host = network.host(of: name) { new.ports[host] = open[name] }
     }
@@ -77,7 +78,7 @@ final class AuroraService: Sendable {
     let remote = definition.deployment.host?.otherInstances ?? []
     await onThread { [self] in
       guard let network = try? ManagedNetwork.load(from: definition.store.directory) else { return }
-      engine.storageLimit.update(network.storageLimit, status, cluster)
+      engine.storageLimit.update(network.storageLimit, status, cluster, engine.engine.directories)
       if let service = network.service {
         publish(ports: open, of: status, in: network)
         definition.deployment.host?.forgetHosts(besides: service.hosts)

@@ -98,6 +98,7 @@ extension DatabaseServerEngine {
       options.capacity = serverOptions.freeSpace
       options.refusesGrowth = { limit.refusesGrowth }
       options.promised = limit.promised
+      directories.writerFiles.withLock { $0[cluster] = DataFiles(files: files) }
     }
     adapt(&options)
     return try mounter.mount(files, at: path, options: options)

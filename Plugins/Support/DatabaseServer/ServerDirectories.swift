@@ -20,6 +20,8 @@ import Synchronization
 /// A *run* is one server process of an instance, with its mount. Each run uses the first of the directories 0, 1, …
 /// that is free, because the previous run may not have ended when the next one starts.
 package final class ServerDirectories: Sendable {
+  /// The files of each cluster's latest writer.
+  package let writerFiles: Guarded<[String: DataFiles]> = Guarded([:])
   private let root: String
   /// The directories of current runs, and the directory `INSTANCE` of each instance that has run in this process.
   private let taken = Mutex<Set<String>>([])
