@@ -171,10 +171,12 @@ class Machine(Place):
         """Runs the command lines of the units, with the variables of the file that they name."""
         has_etcd = not os.path.exists(self.root + "/etc/borealis/orders/no-etcd")
         for service in services or [service for service in SERVICES if has_etcd or service != "etcd"]:
-            unit = dict(re.findall(r"^(\w+)=(.*)$", open(f"{UNITS}/borealis-{service}@.service").read().replace("%i", "orders"), re.M))
+            unit = dict(re.findall(r"^(\w+)=(.*)$", open(f"{UNITS}/borealis-{service}@.service").read().replace("%i", "orders").replace("\\\n", " "), re.M))
             variables = dict(re.findall(r"^(\w+)=(.*)$", open(self.root + unit["EnvironmentFile"]).read(), re.M))
             program, *words = unit["ExecStart"].split()
             command = [self.binary if program == "/usr/bin/borealis" else os.path.basename(program)]
+            if program == "/bin/sh":
+                command, words = ["sh", "-c", unit["ExecStart"].split("'")[1].replace("$$", "$").replace("/usr/bin/", "")], []
             for word in words:
                 command += variables[word[1:]].split() if word[0] == "$" else [self.root + word if word[0] == "/" else word]
             self.launch(service, command + list(options), variables)

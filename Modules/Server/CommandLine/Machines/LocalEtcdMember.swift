@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisEtcd
+import BorealisLifecycle
 import BorealisMachines
 import BorealisService
 import BorealisSystem
@@ -85,7 +86,7 @@ struct LocalEtcdMember {
         + setup.environment.variables + ["ETCD_INITIAL_CLUSTER=\(cluster)", "ETCD_INITIAL_CLUSTER_STATE=existing"]
       let lines = Guarded<[String]>([])
       let process = try ChildProcess(
-        Program(path: etcd, arguments: [], environment: variables.filter { $0.hasPrefix("ETCD_") }),
+        .etcd(at: etcd, variables: variables.filter { $0.hasPrefix("ETCD_") }),
         failing: SystemError.self, onLine: { line in lines.withLock { $0 = Array($0.suffix(4)) + [line] } })
       defer {
         process.signal(SIGTERM)
