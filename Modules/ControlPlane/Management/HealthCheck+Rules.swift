@@ -12,7 +12,19 @@ extension HealthCheck {
   package static let notResponding = Rule("cluster-not-responding", .critical)
   package static let checkFailed = Rule("check-failed", .unknown)
 
-  /// All rules.
+  /// The rules for a service on several machines, which its leader or a command reports directly.
+  package static let noLeader = Rule("no-leader", .critical)
+  package static let machineProblem = Rule("machine-problem", .warning)
+  package static let clusterFailed = Rule("cluster-failed", .critical)
+  package static let serviceRules: [Rule] = [noLeader, machineProblem, clusterFailed]
+  package static let copiesMissing = Rule("copies-missing", .warning) { _, seen in
+    guard let copies = seen.status.redundancy, copies.availableCopies < copies.requiredCopies else { return [] }
+    let counts = "\(copies.availableCopies) of \(copies.requiredCopies)"
+    let full = copies.fullCopiesSummary.map { ", with \($0)" } ?? ""
+    return [(nil, "only \(counts) copies of the data are available\(full)")]
+  }
+
+  /// All rules for a cluster.
   package static let rules: [Rule] =
     [notRunning, notResponding, checkFailed] + instanceRules + storageRules + backupRules + hostRules + fleetRules
     + regionRules
@@ -86,12 +98,7 @@ extension HealthCheck {
       seen.status.redundancy?.fullCopiesProblem.map { [(nil, $0)] } ?? []
     },
     nodeRule("damage-unrepaired", .critical) { _, node in node.unrepairedDamageProblem },
-    Rule("copies-missing", .warning) { _, seen in
-      guard let copies = seen.status.redundancy, copies.availableCopies < copies.requiredCopies else { return [] }
-      let counts = "\(copies.availableCopies) of \(copies.requiredCopies)"
-      let full = copies.fullCopiesSummary.map { ", with \($0)" } ?? ""
-      return [(nil, "only \(counts) copies of the data are available\(full)")]
-    },
+    copiesMissing,
     Rule("copies-unknown", .unknown) { _, seen in
       problem(
         if: seen.status.redundancy == nil,
@@ -115,11 +122,7 @@ extension HealthCheck {
     nodeRule("disk-nearly-full", .warning) { check, node in
       guard let free = node.diskFreeBytes, free >= fullDiskBytes else { return nil }
       let total = node.diskTotalBytes ?? free + node.usedBytes
-      let isLow =
-        switch check.minFreeSpace {
-        case .bytes(let least): free < least
-        case .percent(let least): Double(free) < Double(total) * least / 100
-        }
+      let isLow: Bool = check.minFreeSpace.exceeds(free, of: total)
       return isLow ? "has only \(ByteCount(free)) of free disk space out of \(ByteCount(total))" : nil
     },
     nodeRule("disk-space-unknown", .unknown) { _, node in
@@ -146,6 +149,7 @@ extension HealthCheck {
       return others.map { (nil, $0) }
     },
     Rule("too-few-hosts", .warning) { check, seen in
+      guard !seen.isInService else { return [] }
       let count = seen.status.processes?.count { $0.kind == "host" } ?? 0
       return problem(
         if: count > 0 && count < check.minHosts, "only \(count) of at least \(check.minHosts) hosts can be reached")
@@ -169,10 +173,10 @@ extension HealthCheck {
       }
     },
     Rule("next-failure-not-survived", .warning) { _, seen in
-      (seen.status.fleet?.nextFailure.reasons ?? []).filter(\.isCertain).map { (nil, $0.message) }
+      seen.nextFailure.filter(\.isCertain).map { (nil, $0.message) }
     },
     Rule("next-failure-unknown", .unknown) { _, seen in
-      (seen.status.fleet?.nextFailure.reasons ?? []).filter { !$0.isCertain }.map { (nil, $0.message) }
+      seen.nextFailure.filter { !$0.isCertain }.map { (nil, $0.message) }
     },
   ]
 

@@ -4,7 +4,7 @@ import BorealisCluster
 ///
 /// The evaluation is a pure function. If the status lacks a value that a check needs, the result is a finding with the
 /// severity `unknown`.
-package struct HealthCheck: Sendable {
+package struct HealthCheck: Sendable, Codable {
   /// The severity of a finding, in ascending order.
   package enum Severity: String, CaseIterable, Comparable, Sendable, Codable {
     case ok, unknown, warning, critical
@@ -30,6 +30,11 @@ package struct HealthCheck: Sendable {
     /// The node, instance, host, Region or etcd member that is affected, or nil for the whole cluster.
     package let subject: String?
     package let message: String
+
+    /// Returns the finding as a part of the findings of a service.
+    package func of(cluster: String) -> Finding {
+      Finding(reason: reason, severity: severity, subject: cluster, message: "cluster \(cluster): \(message)")
+    }
   }
   /// A problem that a rule has found.
   typealias Problem = (subject: String?, message: String)
@@ -61,13 +66,27 @@ package struct HealthCheck: Sendable {
     package var clusterFileProblem: String?
     /// The current time in nanoseconds since 1970.
     package var now: UInt64
+    /// Whether the cluster belongs to a service on several machines, which replaces lost hosts and monitors etcd.
+    package var isInService = false
+
+    /// What the cluster would lack after the loss of a machine.
+    var nextFailure: [FleetStatus.Reason] {
+      (status.fleet?.nextFailure.reasons ?? []).filter { !isInService || $0.component == "storage" }
+    }
 
     package init(_ status: ClusterStatus, now: UInt64) { (self.status, self.now) = (status, now) }
   }
   /// The free space below which a disk is nearly full.
-  package enum FreeSpace: Sendable {
+  package enum FreeSpace: Sendable, Codable {
     case percent(Double)
     case bytes(UInt64)
+
+    package func exceeds(_ free: UInt64, of total: UInt64) -> Bool {
+      switch self {
+      case .bytes(let least): free < least
+      case .percent(let least): Double(free) < Double(total) * least / 100
+      }
+    }
   }
 
   /// The longest acceptable time since the end of the restorable window.

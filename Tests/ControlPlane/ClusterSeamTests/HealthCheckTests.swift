@@ -157,7 +157,7 @@ import Testing
   @Test func theManualListsEveryRuleWithItsSeverity() throws {
     let page = URL(filePath: #filePath + "/../../../../Documentation/Operating/Monitoring.md").standardized
     let text = try String(contentsOf: page, encoding: .utf8)
-    for rule in HealthCheck.rules {
+    for rule in HealthCheck.rules + HealthCheck.serviceRules {
       #expect(text.contains("| `\(rule.reason)` | \(rule.severity) |"), "\(rule.reason)")
     }
   }

@@ -8,6 +8,8 @@ import Foundation
 package struct MetricSampler: Sendable {
   /// The operation whose result `samples` is the JSON array of the current `MetricSample` values.
   package static let operation = ManagementOperation("current-metrics")
+  /// The same operation, whose result also has the instances of the other hosts.
+  package static let operationForAllHosts = ManagementOperation(operation.name, arguments: ["hosts": "all"])
   private static let (writeInterval, pausedInterval) = (Duration.seconds(2.5), Duration.seconds(30))
 
   private enum Counter: Hashable {
@@ -39,8 +41,16 @@ package struct MetricSampler: Sendable {
     with hooks: inout ManagementService.Hooks
   ) -> Task<Void, Never> {
     let published = Guarded(CurrentMetrics())
-    hooks.operations[operation.name] = { _, _ in
-      ["samples": String(decoding: try JSONEncoder().encode(published.withLock { $0 }.samples), as: UTF8.self)]
+    hooks.operations[operation.name] = { arguments, _ in
+      var samples: [MetricSample] = published.withLock { $0 }.samples
+      let host = arguments == operationForAllHosts.arguments ? deployment.host : nil
+      for reply in await host?.performOnOtherHosts(within: 1000, { _ in operation }) ?? [] {
+        // The health check reports a host that does not reply. A moving instance has two hosts, but may appear once.
+        let (text, known) = ((try? reply.result.get())?["samples"] ?? "", Set(samples.map(\.instance)))
+        let theirs: [MetricSample] = (try? JSONDecoder().decode([MetricSample].self, from: Data(text.utf8))) ?? []
+        samples += theirs.filter { $0.instance != nil && !known.contains($0.instance) }
+      }
+      return ["samples": String(decoding: try JSONEncoder().encode(samples), as: UTF8.self)]
     }
     return Task { await run(cluster, deployment, activity, directory: directory, publishingTo: published) }
   }
