@@ -19,6 +19,6 @@ package struct HostPorts: Codable, Equatable, Sendable {
   package static func path(in directory: String) -> String { directory + "/ports.json" }
   /// Whether an instance of the host accepts clients.
   package var hasInstance: Bool {
-    writer != nil || ports.keys.contains(where: ManagedNetwork.instanceHosts.contains)
+    writer != nil || ports.keys.contains { ManagedNetwork.instanceHosts ~= $0 || ManagedNetwork.scaledHosts ~= $0 }
   }
 }

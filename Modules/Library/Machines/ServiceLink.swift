@@ -48,19 +48,24 @@ package final class ServiceLink: Sendable {
   }
 
   package func serve<Request: Decodable & Sendable, Reply: Encodable & Sendable>(
-    _ server: @escaping @Sendable (PeerID, Request) async -> Reply
+    _ server: @escaping @Sendable (PeerID, Request, _ attachment: ArraySlice<UInt8>) async -> Reply
   ) {
     endpoint.serve(Self.calls) { caller, body in
-      guard let request = Request(json: body) else { return [] }
-      return await server(caller, request).json
+      let json: ArraySlice<UInt8> = body.prefix { $0 != 0 }
+      guard let request = Request(json: Array(json)) else { return [] }
+      return await server(caller, request, body.dropFirst(json.count + 1)).json
     }
   }
   /// Calls another process, and waits for as long as that process responds and `isWanted` returns true.
+  ///
+  /// An attachment follows the request's JSON after a zero byte, which saves escaping it. Release 0.4.0 takes none.
   package func call<Reply: Decodable>(
-    _ peer: PeerID, _ request: some Encodable, while isWanted: @escaping @Sendable () -> Bool = { true }
+    _ peer: PeerID, _ request: some Encodable, attachment: [UInt8] = [],
+    while isWanted: @escaping @Sendable () -> Bool = { true }
   ) async throws(Failure) -> Reply {
+    let body: [UInt8] = attachment.isEmpty ? request.json : request.json + [0] + attachment
     let bytes: [UInt8]
-    do { bytes = try await endpoint.call(peer, Self.calls, bytes: request.json, while: isWanted) } catch {
+    do { bytes = try await endpoint.call(peer, Self.calls, bytes: body, while: isWanted) } catch {
       throw error == .notSent ? .notSent : .outcomeUnknown
     }
     // `serve` sends an empty reply if it cannot decode the request.

@@ -30,19 +30,23 @@
     /// Starts to accept requests on one machine of a service; `forward` returns the leader's response.
     package init(
       in directory: String, address: String, port: Int, certificate: APICertificate?,
-      forward: @escaping @Sendable (Data) async throws -> Data
+      forward: @escaping @Sendable (Data, _ isUrgent: Bool) async throws -> Data
     ) async throws {
       try await self.init(directory, address, port, certificate) { request in
         var message = ForwardedHTTP(request)
         // A one-time login link of the console is checked before forwarding, because it is stored on this machine.
         message.hasRedeemedLink = await ConsoleSite.redeemLink(of: request, in: directory)
+        let isScrape: Bool = request.path == MetricsEndpoint.path
         var attempts = 0
         while true {
           do {
-            return try JSONDecoder().decode(ForwardedHTTP.self, from: await forward(JSONEncoder().encode(message)))
-              .response
+            let reply: Data = try await forward(JSONEncoder().encode(message), isScrape)
+            return try JSONDecoder().decode(ForwardedHTTP.self, from: reply).response
           } catch {
             let failure = error as? LifecycleError ?? .outcomeUnknown("The leader's response cannot be read.")
+            if isScrape {
+              return HTTPResponse(503, type: "text/plain; charset=utf-8", body: Array("\(failure)\n".utf8))
+            }
             attempts += 1
             // Retry reads here, because a client that does not retry would otherwise fail whenever the leader changes.
             if failure.isOutcomeUnknown, attempts < Self.readAttempts, request.onlyReads { continue }

@@ -30,6 +30,10 @@
     var isOnMachines = false
     /// Whether a service on several machines has paused the cluster, and ended all its processes.
     var isPaused = false
+    /// Whether the cluster is expected to be running, so that a missing response indicates a problem.
+    var isMeantToRun = true
+    /// The findings for the volume of a cluster that is not meant to run.
+    var volumeFindings: [HealthCheck.Finding] = []
     /// What the service knows about the backup of a managed cluster.
     var backup: BackupCondition?
     /// Copies the logs and metrics from the cluster's machines, unless that was done within the given time; blocks.
@@ -41,9 +45,11 @@
       id = URL(filePath: directory).lastPathComponent
       (name, engine, self.directory) = (file?.identifier ?? id, file?.engine ?? "", directory)
     }
-    init(_ record: ClusterRecord, of service: LifecycleService) {
+    init(_ record: ClusterRecord, of service: LifecycleService, _ check: ServiceCheck) {
       (id, name, engine, directory) = (record.id, record.identifier, record.engine, service.directory(of: record))
-      (self.record, state) = (record, service.state(of: record))
+      let state: ClusterState = service.state(of: record)
+      (self.record, self.state) = (record, state)
+      (isMeantToRun, volumeFindings) = (check.isMeantToRun(record, state), check.findings(ofStopped: record))
       let custom = record.endpoints.map { ($0.id, record.address(of: $0)) }
       let hosts = [("cluster", record.writerAddress), ("reader", record.readerAddress)] + custom
       addresses = Dictionary(hosts.map { ($0, "\(service.hostName(of: $1)):\(record.port)") }) { $1 }
@@ -54,13 +60,6 @@
       fetchFiles = { service.fetchFiles(of: record, unlessWithin: $0) }
     }
 
-    /// Whether the cluster is expected to be running, so that a missing response indicates a problem.
-    var isMeantToRun: Bool {
-      state.map {
-        !isPaused && !$0.instances.isEmpty
-          && ![.creating, .starting, .stopping, .stopped, .deleting].contains($0.status)
-      } ?? true
-    }
     /// The identifiers of a managed cluster's instances and custom endpoints, by resource ID.
     var names: [String: String] {
       let pairs = (state?.instances ?? []).map { ($0.record.id, $0.record.identifier) }
@@ -73,23 +72,28 @@
       switch await onThread({
         HealthProbe(directory: directory, timeout: Self.timeout, awaitsTransitions: false).observe()
       }) {
-      case .observed(let seen): (seen, HealthCheck().findings(in: seen))
-      case .failed(let finding): (nil, [finding])
+      case .observed(var seen):
+        if isOnMachines { seen.isInService = true }
+        return (seen, HealthCheck().findings(in: seen))
+      case .failed(let finding): return (nil, [finding])
       }
     }
     /// Returns the latest metric samples.
     ///
     /// The result is empty if the cluster does not respond, or runs a release of Borealis that cannot report samples.
     func currentMetrics() async -> [MetricSample] {
+      let operation: ManagementOperation = isOnMachines ? MetricSampler.operationForAllHosts : MetricSampler.operation
       let text = await withTimeout(milliseconds: 2000) {
-        await onThread { (try? ControlClient(directory: directory).perform(MetricSampler.operation))?["samples"] ?? "" }
+        await onThread { (try? ControlClient(directory: directory).perform(operation))?["samples"] ?? "" }
       }
       return (try? JSONDecoder().decode([MetricSample].self, from: Data((text ?? "").utf8))) ?? []
     }
   }
 
   extension LifecycleService {
-    var monitoredClusters: [MonitoredCluster] { catalog.clusters.map { MonitoredCluster($0, of: self) } }
+    var monitoredClusters: [MonitoredCluster] {
+      catalog.clusters.map { [check] in MonitoredCluster($0, of: self, check) }
+    }
   }
 
   extension Array where Element: Sendable {

@@ -93,6 +93,7 @@ public final class LifecycleService: Sendable {
 
   /// The state of all machines, and a list of the clusters that lack a copy of their volume; nil on one machine.
   package var status: ServiceStatus? { supervisor.driver?.status(of: catalog) }
+  package var check: ServiceCheck { ServiceCheck(supervisor) }
   /// Answers the HTTP requests that the machines forward, and calls `onLoss` when this process stops being the leader.
   package func serveMachines(
     _ respond: @escaping @Sendable (Data) async -> Data, onLoss: @escaping @Sendable () -> Void

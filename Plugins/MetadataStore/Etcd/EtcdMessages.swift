@@ -32,6 +32,12 @@
         path: "/v3/kv/txn", body: #"{"compare":[{\#(key),"result":"EQUAL",\#(target)}],"success":[\#(put)]}"#)
     }
 
+    /// Deletes all keys that begin with `folder` and a slash, after which the digit 0 sorts.
+    static func delete(folder: String) -> EtcdRequest {
+      let range: String = #"{"key":"\#(encoded(folder + "/"))","range_end":"\#(encoded(folder + "0"))"}"#
+      return EtcdRequest(path: "/v3/kv/deleterange", body: range)
+    }
+
     private static func encoded(_ text: String) -> String { Data(text.utf8).base64EncodedString() }
   }
 

@@ -83,6 +83,11 @@
       try call(.swap(key, from: old, to: new), about: key).succeeded ?? false
     }
 
+    /// Deletes all keys that begin with `folder` and a slash.
+    package func delete(folder: String) throws(MetadataStoreError) {
+      _ = try call(.delete(folder: folder), about: folder)
+    }
+
     func call(_ request: EtcdRequest, about key: String) throws(MetadataStoreError) -> EtcdAnswer {
       let access = access
       let reusable = idle.withLock { $0.popLast() }

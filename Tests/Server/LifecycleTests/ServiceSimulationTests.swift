@@ -10,7 +10,7 @@
     private static let seeds: Range<UInt64> = {
       func number(_ name: String) -> UInt64? { ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) } }
       let first = number("BOREALIS_SERVICE_SEED") ?? 0
-      return first..<first + (number("BOREALIS_SERVICE_SEEDS") ?? 10)
+      return first..<first + (number("BOREALIS_SERVICE_SEEDS") ?? UInt64(ServiceScenario.Fault.allCases.count))
     }()
 
     private func run(_ seed: UInt64, _ bug: ServiceBug? = nil) async throws -> (violation: String?, trace: [String]) {
@@ -37,7 +37,7 @@
         case .giveUpDuringFault: (.powerLoss, "failed request")
         case .awaitDestination: (.leaderKilled, "no answer")
         case .ignoreBrokenDisk: (.readOnlyDisk, "no commit")
-        case .leaveNodesStopped: (.readOnlyDisk, "not quiet")
+        case .leaveNodesStopped, .keepKeys: (.readOnlyDisk, "not quiet")
         case .keepUnfitLeader, .hideBrokenLink: (.brokenLink, "wrong report")
         }
       for seed in stride(from: fault.rawValue, to: 400, by: ServiceScenario.Fault.allCases.count) {

@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisLifecycle
 import BorealisParsing
 import BorealisService
 import BorealisSystem
@@ -10,7 +11,8 @@ import Foundation
 /// `borealis check`.
 struct HealthCheckCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "check", abstract: "Check the durability, redundancy and backup of a cluster, for monitoring.",
+    commandName: "check",
+    abstract: "Check the durability, redundancy and backup of a cluster or a service, for monitoring.",
     discussion: """
       The exit code is 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN), as for a Nagios plugin. The first line of \
       the output is a summary, and each further line gives one reason. The command does not resume a paused cluster.
@@ -24,7 +26,8 @@ struct HealthCheckCommand: ParsableCommand {
         borealis check /srv/staging --ignore backup-disabled
         borealis check /srv/orders --compare-readers
       """)
-  @Argument(help: "The cluster directory.") var directory: String
+  @Argument(help: "The directory of a cluster, or that of a service for all its machines and clusters.") var directory:
+    String
   @Option(help: ArgumentHelp("The maximum age of the latest restorable point. Default: 5m.", valueName: "duration"))
   var maxBackupAge: String?
   @Option(
@@ -64,19 +67,11 @@ struct HealthCheckCommand: ParsableCommand {
     do throws(ControlError) {
       let (check, reasons) = (try limits(), try ignoredReasons())
       let timeout = try span(timeout, "timeout")
-      let probe = HealthProbe(directory: directory, timeout: timeout ?? .seconds(8))
-      switch probe.observe() {
-      case .observed(let seen):
-        (findings, ignorable, description) = (check.findings(in: seen), reasons, describe(seen))
-        if compareReaders {
-          findings += ReaderComparison.findings(in: directory, seen.status, timeout: timeout ?? .seconds(3600))
-          findings.sort { $0.severity > $1.severity }
-        }
-      case .failed(let finding):
-        // Without the cluster's status, most rules were not checked, so `--ignore` cannot hide this finding.
-        (findings, ignorable) = ([finding], reasons.subtracting([finding.reason]))
-        if finding.reason == HealthCheck.notRunning.reason { findings += probe.findingsInBackup() }
-      }
+      let isService: Bool = ServiceCheck.isService(directory)
+      let (found, summary) = try isService ? inspectService(check, timeout) : inspectCluster(check, timeout)
+      // Without a status, most rules were not checked, so `--ignore` cannot hide the first finding.
+      (findings, description) = (found, summary ?? "")
+      ignorable = summary == nil ? reasons.subtracting(found.prefix(1).map(\.reason)) : reasons
     } catch { findings = [HealthCheck.checkFailed.finding(error.description)] }
     let counted = findings.filter { !ignorable.contains($0.reason) }
     var reasons: [String] = []
@@ -87,6 +82,28 @@ struct HealthCheckCommand: ParsableCommand {
       ignored: findings.filter { ignorable.contains($0.reason) })
     try show(report)
     if report.result != .ok { throw ExitCode(report.result.exitCode) }
+  }
+
+  /// The findings, and a summary of what was checked, which is nil if there was no status to check.
+  private typealias Inspection = (findings: [HealthCheck.Finding], summary: String?)
+
+  private func inspectCluster(_ check: HealthCheck, _ timeout: Duration?) -> Inspection {
+    let probe = HealthProbe(directory: directory, timeout: timeout ?? .seconds(8))
+    switch probe.observe() {
+    case .observed(let seen):
+      var findings: [HealthCheck.Finding] = check.findings(in: seen)
+      if compareReaders {
+        findings += ReaderComparison.findings(in: directory, seen.status, timeout: timeout ?? .seconds(3600))
+      }
+      return (findings.sorted { $0.severity > $1.severity }, describe(seen))
+    case .failed(let finding):
+      return ([finding] + (finding.reason == HealthCheck.notRunning.reason ? probe.findingsInBackup() : []), nil)
+    }
+  }
+  private func inspectService(_ check: HealthCheck, _ timeout: Duration?) throws(ControlError) -> Inspection {
+    guard !compareReaders else { throw ControlError("--compare-readers needs the directory of one cluster or host") }
+    let report = ServiceCheck.run(in: directory, limits: check, timeout: timeout ?? .seconds(8))
+    return (report.findings, report.summary)
   }
 
   private func show(_ report: Report) throws {
@@ -152,7 +169,9 @@ struct HealthCheckCommand: ParsableCommand {
   }
   private func ignoredReasons() throws(ControlError) -> Set<String> {
     let names = ignore.flatMap { $0.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) } }
-    let known = (HealthCheck.rules + [HealthCheck.readerDiffers, HealthCheck.readerNotCompared]).map(\.reason)
+    let known =
+      (HealthCheck.rules + HealthCheck.serviceRules + [HealthCheck.readerDiffers, HealthCheck.readerNotCompared]).map(
+        \.reason)
     if let unknown = names.first(where: { !known.contains($0) }) {
       throw ControlError("invalid value '\(unknown)' for --ignore: specify one of \(known.joined(separator: ", "))")
     }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
+import BorealisDatabaseServer
 import BorealisLifecycle
 import BorealisParsing
 import BorealisService
@@ -174,6 +175,8 @@ struct ServeCommand: AsyncParsableCommand {
             $0.hasPrefix("ETCD_")
           }
         }
+        // The storage nodes of all clusters would otherwise get no more CPU time than one backend of one of them.
+        ProcessorShare.own.set(-15)
         let agent = try await onThread(throwing: {
           try MachineAgent(
             directory: directory, options: options, etcdVariables: variables,
@@ -184,7 +187,7 @@ struct ServeCommand: AsyncParsableCommand {
         do {
           server = try await APIServer(in: agent.directory, address: listen, port: Int(port), certificate: certificate)
           {
-            try await agent.forward(http: $0)
+            try await agent.forward(http: $0, isUrgent: $1)
           }
         } catch {
           await onThread { agent.stop() }

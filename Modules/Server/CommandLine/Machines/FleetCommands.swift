@@ -19,7 +19,9 @@ struct MachineCommand: ParsableCommand {
         borealis machine add d.pem
         borealis machine remove /var/lib/borealis/orders a
       """,
-    subcommands: [List.self, Replace.self, Add.self, Drain.self, Remove.self, NoCommand<MachineCommand>.self],
+    subcommands: [
+      List.self, Replace.self, Add.self, Drain.self, Remove.self, ResetEtcd.self, NoCommand<MachineCommand>.self,
+    ],
     defaultSubcommand: NoCommand<MachineCommand>.self)
 
   struct List: ParsableCommand {

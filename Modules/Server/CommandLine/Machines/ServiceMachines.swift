@@ -26,6 +26,29 @@ extension MachineCommand {
       try service.change(machine, to: cancel ? .active : .draining)
     }
   }
+
+  struct ResetEtcd: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "reset-etcd",
+      abstract: "Bring a service's API back after two of its etcd members have lost their data.",
+      discussion: """
+        Start a machine in every zone first. The command replaces etcd with an empty one, and changes no cluster. It is \
+        refused while etcd works.
+        """)
+
+    @Argument(help: "The directory of any machine of the service.") var directory: String
+
+    func run() throws {
+      guard let service = try LeaderClient(directory: directory) else {
+        throw ControlError("\(directory) is not the directory of a service on several machines")
+      }
+      try service.resetEtcd()
+      printToStderr("etcd has been reset; waiting for a leader")
+      // The second attempt allows for a leader that has to wait for the backup destination.
+      _ = try (try? service.status()) ?? service.status()
+      print("The API is back. Check that your last requests are in effect, and restore the clusters that have failed.")
+    }
+  }
 }
 
 // The subcommands of `borealis machine` for a service on several machines.

@@ -31,7 +31,9 @@
       if !Files.exists(path) { try Files.writeOnce(Token.random() + "\n", to: path, mode: 0o600) }
       self.init(tokenPath: path) {
         let pages = await service.monitoredClusters.concurrentMap { await MetricsPage(of: $0) }
-        return pages.reduce(into: MetricsPage(ofDeletedClustersIn: service)) { $0.append($1) }
+        var common = MetricsPage(ofDeletedClustersIn: service)
+        common.addMachines(service.check)
+        return pages.reduce(into: common) { $0.append($1) }
       }
     }
 

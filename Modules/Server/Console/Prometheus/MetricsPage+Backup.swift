@@ -29,10 +29,7 @@
     /// Adds the backup of a cluster that is not running, with the findings that `borealis check` has for it.
     mutating func addWithFindings(_ backup: BackupCondition, _ labels: Labels) {
       add(backup, labels)
-      let findings = HealthCheck.findings(in: backup, now: SystemClock.wallClock)
-      for (reason, found) in Dictionary(grouping: findings, by: \.reason) {
-        add(.findings, found.count, labels + ["reason": reason, "severity": found[0].severity.rawValue])
-      }
+      add(HealthCheck.findings(in: backup, now: SystemClock.wallClock), labels)
     }
     mutating func add(_ backup: BackupCondition, _ labels: Labels) {
       add(.backupVerified, Double(backup.verifiedAt ?? 0) / 1e9, labels)

@@ -25,7 +25,9 @@
       }.map { $0 + "\n" }.joined()
     }
 
-    mutating func append(_ other: MetricsPage) { lines.merge(other.lines, uniquingKeysWith: +) }
+    mutating func append(_ other: MetricsPage) {
+      for (family, more) in other.lines { lines[family, default: []] += more }
+    }
 
     /// Adds a sample, unless its value is unknown.
     mutating func add(_ family: Family, _ value: Double?, _ labels: Labels, suffix: String = "") {
@@ -40,6 +42,11 @@
       add(family, value.map { Double($0) }, labels)
     }
     mutating func add(_ family: Family, _ value: Bool, _ labels: Labels) { add(family, value ? 1.0 : 0, labels) }
+    mutating func add(_ findings: [HealthCheck.Finding], _ labels: Labels) {
+      for (reason, found) in Dictionary(grouping: findings, by: \.reason) {
+        add(.findings, found.count, labels + ["reason": reason, "severity": found[0].severity.rawValue])
+      }
+    }
   }
 
   extension MetricsPage.Family {
@@ -96,6 +103,8 @@
       labels["region"] = cluster.record?.region
       if let status = cluster.state?.status { add(.status, true, labels + ["status": status.rawValue]) }
       guard cluster.isMeantToRun else {
+        if cluster.isPaused { add(.paused, true, labels) }
+        add(cluster.volumeFindings, labels)
         if let backup = cluster.backup { addWithFindings(backup, labels) }
         return
       }

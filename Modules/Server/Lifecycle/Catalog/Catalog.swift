@@ -19,6 +19,8 @@ public struct Catalog: Codable, Equatable, Sendable {
   var storedProxies: [ProxyRecord]?
   var storedDeployments: [BlueGreenRecord]?
   var storedMachines: [MachineRecord]?
+  /// The deleted volumes that may still have keys in etcd.
+  var discardedVolumes: [String]?
   /// The size at which the tables of a cluster stop growing, in bytes, unless the cluster has a limit of its own.
   var storageLimit: UInt64?
   /// The references to the encryption keys, such as `file:/etc/borealis.key`, by the names that requests use.
@@ -39,7 +41,9 @@ public struct Catalog: Codable, Equatable, Sendable {
   var allKeys: [String] { (formerKeys ?? []) + (keys ?? [:]).values.sorted() }
 
   /// Returns the cluster with a resource ID.
-  public func cluster(id: String) -> ClusterRecord? { clusters.first { $0.id == id } }
+  public func cluster(id: String) -> ClusterRecord? {
+    clusters.indices.first { clusters[$0].id == id }.map { clusters[$0] }
+  }
 
   /// Changes the cluster with a resource ID, if it exists.
   package mutating func update(cluster id: String, _ change: (inout ClusterRecord) throws -> Void) rethrows {

@@ -38,6 +38,14 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
     /// The resource ID of the instance, or `ClusterPlacement.storageInstance`.
     let instance: String
   }
+  /// A reader that auto scaling has added.
+  struct ScaledReader: Codable, Equatable, Sendable {
+    let id: String
+    /// The last byte of its address, from `ManagedNetwork.scaledHosts`.
+    let host: Int
+    /// The time since which it gets no new clients.
+    var leavingSince: UInt64?
+  }
   enum Activity: String, Codable, Sendable { case stopped, running, stopping }
   /// A period in which a stopped or paused cluster runs only to repair its volume and to expire old backup data.
   struct Maintenance: Codable, Equatable, Sendable {
@@ -65,8 +73,19 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
   var isNew = true
   /// Whether all machines have lost the volume.
   var isLost = false
+  /// Whether two machines have lost the volume; the rest is kept, because their disks may only be unmounted.
+  var lacksQuorum: Bool?
+  /// The time from the last commit of a lost volume until the cluster ran on its backup, or `.max` until then.
+  var outage: ClosedRange<UInt64>?
 
   var hosts: [Host] = []
+  var storedReaders: [ScaledReader]?
+  var scaledReaders: [ScaledReader] {
+    get { storedReaders ?? [] }
+    set { storedReaders = newValue.isEmpty ? nil : newValue }
+  }
+  /// Whether an event has reported that auto scaling cannot add the readers that it needs.
+  var lacksReaders: Bool?
   /// The instance that was the writer last.
   var writer: String?
   /// The version of glibc that has sorted the database's indexes, as the hosts have last reported it.
@@ -120,6 +139,7 @@ extension Catalog {
   mutating func discard(_ placement: ClusterPlacement?) {
     guard let placement else { return }
     for name in placement.machines + placement.leaving { discard(placement.volume, on: name) }
+    discardedVolumes = (discardedVolumes ?? []) + [placement.volume]
   }
   mutating func discard(_ volume: String, on machine: String) {
     update(machine: machine) { if $0.state != .removed { $0.garbage.append(volume) } }
@@ -142,12 +162,11 @@ extension Catalog {
     let sources = clusters.compactMap { $0.pendingOrigin?.cluster }
     let needed = Set(snapshots.filter { $0.status == .creating }.map(\.backup.cluster) + sources)
     let dormant = clusters.lazy.filter { cluster in
-      guard let placement = cluster.placement, placement.activity == .stopped, placement.end != nil else {
-        return false
+      let isAtRest: Bool? = cluster.placement.map {
+        $0.activity == .stopped && $0.end != nil && !$0.isLost && $0.maintenance == nil && cluster.phase != .new
       }
-      return cluster.phase != .new && cluster.deletion == nil && cluster.commands.isEmpty
-        && cluster.isRecovering != true
-        && !placement.isLost && placement.maintenance == nil && !needed.contains(cluster.id)
+      return isAtRest ?? (cluster.instances.isEmpty && cluster.pendingOrigin == nil) && cluster.deletion == nil
+        && cluster.commands.isEmpty && cluster.isRecovering != true && !needed.contains(cluster.id)
         && !cluster.instances.contains(where: \.isDeleting) && !cluster.endpoints.contains(where: \.isDeleting)
         && (cluster.instances.isEmpty || cluster.isStopped || isPaused(cluster))
     }

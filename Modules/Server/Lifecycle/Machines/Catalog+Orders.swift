@@ -48,12 +48,10 @@ extension Catalog {
     var file = target.newFile(replication: placement.replication)
     var instance = file.instances.first { $0.identifier == host.instance } ?? file.instances[0]
     instance.identifier = host.instance
+    if placement.scaledReaders.contains(where: { $0.id == host.instance }) { instance.tier = 15 }
     // A cluster file always lists a writer. The writer assignment decides the role in which the instance really runs.
     instance.role = .writer
     file.instances = [instance]
-    // Only the first instance's host runs the reader scaler, so that the scaler's minimum and maximum number of readers
-    // apply to the whole cluster and not to each host.
-    if host.instance != target.instances.first?.id { file.readerScaling = nil }
     file.nodes = nodeAddresses(of: placement)
     file.host = ClusterFile.Host(
       name: host.name, listen: address(machine(host.machine)?.address ?? "", 0),
@@ -89,10 +87,16 @@ extension Catalog {
     // A target is the last byte of an address in the cluster network: 1 is the writer endpoint, and 2 is the reader
     // endpoint.
     var all = [route(cluster.writerAddress, to: [1]), route(cluster.readerAddress, to: [2], isReader: true)]
+    let leaving: [Int] = cluster.placement?.scaledReaders.filter { $0.leavingSince != nil }.map(\.host) ?? []
+    if !leaving.isEmpty {
+      // The reader endpoint of a host can lead to any reader, so the gateway chooses among the remaining ones itself.
+      all[1] = route(cluster.readerAddress, to: cluster.servingInstances.map(\.host), isReader: true)
+    }
     all += hosts.map { route(cluster.address(ofHost: $0), to: [$0]) }
     all += cluster.endpoints.filter { !$0.isDeleting }.map { endpoint in
       let listed = cluster.instances.filter { (endpoint.staticMembers ?? endpoint.excludedMembers).contains($0.id) }
       let members = hosts.filter { listed.map(\.host).contains($0) == (endpoint.staticMembers != nil) }
+        .filter { !leaving.contains($0) }
       return route(cluster.address(of: endpoint), to: members, excludesWriter: endpoint.kind == .reader)
     }
     for proxy in proxies where proxy.cluster == cluster.id {

@@ -103,6 +103,11 @@ final class ClusterViews: Sendable {
       // the first entry of each name never drops the writer.
       var names: Set<String> = []
       status.instances.removeAll { !names.insert($0.identifier).inserted }
+      for reader in record.placement?.scaledReaders ?? [] {
+        guard let index = status.instances.firstIndex(where: { $0.identifier == reader.id }) else { continue }
+        status.instances[index].isScaled = true
+        if reader.leavingSince != nil { status.instances[index].state = "leaving" }
+      }
       seen.process = .running(status)
     }
     let failing = (record.placement?.hosts ?? []).filter { report(of: $0)?.failure != nil }
@@ -110,7 +115,8 @@ final class ClusterViews: Sendable {
     withView(of: id) { view in
       let isAwaited = seen.status == nil && record.placement?.activity == .running
       view.silentSince = isAwaited ? view.silentSince ?? platform.now : nil
-      if view.silentSince.map({ platform.now - $0 > .seconds(60) }) == true { seen.process = .unresponsive }
+      seen.silence = view.silentSince.map { platform.now - $0 } ?? .zero
+      if seen.silence > .seconds(60) { seen.process = .unresponsive }
     }
     return seen
   }
@@ -188,7 +194,7 @@ extension ClusterObservation {
       self.init(process: .absent(wasKilled: false))
       return
     }
-    let wasKilled = placement.end == nil && record.cannotStart != true
+    let wasKilled = placement.end == nil && record.cannotStart != true && placement.lacksQuorum != true
     self.init(process: placement.activity == .stopped ? .absent(wasKilled: wasKilled) : .changing)
     isLost = placement.isLost
     storedWindow = placement.restorable

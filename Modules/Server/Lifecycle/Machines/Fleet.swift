@@ -38,7 +38,9 @@ final class Fleet: Sendable {
   let onHTTP = Callback<@Sendable (Data) async -> Data>()
   /// Called once if another process has become the leader, etcd cannot be reached, or the leader has resigned.
   let onLoss = Callback<@Sendable () -> Void>()
-  private let lease: LeaderLease
+  let lease: LeaderLease
+  /// For how long the previous leader had been silent when this one began, or zero at a start of the whole service.
+  let timeWithoutLeader: Duration
   private let namedVersion: String?
   private let namedRevision: UInt64
   private let publishing = Serialized(())
@@ -58,6 +60,8 @@ final class Fleet: Sendable {
       lease = try LeaderLease(reports)
       let record = try lease.acquire(ifStill: expiredLease)
       term = record.term
+      let isTakeover: Bool = expiredLease?.isEmpty == false && reports.recent().allSatisfy { $0.report.term > 0 }
+      timeWithoutLeader = isTakeover ? LeaderLease.duration : .zero
       namedVersion = record.version
       namedRevision = record.revision ?? 0
     } catch {
@@ -182,12 +186,16 @@ final class Fleet: Sendable {
 
   private func storeInTwoZones(_ replica: ServiceReplica, keeping current: String?) throws(LifecycleError) {
     let (results, arrived) = (Guarded<[String?]>([]), platform.makeSignal())
-    let machines = reports.recent().map(\.report.machine)
-    for machine in machines {
+    let (machines, text) = (reports.recent().map(\.report), StoredJSON.encode(replica))
+    for report in machines {
+      let request: MachineRequest =
+        report.release == ProcessStatus.currentRelease
+        ? .storeText(term: term, version: replica.version, text: text, keeping: current)
+        : .store(term: term, replica, keeping: current)
       platform.startThread("catalog copy") { [self] in
         // A machine that fails does not count towards the two zones.
-        let isStored = (try? reports.ask(machine.name, .store(term: term, replica, keeping: current))) != nil
-        results.withLock { $0.append(isStored ? machine.zone : nil) }
+        let isStored = (try? reports.ask(report.machine.name, request)) != nil
+        results.withLock { $0.append(isStored ? report.machine.zone : nil) }
         arrived.raise()
       }
     }

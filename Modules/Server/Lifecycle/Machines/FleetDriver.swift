@@ -26,15 +26,34 @@ struct FleetDriver: Sendable {
       }
     }
     supervisor.post("Machine \(fleet.ownName) is the leader of the service", "notification")
+    var scalers = ReaderScalers()
     while !fleet.hasEnded, !supervisor.isStopped {
       var problems: [String] = []
-      do { try round() } catch { problems.append("The placement could not be stored: \(error)") }
+      let demands = scalers.demands(in: supervisor.store.current) { supervisor.observation(of: $0)?.status }
+      do { try round(demands) } catch { problems.append("The placement could not be stored: \(error)") }
+      // The next round repeats a failed deletion, and the agents report the problems of etcd.
+      try? deleteKeys()
       report(problems)
       fleet.overload.wait(for: fleet.changed, milliseconds: 500)
     }
   }
 
-  private func round() throws {
+  /// Deletes the etcd keys of a few deleted volumes, once no host is left that could store them again.
+  private func deleteKeys() throws {
+    let catalog: Catalog = supervisor.store.current
+    guard let discarded = catalog.discardedVolumes, platform.plantedBug != .keepKeys else { return }
+    let known: Set<String> = Set(catalog.clusters.flatMap { $0.placement?.hosts.map(\.name) ?? [] })
+    guard fleet.reports.recent().flatMap(\.report.hosts).allSatisfy({ known.contains($0.name) }) else { return }
+    let due = discarded.filter { volume in !catalog.machines.contains { $0.garbage.contains(volume) } }.prefix(16)
+    guard !due.isEmpty else { return }
+    for volume in due { try fleet.lease.deleteKeys(ofVolume: volume) }
+    try supervisor.change { catalog in
+      catalog.discardedVolumes?.removeAll(where: due.contains)
+      if catalog.discardedVolumes == [] { catalog.discardedVolumes = nil }
+    }
+  }
+
+  private func round(_ demands: [String: ReaderScalers.Demand]) throws {
     // A machine reports the access keys only if an operator has edited them there. The leader adopts that edit.
     if let edited = fleet.reports.recent().compactMap(\.report.credentials).first {
       try Files.write(edited, to: fleet.directory + "/credentials", mode: 0o600)
@@ -42,8 +61,10 @@ struct FleetDriver: Sendable {
     try fleet.publish()
     defer { issueOrders() }
     func decided(_ catalog: Catalog) -> PlacementPlan {
+      var view: FleetView = view(of: catalog)
+      view.readerDemands = demands
       var plan = PlacementPlan(
-        catalog: catalog, view: view(of: catalog), replaceAfter: supervisor.options.replaceAfter,
+        catalog: catalog, view: view, replaceAfter: supervisor.options.replaceAfter,
         nonce: String(randomName().prefix(8)))
       plan.decide()
       return plan
@@ -66,7 +87,8 @@ struct FleetDriver: Sendable {
 
   private func machineView(of catalog: Catalog) -> FleetView {
     var view = FleetView(now: platform.wallClock)
-    for machine in catalog.machines { view.machines[machine.name] = .init(silence: platform.now - fleet.began) }
+    let silence: Duration = platform.now - fleet.began + fleet.timeWithoutLeader
+    for machine in catalog.machines { view.machines[machine.name] = .init(silence: silence) }
     for (name, received) in fleet.reports.all {
       // Ignore an agent that uses the name of a registered machine with another address or zone.
       let (own, known) = (received.report.machine, catalog.machine(name))
@@ -114,9 +136,6 @@ struct FleetDriver: Sendable {
   func status(of catalog: Catalog, countsClusters: Bool = true) -> ServiceStatus {
     let (received, view) = (fleet.reports.all, machineView(of: catalog))
     let placements = countsClusters ? catalog.clusters.compactMap { one in one.placement.map { (one, $0) } } : []
-    func responds(_ name: String) -> Bool {
-      (received[name]?.silence ?? platform.now - fleet.began) < FleetView.hostTimeout
-    }
     let machines = catalog.machines.filter { $0.state != .removed }.map { machine in
       let report = responds(machine.name) ? received[machine.name]?.report : nil
       var problems = (report?.problems ?? []).map { "Machine \(machine.name): \($0)" }
@@ -138,12 +157,21 @@ struct FleetDriver: Sendable {
         instances: max(ordered.count, report?.hosts.count(where: \.isRunning) ?? 0),
         volumes: placements.count { ($1.machines + $1.leaving).contains(machine.name) }, problems: problems)
     }
-    let degraded = placements.filter { cluster, placement in
+    let degraded: [ClusterRecord] = countsClusters ? degradedClusters(in: catalog) : []
+    return ServiceStatus(machines: machines, degraded: degraded.map(\.identifier))
+  }
+  private func responds(_ machine: String) -> Bool {
+    (fleet.reports.all[machine]?.silence ?? platform.now - fleet.began) < FleetView.hostTimeout
+  }
+  /// Returns the clusters that lack a copy of their volume.
+  func degradedClusters(in catalog: Catalog) -> [ClusterRecord] {
+    let responding: Set<String> = Set(catalog.machines.map(\.name).filter(responds))
+    return catalog.clusters.filter { cluster in
+      guard let placement = cluster.placement else { return false }
       let seen = placement.activity == .running ? supervisor.observation(of: cluster.id)?.status : nil
-      return placement.isDegraded || placement.isLost || !placement.machines.allSatisfy(responds)
+      return placement.isDegraded || placement.isLost || !responding.isSuperset(of: placement.machines)
         || seen.map { $0.redundancy != nil && !FleetView.Copies($0).areComplete } == true
     }
-    return ServiceStatus(machines: machines, degraded: degraded.map(\.0.identifier))
   }
 
   // MARK: Orders
@@ -224,6 +252,7 @@ struct FleetDriver: Sendable {
       guard let respond = fleet.onHTTP.current else { return .notReady }
       return .http(await respond(data))
     case .status: return .status(status(of: supervisor.store.current))
+    case .check(let limits): return .check(await ServiceCheck(supervisor, limits: limits).report())
     case .setState(let name, let state):
       return await onThread {
         do { try supervisor.change { try $0.set(state, of: name) } } catch { return .refused("\(error)") }

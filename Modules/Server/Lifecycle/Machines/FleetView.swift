@@ -3,7 +3,7 @@ struct FleetView: Sendable {
   struct Machine: Sendable {
     /// The last report, or nil if this leader has had none.
     var report: MachineReport?
-    /// The time since that report, or since this process became the leader if there is no report.
+    /// The time since that report, or since the previous leader fell silent if there is no report.
     var silence: Duration
     /// For how long the machine has reported without a gap.
     var uptime = Duration.zero
@@ -17,7 +17,7 @@ struct FleetView: Sendable {
   /// The time without a report after which a machine counts as lost, and its instances start elsewhere.
   static let hostTimeout = Duration.seconds(5)
   /// The same time if another machine still gets its reports, or if an overload may have delayed them.
-  private static let doubtfulTimeout: Duration = .seconds(30)
+  static let doubtfulTimeout: Duration = .seconds(30)
 
   /// The time in nanoseconds since the Unix epoch.
   var now: UInt64
@@ -33,6 +33,8 @@ struct FleetView: Sendable {
   var recentWriters: Set<String> = []
   /// The state of the copies of each running cluster's volume, keyed by the cluster's resource ID.
   var copies: [String: Copies] = [:]
+  /// What the reader scaler of each cluster asks for, keyed by the cluster's resource ID.
+  var readerDemands: [String: ReaderScalers.Demand] = [:]
 
   func isLost(_ name: String) -> Bool {
     guard let machine = machines[name] else { return true }

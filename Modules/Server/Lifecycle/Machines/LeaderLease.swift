@@ -57,6 +57,11 @@ final class LeaderLease: Sendable {
     return try store.value(of: key) ?? ""
   }
 
+  /// Deletes what the hosts of a cluster have stored in etcd.
+  func deleteKeys(ofVolume volume: String) throws(MetadataStoreError) {
+    try (store as? any DeletingStore)?.delete(folder: "/borealis/\(volume)")
+  }
+
   /// Takes the lease; if `expired` is not nil, the key must still have that value.
   func acquire(ifStill expired: String?) throws -> Record {
     for _ in 0..<20 {

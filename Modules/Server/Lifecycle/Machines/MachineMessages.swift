@@ -95,6 +95,8 @@ struct MachineReport: Codable, Equatable, Sendable {
   var totalBytes: UInt64?
   var isStopping = false
   var runsEtcd = false
+  /// True if the machine is meant to run an etcd member, which does not work, and otherwise nil.
+  var hasEtcdProblem: Bool?
   /// True if the machine's `DiskProbe` fails, and otherwise nil.
   var hasDiskProblem: Bool?
   var canWrite: Bool { hasDiskProblem != true }
@@ -166,6 +168,8 @@ enum MachineRequest: Codable, Sendable {
   // The leader sends these requests to a machine.
   case orders(term: UInt64, id: String, MachineOrders)
   case store(term: UInt64, ServiceReplica, keeping: String?)
+  /// Does the same with an encoded replica, which is much faster; it is sent only to the leader's own release.
+  case storeText(term: UInt64, version: String, text: String, keeping: String?)
   case fetch(version: String)
   case events([String])
   case control(host: String, line: String)
@@ -175,9 +179,12 @@ enum MachineRequest: Codable, Sendable {
   ///
   /// `known` has the `stamp` (inode, size and modification time) of each file that the leader already has.
   case files(host: String, known: [String: String])
+  /// Stops the machine's etcd member and deletes its data, or starts a new etcd cluster if `founders` is not empty.
+  case resetEtcd(founders: [MachineIdentity.Member])
   // Any machine accepts these requests, and forwards them to the leader.
   case http(Data)
   case status
+  case check(HealthCheck)
   case setState(machine: String, MachineRecord.State)
 }
 
@@ -198,4 +205,5 @@ enum MachineReply: Codable, Sendable {
   case files([String: File], isComplete: Bool)
   case http(Data)
   case status(ServiceStatus)
+  case check(ServiceCheck.Report)
 }

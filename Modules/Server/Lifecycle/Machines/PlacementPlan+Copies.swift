@@ -65,7 +65,16 @@ extension PlacementPlan {
     of cluster: ClusterRecord, _ placement: inout ClusterPlacement, _ states: [MachineReport.Volume?]
   ) {
     let missing = zip(placement.machines, states).filter { $1 == .missing }.map(\.0)
-    if missing.count == placement.machines.count, placement.leaving.isEmpty {
+    if states.count(where: { $0 == .open }) >= 2 { placement.lacksQuorum = nil }
+    if missing.count == 2, states.contains(.open), placement.leaving.isEmpty {
+      if placement.maintenance != nil { postponeMaintenance(&placement) }
+      guard exchange(&placement.lacksQuorum, with: true) == nil else { return }
+      placement.isDegraded = true
+      post(
+        "Machines \(missing[0]) and \(missing[1]) have lost their copies, so the cluster has failed. Mount one of their "
+          + "disks again, or restore the cluster with RestoreDBClusterToPointInTime", "failure", of: cluster)
+    } else if missing.count == placement.machines.count, placement.leaving.isEmpty {
+      placement.lacksQuorum = nil
       placement.isLost = true
       placement.activity = .stopped
       placement.hosts = []

@@ -37,6 +37,7 @@ struct PlacementPlan {
       guard var placement = cluster.placement else { continue }
       pauseOrResume(cluster, &placement, isUsed: used.contains(cluster.network))
       placeCopies(of: cluster, &placement, departing: departing)
+      scaleReaders(of: cluster, &placement)
       placeHosts(of: cluster, &placement)
       if placement != cluster.placement { catalog.clusters[index].placement = placement }
     }

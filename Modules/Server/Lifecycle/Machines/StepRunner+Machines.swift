@@ -18,14 +18,6 @@ extension StepRunner {
     case .recover: try recoverVolume(driver)
     case .start: try startHosts(views)
     case .stop, .kill: try stopHosts(driver)
-    case .setSettings where !plan.hasOtherAccess:
-      // The request repeats the reader scaling that the cluster already has, because hosts receive changes of that
-      // setting with their machine's orders instead. A change of the allow-list or the IAM credentials
-      // (`hasOtherAccess`) is made as on one machine.
-      try process.perform(
-        ManagedOperation.settings(
-          readerScaling: plan.seen.file?.readerScaling, backupDays: record.backupRetentionDays,
-          isIOOptimized: record.isIOOptimized))
     default: return false
     }
     return true
@@ -76,6 +68,7 @@ extension StepRunner {
     }
     try update { $0.isRecovering = true }
     try createVolume(from: ArchivedCommit(found: found, cluster: record.id), isCopied: true, driver)
+    try update { $0.placement?.outage = found.point.described.time ... .max }
     post(
       "All copies of the cluster were lost, so it is restored from its backup, whose last commit is from "
         + "\(utc(found.point.described.time)). Any later commits are lost", "recovery")
@@ -91,9 +84,11 @@ extension StepRunner {
       let (catalog, seen) = (supervisor.store.current, supervisor.observation(of: record.id))
       hasWriter = seen?.status?.instances.contains { $0.role == "writer" && $0.acceptsClients } == true
       guard let current = catalog.cluster(id: record.id), current.placement?.activity == .running else { return true }
+      if current.placement?.lacksQuorum == true { return true }
       return hasWriter || supervisor.isStopped || target.shouldRun && !ClusterTarget(current, in: catalog).shouldRun
     }
-    guard hasWriter || supervisor.store.current.cluster(id: record.id)?.placement?.activity == .running else { return }
+    let placement: ClusterPlacement? = supervisor.store.current.cluster(id: record.id)?.placement
+    guard hasWriter || placement?.activity == .running && placement?.lacksQuorum != true else { return }
     try update { $0.cannotStart = hasWriter ? nil : true }
     guard hasWriter else { throw ControlError(views.failure(of: record.id) ?? "it has no writer yet") }
     if target.staysUp, record.phase == .created { post("DB cluster started", "notification") }

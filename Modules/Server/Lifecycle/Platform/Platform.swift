@@ -62,6 +62,11 @@ protocol MachineLink: Sendable {
     async throws(ServiceLink.Failure) -> MachineReply
 }
 
+protocol DeletingStore: ClusterStore {
+  /// Deletes all keys that begin with `folder` and a slash.
+  func delete(folder: String) throws(MetadataStoreError)
+}
+
 protocol LeaderProcess: Sendable {
   func signal(_ number: Int32) -> Bool
   func waitForExit(milliseconds: UInt64)
@@ -88,5 +93,6 @@ protocol RunningEtcdMember: Sendable {
   var isRunning: Bool { get }
   var problem: String? { get }
   func apply(_ orders: MachineOrders)
+  func reset(founders: [MachineIdentity.Member])
   func stop()
 }

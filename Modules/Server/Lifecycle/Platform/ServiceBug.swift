@@ -26,4 +26,6 @@ enum ServiceBug: CaseIterable, Sendable {
   case giveUpDuringFault
   /// Storage nodes that could not be opened stay stopped after their disk has been repaired.
   case leaveNodesStopped
+  /// The keys of a deleted cluster stay in etcd.
+  case keepKeys
 }

@@ -68,16 +68,25 @@ extension ServiceLink: MachineLink {
     _ answer: @escaping @Sendable (PeerID, MachineRequest) -> MachineReply,
     forUsers: @escaping @Sendable (MachineRequest) async -> MachineReply
   ) {
-    serve { (peer: PeerID, request: MachineRequest) -> MachineReply in
+    serve { (peer: PeerID, request: MachineRequest, attachment: ArraySlice<UInt8>) -> MachineReply in
       switch request {
-      case .http, .status, .setState: await forUsers(request)
+      case .http, .status, .setState, .check: await forUsers(request)
+      case .storeText(let term, let version, _, let current):
+        await onThread {
+          let text = String(decoding: attachment, as: UTF8.self)
+          return answer(peer, .storeText(term: term, version: version, text: text, keeping: current))
+        }
       default: await onThread { answer(peer, request) }
       }
     }
   }
   func ask(_ peer: PeerID, _ request: MachineRequest) -> MachineReply? {
+    var (head, attachment): (MachineRequest, [UInt8]) = (request, [])
+    if case .storeText(let term, let version, let text, let current) = request {
+      (head, attachment) = (.storeText(term: term, version: version, text: "", keeping: current), Array(text.utf8))
+    }
     // Callers treat every transport error as a process that does not respond.
-    blocking { [self] in try? await call(peer, request) as MachineReply }
+    return blocking { [self, head, attachment] in try? await call(peer, head, attachment: attachment) as MachineReply }
   }
   func forward(_ request: MachineRequest, to peer: PeerID, while isWanted: @escaping @Sendable () -> Bool)
     async throws(Failure) -> MachineReply

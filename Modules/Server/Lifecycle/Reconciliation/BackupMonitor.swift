@@ -13,8 +13,8 @@ final class BackupMonitor: Sendable {
   private struct Entry {
     /// The condition of each history, by its identifier.
     var histories: [String: BackupCondition] = [:]
-    /// The latest restorable window of the histories that were examined.
-    var window: ClosedRange<UInt64>?
+    /// The last restorable window of each history that was examined, the latest last.
+    var windows: [ClosedRange<UInt64>] = []
     /// The history that was left to the running cluster at the last examination.
     var runningHistory: String?
     /// The time of the next examination, or nil before the first one.
@@ -56,8 +56,9 @@ final class BackupMonitor: Sendable {
   /// Returns the part of a stopped or deleted cluster's restorable window that damage has left, if any.
   func intactPart(of window: ClosedRange<UInt64>, of cluster: String) -> ClosedRange<UInt64>? {
     guard let entry = entries.withLock({ $0[cluster] }), !entry.condition.damage.isEmpty else { return window }
-    return entry.window.flatMap { $0.overlaps(window) ? $0.clamped(to: window) : nil }
+    return entry.windows.last.flatMap { $0.overlaps(window) ? $0.clamped(to: window) : nil }
   }
+  func windows(of cluster: String) -> [ClosedRange<UInt64>] { entries.withLock { $0[cluster]?.windows } ?? [] }
   /// Runs `body` as the only user of a backup, so that a scrub leaves no records in a removed one; blocks.
   func claiming(_ cluster: String, _ body: () throws -> Void) rethrows {
     while !claimed.withLock({ $0.insert(cluster).inserted }) { ThreadSignal().wait(milliseconds: 50) }
@@ -99,7 +100,7 @@ final class BackupMonitor: Sendable {
     // The first examination only lists, so that the recorded damage of all backups is known soon after a start.
     let deadline = ContinuousClock.now + (entry.due == nil ? .zero : Self.turn)
     var (isComplete, sources): (Bool, [BackupSource]) = (true, [])
-    (entry.failure, entry.window) = (nil, nil)
+    (entry.failure, entry.windows) = (nil, [])
     do {
       sources = try BackupSource.existing(at: backup.location, keys: supervisor.store.current.allKeys)
       entry.histories = entry.histories.filter { known in sources.contains { $0.history.identifier == known.key } }
@@ -111,8 +112,9 @@ final class BackupMonitor: Sendable {
       do {
         let summary = try source.summary()
         entry.histories[summary.history] = BackupCondition(summary)
-        guard let last = summary.windows.last, last.to.time >= entry.window?.upperBound ?? 0 else { continue }
-        entry.window = min(last.from.time, last.to.time)...last.to.time
+        guard let last = summary.windows.last else { continue }
+        entry.windows.append(min(last.from.time, last.to.time)...last.to.time)
+        entry.windows.sort { $0.upperBound < $1.upperBound }
       } catch { entry.failure = "\(error)" }
     }
     let isHealthy = entry.failure == nil && entry.condition.damage.isEmpty

@@ -21,6 +21,7 @@ final class CatalogStore: Sendable {
   private let path: String
   private let folder: SecretFolder
   private let catalog: Guarded<Catalog>
+  private let encoder: Guarded<CatalogEncoder> = Guarded(CatalogEncoder())
   /// Whether changes are accepted.
   ///
   /// Its lock serializes the changes, and is separate from that of `catalog` so that `current` never waits for the
@@ -89,9 +90,8 @@ final class CatalogStore: Sendable {
     return (catalog, backup, warnings)
   }
   private static func text(of catalog: Catalog) throws -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return String(decoding: try encoder.encode(catalog), as: UTF8.self) + "\n"
+    var encoder = CatalogEncoder()
+    return try encoder.text(of: catalog)
   }
 
   var current: Catalog { catalog.withLock { $0 } }
@@ -109,7 +109,7 @@ final class CatalogStore: Sendable {
       let value = try body(&after)
       guard after != before else { return value }
       after.revision = (before.revision ?? 0) + 1
-      let text = try Self.text(of: after)
+      let text = try encoder.withLock { [after] in try $0.text(of: after) }
       if isLimited, text.utf8.count > Self.bytesMax, try text.utf8.count > Self.text(of: before).utf8.count + 64 {
         throw LifecycleError(
           .quotaExceeded, nil,

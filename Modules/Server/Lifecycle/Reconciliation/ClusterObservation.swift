@@ -27,6 +27,10 @@ struct ClusterObservation: Sendable {
   var failedInstances: Set<String> = []
   /// The restorable window of a cluster that is not running, in nanoseconds since 1970.
   var storedWindow: ClosedRange<UInt64>?
+  /// The start of the restorable window that a lost volume has left before `ClusterPlacement.outage`.
+  var startBeforeOutage: UInt64?
+  /// For how long a cluster on several machines has not responded although it should be running.
+  var silence: Duration = .zero
   /// The parts of the cluster for which a reconciliation step has failed several times in a row.
   var failing: Set<ClusterStep.Subject> = []
 

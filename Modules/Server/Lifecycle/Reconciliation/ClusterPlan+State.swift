@@ -27,7 +27,7 @@ extension ClusterPlan {
   private var clusterStatus: ClusterState.Status {
     let record = target.record
     if record.deletion != nil { return .deleting }
-    if record.failure != nil { return .failed }
+    if record.failure != nil || record.placement?.lacksQuorum == true { return .failed }
     if needsRecovery || record.isRecovering == true {
       return isProcessFailing || seen.failing.contains(.directory) ? .failed : .starting
     }
@@ -39,7 +39,9 @@ extension ClusterPlan {
     if target.isSecondary, record.phase != .created { return .creating }
     // A cluster is available while its first instance is being created, as in RDS.
     guard target.instances.contains(where: \.hasBeenAvailable) else { return .available }
-    guard let status = seen.status else { return seen.network?.port == record.port ? .starting : .modifying }
+    guard let status = seen.status else {
+      return seen.network?.port == record.port || record.placement != nil ? .starting : .modifying
+    }
     if status.instances.allSatisfy({ seen.failedInstances.contains($0.identifier) })
       || status.redundancy?.hasWriteQuorum == false
     {
@@ -89,7 +91,7 @@ extension ClusterPlan {
   private func scaled(_ found: ClusterStatus.Instance) -> ClusterState.Instance? {
     let (record, writer) = (target.record, target.writer(in: seen.file))
     guard let host = target.network.host(of: found.identifier),
-      let model = record.instances.first(where: { $0.id == writer })
+      let model = target.instances.first(where: { $0.id == writer || record.placement != nil })
     else { return nil }
     var instance = InstanceRecord(
       id: found.identifier, identifier: record.scaledIdentifier(ofHost: host), created: model.created,
@@ -110,9 +112,10 @@ extension ClusterPlan {
       return target.record.created...target.record.created
     }
     let backup = seen.status?.backup
-    guard let first = target.record.firstAvailable, let earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
+    guard let first = target.record.firstAvailable, var earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
       let latest = backup?.latest ?? seen.storedWindow?.upperBound
     else { return nil }
+    if earliest <= target.record.placement?.outage?.upperBound ?? 0 { earliest = seen.startBeforeOutage ?? earliest }
     // The oldest restorable time keeps advancing as commits leave the retention period. The reported window is at least
     // ten minutes shorter than that period, so that its start is still restorable when a client requests it.
     let period = (Duration.days(target.record.backupRetentionDays) - .seconds(600)).nanoseconds

@@ -80,7 +80,8 @@ struct ClusterTarget: Equatable, Sendable {
   }
   /// Whether the process has to keep running, for clients or for replication.
   var staysUp: Bool { shouldRun && !isPaused || isReplicating }
-  var readerScaling: String? { shouldRun ? record.readerScaling : nil }
+  /// The scaler that the cluster's process runs; on several machines, the leader runs it instead.
+  var readerScaling: String? { shouldRun && service == nil ? record.readerScaling : nil }
   var isSecondary: Bool { parameters == nil }
   /// The cluster's name in `cluster.json`.
   var name: String { record.databaseID }
@@ -207,7 +208,7 @@ struct ClusterDependencies: Equatable, Sendable {
       let isReadable = observation(source.id).map {
         $0.isDown || source.phase == .created && ($0.status != nil || $0.isAbsent && !$0.wasKilled)
       }
-      isSourceReady = isReadable == true || source.failure != nil
+      isSourceReady = isReadable == true || source.failure != nil || source.placement?.lacksQuorum == true
     } else if record.replication?.sourceAddress != nil {
       let seen = primary.flatMap { $0.phase == .created && $0.isRecovering != true ? observation($0.id) : nil }
       isSourceReady = seen?.localRegion?.state == "writing"

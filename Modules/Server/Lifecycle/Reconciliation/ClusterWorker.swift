@@ -189,6 +189,8 @@ final class ClusterWorker: Sendable {
     guard let events = try? ManagedEvents(process.perform(ManagedOperation.events(after: after))) else { return }
     for entry in events.entries {
       state.withLock { $0.lastEvent = max($0.lastEvent, entry.time) }
+      // The nodes start together with the host, and the leader itself reports the machines that do not respond.
+      if entry.name == "waitingForStorageNodes" { continue }
       guard let category = Self.categories[entry.name] ?? (entry.level == "info" ? nil : "failure") else { continue }
       supervisor.log.add(entry.text, category, of: record, time: entry.time)
     }

@@ -8,11 +8,18 @@ import BorealisSystem
 /// A service recognizes its own lines by its label, which is a random string that no other service has.
 final class HostsFile: Sendable {
   private struct State: Sendable {
-    var names: [String: String] = [:]
-    var section = ""
+    let names: [String: String]
+    let entries: [(address: String, name: String)]
+    let section: String
     var revision: UInt64?
     /// The version of the file when it was last known to contain `section`, or nil if it must be written.
     var version: Files.Version?
+
+    init(_ entries: [(address: String, name: String)] = [], label: String = "", revision: UInt64? = nil) {
+      (self.entries, self.revision, names) = (entries, revision, Dictionary(entries) { $1 })
+      // Every line must contain the label, so that `write` can find and replace it later.
+      section = entries.map { "\($0.address) \($0.name)\($0.name.contains(label) ? "" : " # " + label)\n" }.joined()
+    }
   }
   private let path: String
   private let state = Guarded(State())
@@ -37,11 +44,8 @@ final class HostsFile: Sendable {
   {
     state.withLock { state in
       if revision.map({ new in state.revision.map { $0 < new } ?? true }) ?? true, let entries = entries() {
-        // Every line must contain the label, so that `write` can find and replace it later.
-        let section = entries.map { "\($0.address) \($0.name)\($0.name.contains(label) ? "" : " # " + label)\n" }
-          .joined()
-        if section != state.section { state.version = nil }
-        (state.names, state.section, state.revision) = (Dictionary(entries) { $1 }, section, revision)
+        state.revision = revision
+        if !entries.elementsEqual(state.entries, by: ==) { state = State(entries, label: label, revision: revision) }
       }
       guard state.version == nil || state.version != Files.version(of: path) else { return nil }
       do {

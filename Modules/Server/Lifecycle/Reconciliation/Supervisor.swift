@@ -12,6 +12,7 @@ final class Supervisor: Sendable {
     var workers: [String: ClusterWorker] = [:]
     var threads = 0
     var isStopped = false
+    var checks: (any Tunnel)?
   }
   let layout: ServiceDirectory
   let options: LifecycleService.Options
@@ -56,10 +57,16 @@ final class Supervisor: Sendable {
   func start() {
     for warning in store.warnings { post(warning, "recovery") }
     catalogChanged()
-    if let driver { run { driver.run() } }
+    if let driver { run { driver.run() } } else { serveChecks() }
     run { [self] in maintainCatalogBackup() }
     let workers = state.withLock { Array($0.workers.values) }
     _ = waitUntil(seconds: 5) { workers.allSatisfy { $0.observation != nil } }
+  }
+  private func serveChecks() {
+    do {
+      let tunnel: any Tunnel = try ServiceCheck.serve(self)
+      state.withLock { $0.checks = tunnel }
+    } catch { post("`borealis check` cannot reach the service: \(error)", "failure") }
   }
   /// Starts to copy, verify and delete the backups of clusters in the background.
   func startBackupMaintenance() {
@@ -77,6 +84,7 @@ final class Supervisor: Sendable {
       state.isStopped = true
       return state.workers.sortedValues
     }
+    state.withLock { $0.checks.take() }?.stop()
     for worker in workers { worker.wake() }
     maintenance.raise()
     store.backupDue.raise()
@@ -144,7 +152,21 @@ final class Supervisor: Sendable {
     let unobserved = views == nil ? ClusterObservation(process: .changing) : ClusterObservation(withoutProcess: record)
     var seen = state.withLock { $0.workers[record.id] }?.observation ?? unobserved
     seen.storedWindow = seen.storedWindow.flatMap { backups.intactPart(of: $0, of: record.id) }
-    return ClusterPlan(target: ClusterTarget(record, in: catalog), seen: seen).state
+    guard let placement = record.placement else {
+      return ClusterPlan(target: ClusterTarget(record, in: catalog), seen: seen).state
+    }
+    let windows: [ClosedRange<UInt64>] = backups.windows(of: record.id)
+    if placement.lacksQuorum == true { seen.storedWindow = windows.last }
+    if let outage = placement.outage, outage.upperBound != .max {
+      seen.startBeforeOutage = windows.first { $0.contains(outage.lowerBound) }?.lowerBound
+    }
+    var state: ClusterState = ClusterPlan(target: ClusterTarget(record, in: catalog), seen: seen).state
+    // The catalog keeps the zone that was requested, and users see the one in which the instance runs.
+    for (index, instance) in state.instances.enumerated() {
+      let machine = placement.hosts.first { $0.instance == instance.record.id }.flatMap { catalog.machine($0.machine) }
+      state.instances[index].record.zone = machine?.zone ?? instance.record.zone
+    }
+    return state
   }
   func observation(of id: String) -> ClusterObservation? {
     if let worker = state.withLock({ $0.workers[id] }) { return worker.observation }
@@ -177,6 +199,8 @@ final class Supervisor: Sendable {
         post("The catalog is backed up again", "backup")
       }
       hasReported = problem != nil
+      // Each copy encodes the whole catalog, so a large one is copied at most every few seconds.
+      if store.fleet != nil { platform.sleep(milliseconds: 2 * UInt64(store.current.clusters.count)) }
       store.backupDue.wait(milliseconds: 2000)
     } while !isStopped
   }

@@ -39,19 +39,22 @@ final class CatalogBackup: Sendable {
   /// The error message if another service has taken over the backup, after which this one must change nothing.
   var takeover: String? { failure.withLock { $0.takeover } }
 
+  /// Why the last copy could not be stored.
+  var problem: String? { failure.withLock { $0.problem } }
+
   /// Returns whether the destination answers a request now, and has accepted the last copy.
-  func isReachable() -> Bool { failure.withLock { $0.problem } == nil && (try? archive.copies(of: identity.id)) != nil }
+  func isReachable() -> Bool { problem == nil && (try? archive.copies(of: identity.id)) != nil }
 
   /// Stores a changed catalog, unless the last attempt has failed, in which case retrying is left to `maintain`.
   func update(_ catalog: Catalog) {
-    if failure.withLock({ $0.problem }) == nil { attempt(catalog, withHeartbeat: false) }
+    if problem == nil { attempt(catalog, withHeartbeat: false) }
   }
   /// Stores the catalog if necessary and a heartbeat if one is due, and returns an error message or nil.
   ///
   /// A heartbeat is an object in the destination that shows other machines that this service is still running.
   func maintain(_ catalog: Catalog) -> String? {
     attempt(catalog, withHeartbeat: true)
-    return failure.withLock { $0.problem }
+    return problem
   }
   private func attempt(_ catalog: Catalog, withHeartbeat: Bool) {
     progress.withLock { progress in

@@ -42,7 +42,7 @@ struct ClusterBackup: Sendable {
   func resolve(_ point: PointInTime) throws -> Found {
     var (found, failure): ([Found], (any Error)?) = ([], nil)
     let record = supervisor.store.current.cluster(id: reference.cluster)
-    if record.map(supervisor.layout.hasLostDirectory) == false {
+    if record.map(supervisor.layout.hasLostDirectory) == false, record?.placement?.lacksQuorum != true {
       do { return try resolveInCurrent(point) } catch {
         guard case .time = point else { throw error }
         failure = error
@@ -52,6 +52,12 @@ struct ClusterBackup: Sendable {
       do { found.append((source, try source.resolve(point))) } catch { failure = failure ?? error }
     }
     if let last = found.max(by: { $0.point.described.time < $1.point.described.time }) { return last }
+    // A recovered cluster has continued from the last commit before its outage.
+    if case .time(let time) = point, let outage = record?.placement?.outage, outage.upperBound != .max,
+      outage.contains(time), time != outage.lowerBound
+    {
+      return try resolve(.time(outage.lowerBound))
+    }
     throw failure ?? LifecycleError(.notFound, .cluster, "there is no backup in \(reference.location)")
   }
 

@@ -110,7 +110,11 @@ extension StepRunner {
   /// Marks the recovery as complete once the cluster runs and is backed up again.
   func confirmRecovery() throws {
     try platform.awaitArchive(of: directory)
-    try update { $0.isRecovering = nil }
+    let outage = record.placement?.outage.map { $0.lowerBound...max($0.lowerBound, platform.wallClock) }
+    try update { current in
+      current.isRecovering = nil
+      current.placement?.outage = outage
+    }
     post("The cluster has been recovered", "recovery")
   }
 }

@@ -135,6 +135,7 @@ extension LifecycleService {
       let seconds = UInt64(min(max(0, backupRetention.components.seconds), Int64(Int32.max)))
       let hasFailed =
         cluster.failure != nil || cluster.cannotStart == true || cluster.isRecovering == true
+        || cluster.placement?.lacksQuorum == true
         || supervisor.layout.hasLostDirectory(cluster)
       let isOnlyCopy = hasFailed && cluster.phase == .created && finalSnapshot == nil
       cluster.deletion = .init(backupExpires: isOnlyCopy ? .max : SystemClock.wallClock + seconds * 1_000_000_000)

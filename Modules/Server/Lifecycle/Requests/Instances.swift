@@ -205,11 +205,8 @@ extension LifecycleService {
         "The instance class \(instance.instanceClass.prefix(64)) does not exist. Specify one of db.serverless, "
           + InstanceClass.all.map(\.name).joined(separator: ", ") + ".")
     }
-    let others = catalog.clusters.flatMap(\.instances).filter { $0.id != instance.id && !$0.isDeleting }
-    // On several machines, the budget omits the largest machine, so that the instances still fit after its loss.
-    let sizes = catalog.machines.filter { $0.state == .active || $0.state == .draining }.map(\.memory).sorted()
-    let budget = sizes.count > 1 ? ByteCount(sizes.dropLast().reduce(0, +)) : options.memory
-    let unused = others.reduce(Int(budget.value >> 20)) { $0 - ($1.memoryLimit ?? $1.classMemory ?? 0) }
+    let budget: ByteCount = catalog.memoryBudget ?? options.memory
+    let unused: Int = catalog.unusedMemory(of: budget, besides: instance.id)
     let equal =
       model
       ?? cluster.instances.first {
@@ -235,7 +232,25 @@ extension LifecycleService {
   }
 }
 
+extension Catalog {
+  /// The memory of all machines but the largest, so that the instances still fit after its loss; nil on one machine.
+  fileprivate var memoryBudget: ByteCount? {
+    let sizes = machines.filter { $0.state == .active || $0.state == .draining }.map(\.memory).sorted()
+    return sizes.count > 1 ? ByteCount(sizes.dropLast().reduce(0, +)) : nil
+  }
+  /// Returns the mebibytes that the instances leave of a budget, which by default is that of the machines.
+  func unusedMemory(of budget: ByteCount? = nil, besides instance: String? = nil) -> Int {
+    clusters.reduce(Int(((budget ?? memoryBudget)?.value ?? 0) >> 20)) { unused, cluster in
+      let own: [InstanceRecord] = cluster.instances.filter { !$0.isDeleting }
+      let scaled: Int = (cluster.placement?.scaledReaders.count ?? 0) * (own.first?.grantedMemory ?? 0)
+      return own.filter { $0.id != instance }.reduce(unused - scaled) { $0 - $1.grantedMemory }
+    }
+  }
+}
+
 extension InstanceRecord {
+  /// The mebibytes that the instance takes from the memory budget.
+  var grantedMemory: Int { memoryLimit ?? classMemory ?? 0 }
   /// The memory of the class in MiB, or nil if the instance is serverless or the class does not exist.
   fileprivate var classMemory: Int? { InstanceClass.named(instanceClass).map { Int($0.memory.value >> 20) } }
 

@@ -67,7 +67,8 @@ extension LifecycleService {
     // second of tolerance allows for clients that truncate the creation time to whole seconds.
     let isEmpty =
       if case .time(let time) = point { current.hasNoData && time + 1_000_000_000 > current.created } else { false }
-    let point = isEmpty ? .latest : point.absolute
+    let isEnd: Bool = point == .latest && current.placement?.lacksQuorum == true
+    let point = isEnd ? try await endOfBackup(of: current) : isEmpty ? .latest : point.absolute
     if point != .latest { try await checkRestorable(point, of: current) }
     return try await submit { [self] catalog in
       var source = try catalog.restorable(source)
@@ -77,6 +78,15 @@ extension LifecycleService {
         point == .latest && backupOwner.hasNoData ? nil : backupOwner.backup.origin(at: point, isCopied: isCopied)
       return try addCluster(identifier, in: source.region, like: source, origin: origin, settings, to: &catalog)
     }
+  }
+
+  /// Returns the last archived commit of a cluster that can archive no more.
+  private func endOfBackup(of cluster: ClusterRecord) async throws(LifecycleError) -> PointInTime {
+    let backup = ClusterBackup(of: cluster, supervisor)
+    do {
+      if let time = try await onThread(throwing: { try platform.lastCommitTime(in: backup) }) { return .time(time) }
+    } catch { throw LifecycleError(.unavailable, .cluster, "The backup cannot be read: \(error)") }
+    throw cluster.stateError("has lost its volume before any commit was backed up.")
   }
 
   /// Adds a cluster that begins with the data at `origin`, or with an empty database if that is nil.

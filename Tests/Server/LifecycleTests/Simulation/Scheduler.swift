@@ -19,7 +19,7 @@
     func run(until isDone: () -> Bool) {
       while !isDone() {
         while let due = events.removeValue(forKey: now) { for event in due { event() } }
-        now += 1
+        now = events.keys.min() ?? now + 1
       }
     }
     func discardEvents() { events = [:] }

@@ -9,13 +9,13 @@
   final class ServiceScenario: @unchecked Sendable {
     enum Fault: UInt64, CaseIterable {
       case powerLoss, agentKilled, leaderKilled, hostsKilled, isolation, brokenLink, readOnlyDisk, silentDisk
-      case silentEtcd, overload
+      case silentEtcd, overload, slowMachine
 
       /// The longest time without a commit or without an answer, or nil if fewer than two machines are healthy.
       var pauseMax: UInt64? {
         switch self {
         case .powerLoss, .agentKilled, .leaderKilled, .hostsKilled, .isolation, .readOnlyDisk: 25_000
-        case .brokenLink, .silentDisk: 35_000
+        case .brokenLink, .silentDisk, .slowMachine: 35_000
         case .silentEtcd, .overload: nil
         }
       }
@@ -27,7 +27,7 @@
 
     private init(_ world: ServiceWorld) { (self.world, users) = (world, SimulatedUsers(world)) }
 
-    /// Runs one seed, whose last digit selects the first fault; blocks.
+    /// Runs one seed, whose remainder selects the first fault; blocks.
     static func run(seed: UInt64, bug: ServiceBug? = nil) throws -> (violation: String?, trace: [String]) {
       let world = try ServiceWorld(seed: seed, bug: bug)
       let (scenario, process) = (ServiceScenario(world), SimulatedProcess(on: nil, world))
@@ -147,6 +147,7 @@
         victim.disk = .failing
         if world.chance.chance(1, in: 2) { users.leader?.end() }
       case .silentDisk: victim.disk = .silent
+      case .slowMachine: (victim.load, world.priority) = (world.chance.within(3000...20_000), 1)
       case .silentEtcd: world.isEtcdSilent = true
       case .overload:
         for machine in world.machines {
@@ -194,7 +195,11 @@
         if statuses.contains(where: { $0 != .available }) { return "\(cluster.id) is \(statuses.map(\.rawValue))" }
         if cluster.id != "paused", writer(of: cluster.id) == nil { return "\(cluster.id) has no writer" }
       }
-      guard world.hosts.count == catalog.clusters.flatMap(\.instances).count - 1 else { return "a host is left over" }
+      let scaled = catalog.clusters.count { $0.readerScaling != nil }
+      guard world.hosts.count == catalog.clusters.flatMap(\.instances).count + scaled - 1 else {
+        return "a host is missing or left over"
+      }
+      guard world.etcd.count == catalog.clusters.count + 1 else { return "a key is left over in etcd" }
       let volumes = catalog.clusters.compactMap(\.placement?.volume).sorted()
       return world.machines.allSatisfy { Files.names(in: $0.directory + "/volumes") == volumes }
         ? nil : "a volume is left over"

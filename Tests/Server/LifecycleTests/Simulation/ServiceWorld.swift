@@ -65,8 +65,10 @@
     /// Returns how long a request to etcd takes, or nil if it times out.
     func etcdLatency(from client: SimulatedMachine) -> UInt64? {
       let members = isEtcdSilent ? [] : machines.filter(\.storesData)
-      for member in members where connects(client, member) {
-        guard let other = members.first(where: { $0 !== member && connects(member, $0) }) else { continue }
+      // The client uses the member that answers first, and that member needs only the faster one of the others.
+      let sorted = members.sorted { $0.load < $1.load }
+      for member in sorted where connects(client, member) {
+        guard let other = sorted.first(where: { $0 !== member && connects(member, $0) }) else { continue }
         let latency = 3 + (member.delay() + other.delay() + member.delay()) / priority
         return latency < 4000 ? latency : nil
       }

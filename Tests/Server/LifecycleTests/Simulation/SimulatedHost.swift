@@ -16,6 +16,8 @@
     private(set) var takesRequests = false
     private let world: ServiceWorld
     private let file: ClusterFile
+    /// The last byte of the instance's address.
+    private let own: Int
     private let volume: ServiceWorld.Volume
 
     private var state: HostState
@@ -36,7 +38,7 @@
       (self.directory, self.machine, world, self.file, self.network) = (
         directory, machine, machine.world, file, network
       )
-      number = world.newNumber()
+      (number, own) = (world.newNumber(), network.host(of: file.instances[0].identifier) ?? 0)
       volume = world.volumes[file.identifier] ?? ServiceWorld.Volume()
       world.volumes[file.identifier] = volume
       let now = Instant(nanoseconds: world.now * 1_000_000)
@@ -99,7 +101,7 @@
     // MARK: Roles
 
     private func tick() {
-      after(100, tick)
+      after(epoch != nil && reachableHosts.count == 1 ? 400 : 100, tick)
       let now = now
       for (index, other) in world.machines.enumerated() where reachesNodes(on: other) {
         nodeReports[index] = other.nodesReportedAt + 1200
@@ -170,6 +172,7 @@
     private func swap(_ expected: WriterAssignment?, for new: WriterAssignment) {
       guard world.etcdLatency(from: machine) != nil, volume.assignment == expected else { return }
       volume.assignment = new
+      world.etcd["/borealis/\(file.identifier)/writer"] = new.host
       policy.read(new, now: now)
     }
 
@@ -177,7 +180,6 @@
 
     private func publishPorts() {
       var ports = HostPorts()
-      let own = network.hosts[file.instances[0].identifier] ?? 0
       ports.writer = epoch != nil && !lease.isExpired ? own : nil
       ports.ports = hasReader || ports.writer != nil ? [1: number, own: number] : [1: number]
       guard machine.disk == .working, exchange(&published, with: ports) != ports else { return }

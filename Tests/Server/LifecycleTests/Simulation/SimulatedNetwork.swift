@@ -72,14 +72,16 @@
   }
 
   /// A machine's client and member of etcd.
-  struct SimulatedEtcd: ClusterStore, RunningEtcdMember {
+  struct SimulatedEtcd: DeletingStore, RunningEtcdMember {
     let machine: SimulatedMachine
 
     var isRunning: Bool { machine.disk != .failing }
     var problem: String? { nil }
     func apply(_ orders: MachineOrders) {}
+    func reset(founders: [MachineIdentity.Member]) {}
     func stop() {}
 
+    func delete(folder: String) throws(MetadataStoreError) { try request { $0[folder + "/writer"] = nil } }
     func value(of key: String) throws(MetadataStoreError) -> String? { try request { $0[key] } }
     func replace(_ key: String, expecting old: String?, with new: String) throws(MetadataStoreError) -> Bool {
       try request { values in

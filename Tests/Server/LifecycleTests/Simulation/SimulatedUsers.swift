@@ -69,6 +69,7 @@
         id: name, region: "eu-west-1", identifier: name, created: platform.wallClock, engine: "postgresql",
         engineVersion: "15", network: name, port: 5432, backupLocation: "/backups/" + name, masterUsername: "master")
       cluster.serverless = .init(minimum: pauses ? 0 : 1, maximum: 2, secondsUntilPause: 5)
+      cluster.readerScaling = name == "clone1" ? "1-2 cpu 0.6" : nil
       cluster.origin = source.map {
         .init(cluster: $0, backupLocation: "/backups/" + $0, point: .latest, isCopied: false)
       }

@@ -17,6 +17,11 @@
       var lastLine = ""
       var problem: String?
       var isStopped = false
+      /// The members of a new etcd cluster, from a reset until the next orders; empty while the old members stop.
+      var founders: [MachineIdentity.Member]?
+      /// The consecutive exits soon after a start, and the consecutive reads that the member has not served.
+      var (exits, misses): (Int, Int) = (0, 0)
+      var startedAt: ContinuousClock.Instant = .now
     }
 
     private let data: String
@@ -25,6 +30,8 @@
     private let reports: MachineReports
     private let log: MachineAgent.Log
     private let state = Guarded(State())
+    /// Held while the process is started or its data is deleted.
+    private let changing: Guarded<Void> = Guarded(())
     private var own: MachineIdentity.Member { reports.identity.own }
 
     init(in directory: String, variables: [String], _ reports: MachineReports, log: @escaping MachineAgent.Log) throws {
@@ -34,12 +41,23 @@
       self.reports = reports
       self.log = log
       _ = WorkerThread("etcd member") { [self] in run() }
+      let store = try EtcdStore(endpoints: [address(own.address, MachineIdentity.Port.etcd)], bundle: reports.bundle)
+      _ = WorkerThread("etcd probe") { [self] in probe(store) }
     }
 
     var isRunning: Bool { state.withLock { $0.process.map { $0.ending == nil } ?? false } }
-    var problem: String? { state.withLock { $0.problem } }
+    var problem: String? {
+      state.withLock { $0.problem ?? ($0.misses >= 2 ? "its etcd member hangs, or reaches no majority" : nil) }
+    }
 
-    func apply(_ orders: MachineOrders) { state.withLock { $0.machines = orders.machines } }
+    func apply(_ orders: MachineOrders) { state.withLock { ($0.machines, $0.founders) = (orders.machines, nil) } }
+    func reset(founders: [MachineIdentity.Member]) {
+      changing.withLock { _ in
+        end()
+        Files.removeAll(data)
+        state.withLock { ($0.founders, $0.exits) = (founders, 0) }
+      }
+    }
     func stop() {
       state.withLock { $0.isStopped = true }
       end()
@@ -48,33 +66,46 @@
       guard let process = state.withLock({ $0.process.take() }) else { return }
       _ = process.signal(SIGTERM)
       if process.waitForEnd(milliseconds: 5000) == nil { _ = process.signal(SIGKILL) }
+      _ = process.waitForEnd(milliseconds: 5000)
     }
 
     private func run() {
-      var failures = 0
-      var startedAt = ContinuousClock.now
+      while !state.withLock({ $0.isStopped }) {
+        changing.withLock { _ in supervise(state.withLock { $0 }) }
+        ThreadSignal().wait(milliseconds: 500)
+      }
+    }
+    private func supervise(_ known: State) {
+      guard known.founders != [] else { return note("the reset of etcd has not finished") }
+      let holder = known.machines?.first { $0.zone == own.zone && $0.hasEtcd }
+      let isAssigned: Bool? = known.founders?.contains(own) ?? holder.map { $0.name == own.name }
+      guard isAssigned ?? (own.isFounder || Files.exists(data)) else {
+        end()
+        Files.removeAll(data)
+        return state.withLock { $0.problem = nil }
+      }
+      guard !isRunning else {
+        if known.exits == 0 || .now - known.startedAt > .seconds(10) {
+          state.withLock { ($0.exits, $0.problem) = (0, nil) }
+        }
+        return
+      }
+      let exits: Int = known.exits + (known.process == nil ? 0 : 1)
+      state.withLock { $0.exits = exits }
+      do {
+        // etcd keeps exiting if its data is damaged or its member was replaced. After three exits in quick
+        // succession, this machine therefore tries to join as a new member, without its data.
+        try start(discardingData: exits >= 3, known)
+        if exits >= 3 { note("the etcd member keeps exiting: \(known.lastLine.suffix(300))") }
+      } catch { note("the etcd member cannot start: \(error)") }
+    }
+    /// Reads a key through this machine's member, which answers only as a part of a majority.
+    private func probe(_ store: EtcdStore) {
       while case let known = state.withLock({ $0 }), !known.isStopped {
-        defer { ThreadSignal().wait(milliseconds: 500) }
-        let holder = known.machines?.first { $0.zone == own.zone && $0.hasEtcd }
-        guard holder.map({ $0.name == own.name }) ?? (own.isFounder || Files.exists(data)) else {
-          end()
-          Files.removeAll(data)
-          state.withLock { $0.problem = nil }
-          continue
-        }
-        guard !isRunning else {
-          if .now - startedAt > .seconds(10) { failures = 0 }
-          if failures == 0 { state.withLock { $0.problem = nil } }
-          continue
-        }
-        if known.process != nil { failures += 1 }
-        do {
-          // etcd keeps exiting if its data is damaged or its member was replaced. After three exits in quick
-          // succession, this machine therefore tries to join as a new member, without its data.
-          try start(discardingData: failures >= 3, known.machines)
-          startedAt = .now
-          if failures >= 3 { note("the etcd member keeps exiting: \(known.lastLine.suffix(300))") }
-        } catch { note("the etcd member cannot start: \(error)") }
+        var misses: Int = 0
+        do { if known.process != nil { _ = try store.value(of: "/borealis/") } } catch { misses = known.misses + 1 }
+        state.withLock { [misses] in $0.misses = misses }
+        ThreadSignal().wait(milliseconds: misses == 0 ? 5000 : 500)
       }
     }
     private func note(_ problem: String) {
@@ -85,11 +116,14 @@
       if shouldReport { log(problem) }
     }
 
-    private func start(discardingData: Bool, _ machines: [MachineRecord]?) throws {
+    private func start(discardingData: Bool, _ known: State) throws {
       var settings = ["ETCD_DATA_DIR=\(data)"]
-      if discardingData || !Files.exists(data + "/member") {
+      if let founders = known.founders {
+        let members: [String] = founders.map { "\($0.name)=\(url($0.address))" }
+        settings += ["ETCD_INITIAL_CLUSTER=\(members.joined(separator: ","))", "ETCD_INITIAL_CLUSTER_STATE=new"]
+      } else if discardingData || !Files.exists(data + "/member") {
         let ownEndpoint = address(own.address, MachineIdentity.Port.etcd)
-        let inZone = (machines ?? []).filter { $0.zone == own.zone }.map(\.address)
+        let inZone = (known.machines ?? []).filter { $0.zone == own.zone }.map(\.address)
         let endpoints = reports.etcdEndpoints.filter { endpoint in
           endpoint != ownEndpoint && !inZone.contains { address($0, MachineIdentity.Port.etcd) == endpoint }
         }
@@ -106,15 +140,15 @@
       let names = settings.map { $0.prefix { $0 != "=" } + "=" }
       let kept = variables.filter { variable in !names.contains { variable.hasPrefix($0) } }
       let process = try ChildProcess(
-        Program(path: program, arguments: [], environment: kept + settings), failing: SystemError.self,
+        .etcd(at: program, variables: kept + settings), failing: SystemError.self,
         onLine: { [state] line in state.withLock { $0.lastLine = line } })
-      state.withLock { $0.process = process }
+      state.withLock { ($0.process, $0.startedAt) = (process, .now) }
     }
+    private func url(_ host: String) -> String { "https://" + address(host, MachineIdentity.Port.etcdPeers) }
     /// Replaces the members on `machines` with this one, and returns the environment variables for its first start.
     private func join(_ others: EtcdMembership, _ members: [EtcdMembership.Member], replacing machines: [String]) throws
       -> [String]
     {
-      func url(_ host: String) -> String { "https://" + address(host, MachineIdentity.Port.etcdPeers) }
       let (ownURL, replaced) = (url(own.address), (machines + [own.address]).map { [url($0)] })
       var remaining = members
       // A member with this machine's URL and no name was added by an earlier attempt and has never started, so it is
@@ -134,4 +168,6 @@
       return ["ETCD_INITIAL_CLUSTER=\(cluster.joined(separator: ","))", "ETCD_INITIAL_CLUSTER_STATE=existing"]
     }
   }
+
+  extension EtcdStore: DeletingStore {}
 #endif

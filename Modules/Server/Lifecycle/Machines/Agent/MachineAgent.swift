@@ -74,7 +74,10 @@
       reports.link.serve { [self] peer, request in
         answer(request, of: peer)
       } forUsers: { [self] request in
-        do throws(LifecycleError) { return try await forward(request) } catch { return .refused(error.description) }
+        let isUrgent: Bool = if case .check = request { true } else { false }
+        do throws(LifecycleError) { return try await forward(request, isUrgent: isUrgent) } catch {
+          return .refused(error.description)
+        }
       }
       platform.startThread("disk probe") { [self] in
         probe.run(while: { !hasStopped }, onRepair: volumes.restartStoppedNodes)
@@ -136,7 +139,9 @@
           report.problems.append("it cannot write, so it gets no instances until its disk is repaired: \(problem)")
         }
         report.isOverloaded = overload.isOverloaded ? true : nil
+        if overload.isOverloaded { report.problems.append("it has too little CPU time") }
         report.runsEtcd = etcd.isRunning
+        report.hasEtcdProblem = etcd.problem == nil ? nil : true
         report.peers = Set(reports.recent().map(\.report.machine.address) + [own.address]).sorted()
         report.replica = files.newestReplica
         report.credentials = files.editedCredentials
@@ -176,7 +181,7 @@
 
     private func answer(_ request: MachineRequest, of peer: PeerID) -> MachineReply {
       switch request {
-      case .orders(let term, _, _), .store(let term, _, _):
+      case .orders(let term, _, _), .store(let term, _, _), .storeText(let term, _, _, _):
         let isCurrent = state.withLock { state in
           guard term >= state.term else { return false }
           state.term = term
@@ -192,14 +197,17 @@
     }
     private func perform(_ request: MachineRequest) throws -> MachineReply {
       switch request {
-      case .store(_, let replica, let current): try files.store(replica, keeping: current)
+      case .store(_, let replica, let current):
+        try files.store(StoredJSON.encode(replica), as: replica.version, keeping: current)
+      case .storeText(_, let version, let text, let current): try files.store(text, as: version, keeping: current)
       case .fetch(let version): return .replica(try files.replica(version))
       case .events(let lines): EventLog.append(lines, in: directory)
       case .control(let host, let line): return .lines(try hosts.deliver(line, to: host))
       case .describe(let host): return try hosts.describe(host)
       case .sample(let host): return try hosts.sample(host)
       case .files(let host, let known): return try hosts.files(of: host, besides: known)
-      case .orders, .http, .status, .setState: break
+      case .resetEtcd(let founders): etcd.reset(founders: founders)
+      case .orders, .http, .status, .setState, .check: break
       }
       return .done
     }
@@ -207,18 +215,18 @@
     // MARK: The leader
 
     /// Sends an HTTP request to the leader, and returns its response.
-    package func forward(http request: Data) async throws(LifecycleError) -> Data {
-      switch try await forward(.http(request)) {
+    package func forward(http request: Data, isUrgent: Bool) async throws(LifecycleError) -> Data {
+      switch try await forward(.http(request), isUrgent: isUrgent) {
       case .http(let response): return response
       case .refused(let reason): throw LifecycleError(.unavailable, nil, reason)
       default: throw LifecycleError.outcomeUnknown("The leader has sent an unexpected reply.")
       }
     }
-    /// Sends a request to the leader, waiting up to 20 seconds for one to exist.
+    /// Sends a request to the leader, waiting up to 20 seconds for one to exist, or 5 for monitoring (`isUrgent`).
     ///
     /// A request is never repeated if the leader may have begun it.
-    private func forward(_ request: MachineRequest) async throws(LifecycleError) -> MachineReply {
-      let deadline = platform.now + .seconds(20)
+    private func forward(_ request: MachineRequest, isUrgent: Bool) async throws(LifecycleError) -> MachineReply {
+      let deadline = platform.now + .seconds(isUrgent ? 5 : 20)
       repeat {
         guard let leader, reports.link.isConnected(leader) else { continue }
         // A dead leader can still appear connected, and a request to it would have an unknown outcome. An empty request
@@ -233,9 +241,7 @@
           if error == .outcomeUnknown { throw LifecycleError.outcomeUnknown("The leader has failed.") }
         }
       } while await Self.sleep(milliseconds: 50, until: deadline)
-      return .refused(
-        "The service has no leader, so nothing was changed. It needs the machines of two zones with their etcd members."
-      )
+      return .refused("The service has no leader, so nothing was changed. \(reports.reasonsForNoLeader)")
     }
     private static func sleep(milliseconds: Int, until deadline: ContinuousClock.Instant) async -> Bool {
       (try? await Task.sleep(for: .milliseconds(milliseconds))) != nil && platform.now < deadline

@@ -34,17 +34,17 @@
     var newestReplica: String? { versions.last }
 
     /// Stores a replica durably, and deletes all earlier ones except `current`, the version that is still in effect.
-    func store(_ replica: ServiceReplica, keeping current: String?) throws {
-      guard replica.version.allSatisfy({ $0.isHexDigit || $0 == "-" }) else {
+    func store(_ text: String, as version: String, keeping current: String?) throws {
+      guard version.allSatisfy({ $0.isHexDigit || $0 == "-" }) else {
         throw ControlError("the version is invalid")
       }
       try platform.writing {
-        try Files.write(StoredJSON.encode(replica), to: "\(replicas)/\(replica.version)", mode: 0o600)
+        try Files.write(text, to: "\(replicas)/\(version)", mode: 0o600)
       }
       // A version begins with a 16-digit sequence number. Any other replica with the same number was left by a failed
       // request, and is deleted too. A file that cannot be deleted only takes space, and the next call tries again.
-      for other in versions where other != current && other != replica.version {
-        if other.prefix(16) <= replica.version.prefix(16) { unlink("\(replicas)/\(other)") }
+      for other in versions where other != current && other != version {
+        if other.prefix(16) <= version.prefix(16) { unlink("\(replicas)/\(other)") }
       }
     }
     func replica(_ version: String) throws -> ServiceReplica {

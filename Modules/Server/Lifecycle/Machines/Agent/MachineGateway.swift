@@ -95,7 +95,9 @@
       else {
         return
       }
-      let lost = received.filter { $0.silence > Self.disconnectTimeout }.map(\.report.machine.address)
+      let isOverloaded: Bool = reports.all[reports.identity.own.name]?.report.isOverloaded == true
+      let timeout: Duration = isOverloaded ? FleetView.doubtfulTimeout : Self.disconnectTimeout
+      let lost = received.filter { $0.silence > timeout }.map(\.report.machine.address)
       guard !lost.isEmpty else { return }
       let addresses = table.withLock { table in lost.compactMap { table.resolved[$0] } }
       gateway.disconnect { $0.server.map { addresses.contains($0.host) } == true }
@@ -143,9 +145,9 @@
           for target in targets where !excludesWriter || open.writer != target {
             guard let port = open.ports[target] else { continue }
             // Any host can relay to any instance. Prefer the host that runs the wanted instance, which saves a hop. A
-            // lower rank is better. If the route has several targets, all candidates rank equally.
+            // lower rank is better. The members of a custom endpoint rank equally.
             let isWriter = open.writer != nil
-            let isBest = targets.count > 1 || open.hasInstance && isWriter != prefersReaders
+            let isBest = targets.count > 1 && !prefersReaders || open.hasInstance && isWriter != prefersReaders
             all.append((report.machine.address, port, isBest ? 0 : open.hasInstance ? 1 : 2))
           }
         }

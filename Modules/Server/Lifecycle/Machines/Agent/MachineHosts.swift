@@ -18,6 +18,8 @@
       var reports: [String: MachineReport.Host] = [:]
       /// When each start in progress began.
       var starts: [String: ContinuousClock.Instant] = [:]
+      /// The last result of `describe` for each host, which the leader keeps asking for, and the files behind it.
+      var descriptions: [String: (texts: [String?], reply: MachineReply)] = [:]
       var isStopped = false
     }
     /// The size at which `files(of:besides:)` ends its reply; the leader then asks for the rest.
@@ -86,6 +88,7 @@
       var failures = 0
       var applied: MachineOrders.Host?
       var portsVersion: Files.Version?
+      var startedAt: ContinuousClock.Instant = platform.now
       while true {
         let (order, isStopped) = state.withLock { ($0.orders[name], $0.isStopped) }
         var report =
@@ -96,6 +99,7 @@
             if !process(name).exists {
               publish(MachineReport.Host(name: name, network: order.network, isRunning: true, failure: report.failure))
               try start(order)
+              startedAt = platform.now
             } else if applied != order {
               try updateRunning(order)
             }
@@ -109,10 +113,14 @@
           }
           let version = Files.version(of: HostPorts.path(in: process(name).directory))
           let isUnchanged = exchange(&portsVersion, with: version) == version && failures == 0
+          let open: HostPorts? = (isUnchanged ? report.ports : nil) ?? ports(of: name)
           publish(
             MachineReport.Host(
-              name: name, network: order.network, isRunning: true,
-              ports: (isUnchanged ? report.ports : nil) ?? ports(of: name), failure: report.failure))
+              name: name, network: order.network, isRunning: true, ports: open, failure: report.failure))
+          // Only the clients of a starting host wait for its ports, because a running one relays to any instance.
+          if failures == 0 {
+            pause = open?.hasInstance == true ? 500 : platform.now < startedAt + .seconds(2) ? 20 : 100
+          }
         } else if finish(&report, order, isStopped: isStopped) {
           return
         }
@@ -159,7 +167,7 @@
     }
     /// Updates the addresses and the reader scaler in the files of a running host, which rereads them.
     ///
-    /// The leader sends all other changes through the host's control socket.
+    /// The leader sends all other changes through the host's control socket. Only release 0.4.0 orders a scaler.
     private func updateRunning(_ order: MachineOrders.Host) throws {
       let directory = process(order.name).directory
       let old = try ManagedNetwork.load(from: directory)
@@ -201,6 +209,7 @@
         guard state.orders[name] == order || state.isStopped else { return false }
         if order?.reportsEnd != true { state.reports[name] = nil }
         state.threads[name] = nil
+        state.descriptions[name] = nil
         return true
       }
     }
@@ -227,7 +236,13 @@
       .sample(sampler.sample(for: name, ofClusterIn: try directory(of: name)))
     }
     func describe(_ name: String) throws -> MachineReply {
-      .description(try ClusterFile.load(from: directory(of: name)), try ManagedNetwork.load(from: directory(of: name)))
+      let directory: String = try directory(of: name)
+      let texts: [String?] = ["/cluster.json", "/network.json"].map { Files.text(of: directory + $0) }
+      if let known = state.withLock({ $0.descriptions[name] }), known.texts == texts { return known.reply }
+      let reply: MachineReply = .description(
+        try ClusterFile.load(from: directory), try ManagedNetwork.load(from: directory))
+      state.withLock { $0.descriptions[name] = (texts, reply) }
+      return reply
     }
 
     /// Returns the logs and metrics of a host, of which the leader keeps copies.

@@ -1,0 +1,130 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// Checks the machines and all clusters of a service, for `borealis check`, the console and the metrics.
+package struct ServiceCheck: Sendable {
+  package struct Report: Codable, Sendable {
+    package var findings: [HealthCheck.Finding]
+    /// What was checked, or nil if the service did not answer.
+    package var summary: String?
+  }
+
+  /// The state of the machines, or nil in a service on one machine.
+  package let status: ServiceStatus?
+  private let supervisor: Supervisor
+  private let limits: HealthCheck
+  private let degraded: Set<String>
+
+  init(_ supervisor: Supervisor, limits: HealthCheck = HealthCheck()) {
+    (self.supervisor, self.limits) = (supervisor, limits)
+    status = supervisor.driver?.status(of: supervisor.store.current)
+    degraded = Set(supervisor.driver?.degradedClusters(in: supervisor.store.current).map(\.id) ?? [])
+  }
+
+  package func findings(of machine: MachineStatus) -> [HealthCheck.Finding] {
+    var problems: [String] = machine.problems
+    if let free = machine.freeBytes, let total = machine.totalBytes, limits.minFreeSpace.exceeds(free, of: total) {
+      problems.append("Machine \(machine.record.name) has only \(ByteCount(free)) of free disk space")
+    }
+    return problems.map { HealthCheck.machineProblem.finding($0, subject: machine.record.name) }
+  }
+
+  /// Returns whether a cluster has to respond, which a starting one on several machines has to after 15 seconds.
+  package func isMeantToRun(_ cluster: ClusterRecord, _ state: ClusterState) -> Bool {
+    guard !supervisor.store.current.isPaused(cluster), !state.instances.isEmpty else { return false }
+    if state.status == .starting { return supervisor.observation(of: cluster.id)?.silence ?? .zero > .seconds(15) }
+    let isNew: Bool = state.instances.allSatisfy { $0.status == .creating }
+    return !isNew && ![.creating, .stopping, .stopped, .deleting].contains(state.status)
+  }
+  /// Returns the findings for the volume of a cluster that is not meant to run.
+  package func findings(ofStopped cluster: ClusterRecord) -> [HealthCheck.Finding] {
+    degraded.contains(cluster.id) ? [HealthCheck.copiesMissing.finding("a copy of its volume is unavailable")] : []
+  }
+
+  func report() async -> Report {
+    let catalog: Catalog = supervisor.store.current
+    var findings: [HealthCheck.Finding] = (status?.machines ?? []).flatMap(findings(of:))
+    if let problem = supervisor.store.backup.problem {
+      findings.append(HealthCheck.backupStalled.finding("the catalog is not backed up: \(problem)"))
+    }
+    // The clusters are checked at the same time, so that one that does not respond delays no other.
+    for (name, task) in catalog.clusters.map({ one in (one.identifier, Task { await check(one, in: catalog) }) }) {
+      findings += await task.value.map { $0.of(cluster: name) }
+    }
+    let (machines, clusters) = (status.map { " on \($0.machines.count) machines" } ?? "", catalog.clusters.count)
+    return Report(
+      findings: findings.sorted { $0.severity > $1.severity },
+      summary: "the service has \(clusters) cluster\(clusters == 1 ? "" : "s")\(machines)")
+  }
+  private func check(_ cluster: ClusterRecord, in catalog: Catalog) async -> [HealthCheck.Finding] {
+    let state: ClusterState = supervisor.state(of: cluster, in: catalog)
+    let failure: [HealthCheck.Finding] =
+      state.status == .failed ? [HealthCheck.clusterFailed.finding("`aws rds describe-events` shows the cause")] : []
+    guard isMeantToRun(cluster, state) else {
+      let backup = supervisor.backupCondition(of: cluster.id)
+      return failure + findings(ofStopped: cluster)
+        + (backup.map { HealthCheck.findings(in: $0, now: platform.wallClock) } ?? [])
+    }
+    let probe = HealthProbe(directory: supervisor.layout.directory(of: cluster.id), timeout: .seconds(4))
+    switch await onThread({ probe.observe() }) {
+    case .failed(let finding): return failure + [finding]
+    case .observed(var seen):
+      seen.isInService = status != nil
+      return failure + limits.findings(in: seen)
+    }
+  }
+}
+
+// A command reaches the leader through the machines, and a service on one machine through a Unix socket.
+extension ServiceCheck {
+  private static func socketFolder(in directory: String) -> String { directory + "/check" }
+
+  /// Answers the commands of this machine until the result is stopped; blocks.
+  static func serve(_ supervisor: Supervisor) throws -> any Tunnel {
+    let folder: String = socketFolder(in: supervisor.layout.path)
+    try Files.makeDirectory(folder, mode: 0o700)
+    return try platform.openTunnel(in: folder) { line in
+      let request: ControlRequest = try decode(line)
+      let check = ServiceCheck(supervisor, limits: try decode(request.arguments["limits"] ?? ""))
+      return [StoredJSON.encode(ControlReply.done(StoredJSON.encode(blocking { await check.report() })))]
+    }
+  }
+
+  package static func isService(_ directory: String) -> Bool {
+    ["/disk.json", "/catalog.json"].contains { Files.exists(directory + $0) }
+  }
+  /// Has the service of a directory check itself; blocks for at most the timeout.
+  package static func run(in directory: String, limits: HealthCheck, timeout: Duration) -> Report {
+    let silence = Report(findings: [HealthCheck.noLeader.finding("the service did not answer in time")])
+    let (result, done): (Guarded<Report>, ThreadSignal) = (Guarded(silence), ThreadSignal())
+    _ = WorkerThread("service check") {
+      let report: Report
+      do { report = try ask(in: directory, limits) } catch {
+        let isDown: Bool = (error as? LifecycleError)?.code == .unavailable
+        report = Report(findings: [(isDown ? HealthCheck.noLeader : HealthCheck.checkFailed).finding("\(error)")])
+      }
+      result.withLock { $0 = report }
+      done.raise()
+    }
+    done.wait(milliseconds: UInt64(min(timeout, .days(1)) / .milliseconds(1)))
+    return result.withLock { $0 }
+  }
+  private static func ask(in directory: String, _ limits: HealthCheck) throws -> Report {
+    if let leader = try LeaderClient(directory: directory) { return try leader.check(limits) }
+    let request: String = StoredJSON.encode(ControlRequest("check", ["limits": StoredJSON.encode(limits)]))
+    guard let line = try? platform.deliver(request, to: socketFolder(in: directory)).first else {
+      throw LifecycleError(.unavailable, nil, "`borealis serve` does not run in \(directory), or runs as another user")
+    }
+    guard case .done(let text) = try decode(line) as ControlReply else {
+      throw ControlError("the service replied \(line)")
+    }
+    return try decode(text)
+  }
+  private static func decode<Value: Decodable>(_ text: String) throws -> Value {
+    try JSONDecoder().decode(Value.self, from: Data(text.utf8))
+  }
+}
