@@ -329,10 +329,12 @@ PARTS = [
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("service-faults", LONG, 240, 1800, aws("partial_faults.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
+    Part("service-operations", LONG, 330, 1800, aws("service_operations.py"), alone=True, needs=("aws", "etcd"),
+         needs_root=True),
     Part("vanished-clients", LONG, 120, 1800, aws("vanished_clients.py"), alone=True,
          needs=(*AWS_MYSQL, "etcd", "nftables"), needs_root=True),
     Part("service-long", LONG, 1200, 3600,
-         aws("machines.py", "lost_machine maintenance paused rebuilt churn neighbors many many_paused"), alone=True,
+         aws("machines.py", "lost_machine maintenance paused rebuilt churn neighbors"), alone=True,
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu")),
 
@@ -476,6 +478,8 @@ PARTS = [
          '/usr/bin/python3 Tests/EndToEnd/Machines/regions.py "$BOREALIS" --engine $engine '
          "--rounds 1; done", alone=True, needs=("mysql", "mariadb", "mysql-clients", "etcd")),
     Part("aws-targets", BENCH, 900, 3600, aws("targets.py"), alone=True, needs=("aws",)),
+    Part("service-targets", BENCH, 900, 3600, aws("service_targets.py"), alone=True, needs=("aws", "etcd"),
+         needs_root=True),
     Part("operations-targets", BENCH, 900, 3600,
          "export BOREALIS_FULL_SIZE=1; " + operations(
              connection_proxy="failovers pause many_clients throughput", engine_versions="patch upgrade",

@@ -128,9 +128,9 @@ class Machine:
 class Fleet(Service):
     """The machines a, b and c, with the helpers of `Service` directed at one that is reachable."""
 
-    def __init__(self, binary: str, *options: str) -> None:
+    def __init__(self, binary: str, *options: str, has_key: bool = True) -> None:
         super().__init__(binary, "--memory", "64GiB", *options)
-        self.database_port = 5432
+        self.database_port, self.has_key = 5432, has_key
         self.machines: dict[str, Machine] = {}
         self.unreachable: set[str] = set()
         self.front = "c"
@@ -144,7 +144,8 @@ class Fleet(Service):
         os.environ["AWS_CA_BUNDLE"] = str(self.work / "api.crt")
         (self.work / "key").write_text(os.urandom(32).hex())
         (self.work / "key").chmod(0o600)
-        service = ["--service", "--name", "rds", "--backup-to", self.work / "backups", "--key", self.work / "key"]
+        service = ["--service", "--name", "rds", "--backup-to", self.work / "backups"]
+        service += ["--key", self.work / "key"] if self.has_key else []
         run(self.binary, "certs", self.work / "keys", *service, *(f"{name}={ADDRESSES[name]}" for name in "abc"))
         try:
             for name in "abc":

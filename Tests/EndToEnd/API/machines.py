@@ -10,11 +10,11 @@ import json
 import os
 import random
 import re
-import shutil
 import signal
 import ssl
 import subprocess
 import time
+import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -39,7 +39,6 @@ PAUSING = {"ServerlessV2ScalingConfiguration": {"MinCapacity": 0, "MaxCapacity":
 # Every local user can read these files, which have no data and no secret.
 PUBLIC_FILES = (".crt", ".so", ".record", "/aws-config", "/up.inode", "/up.pid", "/allowed-networks", "/address")
 PUBLIC_FILES += ("/user-id", "/.topology", "/usage.json", "/data-mount/collation")
-CLUSTERS = int(os.environ.get("BOREALIS_CLUSTERS", "4"))
 
 
 def report(what: str, running: list[Ledger]) -> None:
@@ -185,10 +184,11 @@ def rebuilt(fleet: Fleet) -> None:
         fleet.rds.create_db_cluster_snapshot(DBClusterIdentifier=name, DBClusterSnapshotIdentifier=name)
     snapshots = fleet.rds.describe_db_cluster_snapshots
     wait_until("the backups are complete", lambda: "creating" not in str(snapshots()["DBClusterSnapshots"]))
-    key = fleet.key
+    key, token = fleet.key, (fleet.directory / "metrics-token").read_text().strip()
+    earliest = fleet.cluster("orders")["EarliestRestorableTime"]
     for machine in fleet.machines.values():
         machine.lose(with_disk=True)
-    began = time.monotonic()
+    began, outage = time.monotonic(), datetime.datetime.now(datetime.UTC)
     for machine in fleet.machines.values():
         machine.boot()
     fleet.log_in()
@@ -199,6 +199,13 @@ def rebuilt(fleet: Fleet) -> None:
         ledger.verify()
     print(f"The service was rebuilt in {time.monotonic() - began:.0f} s.")
     settle(fleet)
+    equal(scrape(fleet, token)[0], 200)
+    wait_until("the window is whole", lambda: fleet.cluster("orders").get("EarliestRestorableTime") == earliest)
+    source = {"SourceDBClusterIdentifier": "orders", "RestoreToTime": outage}
+    fleet.rds.restore_db_cluster_to_point_in_time(DBClusterIdentifier="copy", **source)
+    fleet.add_instance("copy", "copy-1")
+    fleet.wait("copy")
+    running[0].verify(fleet.login("copy"))
 
 
 def console(fleet: Fleet, call: str, token: str = "", **request: object) -> dict:
@@ -207,6 +214,17 @@ def console(fleet: Fleet, call: str, token: str = "", **request: object) -> dict
     context = ssl.create_default_context(cafile=fleet.work / "api.crt")
     with urllib.request.build_opener(urllib.request.HTTPSHandler(context=context)).open(post) as response:
         return json.load(response)
+
+
+def scrape(fleet: Fleet, token: str = "") -> tuple[int, str]:
+    """The HTTP status and the text of the metrics."""
+    token = token or (fleet.directory / "metrics-token").read_text().strip()
+    request = urllib.request.Request(f"{fleet.endpoint}/metrics", headers={"Authorization": f"Bearer {token}"})
+    try:
+        with urllib.request.urlopen(request, context=ssl.create_default_context(cafile=fleet.work / "api.crt")) as page:
+            return page.status, page.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.code, error.read().decode()
 
 
 def features(fleet: Fleet) -> None:
@@ -259,8 +277,9 @@ def features(fleet: Fleet) -> None:
     expect(any("space" in limited.attempt(growth).stderr for _ in range(40)), "the limit has no effect")
     writer.sql("CREATE USER app; GRANT rds_iam TO app")
     limited.sql("DROP TABLE large")
-    rds.add_tags_to_resource(ResourceName=arn, Tags=[limit | {"Value": "1GiB"}])
+    dropped = time.monotonic()
     limited.sees("CREATE TABLE small AS SELECT generate_series(1, 100000); SELECT 1", "1")
+    print(f"The limit was lifted {time.monotonic() - dropped:.1f} s after the table was dropped.")
     fleet.delete("copy")
 
     token = rds.generate_db_auth_token(writer.host, writer.port, "app")
@@ -343,22 +362,22 @@ def churn(fleet: Fleet) -> None:
                 machine.process.wait()
                 machine.start()
             else:
-                forget_etcd(fleet)
+                etcdctl(fleet, "del", "--prefix", "/")
             time.sleep(6)
             settle(fleet)
             report(f"seed {seed}, {fault}, machine {machine.name}", running)
 
 
-def forget_etcd(fleet: Fleet) -> None:
+def etcdctl(fleet: Fleet, *arguments: str) -> str:
     folder = fleet.machines[fleet.front].folder
     keys = ["--cert", folder / "bundle.pem", "--key", folder / "bundle.pem", "--cacert", folder / "authority.crt"]
     endpoint = f"https://{fleet.machines[fleet.front].address}:7402"
-    run("env", "ETCDCTL_API=3", "etcdctl", "--endpoints", endpoint, *keys, "del", "--prefix", "/")
+    return run("env", "ETCDCTL_API=3", "etcdctl", "--endpoints", endpoint, *keys, *arguments).strip()
 
 
-def usage(fleet: Fleet, seconds: int = 20) -> str:
-    """The processor time and the memory of all machines together."""
-    pids = [pid for machine in fleet.machines.values() if machine.holder for pid in machine.processes()]
+def usage(fleet: Fleet, seconds: int = 20, only: Machine | None = None) -> str:
+    """The processor time and the memory of all machines together, or of one."""
+    pids = [pid for one in ([only] if only else fleet.machines.values()) if one.holder for pid in one.processes()]
 
     def total(name: str, pattern: str) -> int:
         texts = [path.read_text() for pid in pids if (path := Path(f"/proc/{pid}/{name}")).exists()]
@@ -368,7 +387,7 @@ def usage(fleet: Fleet, seconds: int = 20) -> str:
     before = total("stat", ticks)
     time.sleep(seconds)
     cores = (total("stat", ticks) - before) / os.sysconf("SC_CLK_TCK") / seconds
-    return f"{cores:.2f} cores and {total('smaps_rollup', r'Pss: +([0-9]+)') >> 10} MiB"
+    return f"{cores:.3f} cores and {total('smaps_rollup', r'Pss: +([0-9]+)') >> 10} MiB"
 
 
 def writers(machine: Machine) -> set[Path]:
@@ -400,41 +419,9 @@ def neighbors(fleet: Fleet) -> None:
     equal(exposed, [])
 
 
-def many(fleet: Fleet) -> None:
-    """Measures BOREALIS_CLUSTERS idle clusters, and then loses a machine while all of them take writes."""
-    print(f"Without clusters, the three machines take {usage(fleet)}.", flush=True)
-    logins = [fleet.create(f"c{n}", MYSQL if n % 4 == 3 else POSTGRESQL, 1 + n % 2) for n in range(CLUSTERS)]
-    time.sleep(10)
-    print(f"With {CLUSTERS} idle clusters and {len(fleet.hosts())} instances, they take {usage(fleet)}.", flush=True)
-    before = [writers(machine) for machine in fleet.machines.values()]
-    with ledgers(*logins, interval=1) as running:
-        fleet.machines["a"].lose()
-        time.sleep(6)
-        report("machine a lost; every second cluster has a reader", running)
-    moved = (before[1] | before[2]) - writers(fleet.machines["b"]) - writers(fleet.machines["c"])
-    print(f"The machines had {[len(one) for one in before]} writers. Of those on b and c, {len(moved)} failed over.")
-
-
-def many_paused(fleet: Fleet) -> None:
-    """Measures BOREALIS_CLUSTERS paused clusters."""
-    print(f"Without clusters, the three machines take {usage(fleet)}.", flush=True)
-    free = shutil.disk_usage(fleet.work).free
-    logins = pausing(fleet, CLUSTERS)
-    time.sleep(10)
-    disk = (free - shutil.disk_usage(fleet.work).free) // CLUSTERS >> 20
-    print(f"With {CLUSTERS} paused clusters, they take {usage(fleet)}, and {disk} MiB of disk for each.")
-    for engine in (POSTGRESQL, MYSQL):
-        times = []
-        for login in [login for login in logins if login.engine == engine][:20]:
-            began = time.monotonic()
-            equal(login.sql("SELECT n FROM t"), "7")
-            times.append(round(time.monotonic() - began, 1))
-        print(f"The first queries on {engine} took {sorted(times)} s.")
-
-
 if __name__ == "__main__":
     isolate()
     run_chosen(
-        lost_machine, lost_requests, maintenance, paused, rebuilt, features, churn, neighbors, many, many_paused,
+        lost_machine, lost_requests, maintenance, paused, rebuilt, features, churn, neighbors,
         setup=lambda binary: Fleet(binary, "--replace-after", "30s"),
     )  # fmt: skip

@@ -128,6 +128,7 @@ class Machines(API):
     def check_health(self) -> None:
         degraded = self.check_machines()["degraded"]
         require(not degraded, "every cluster has all its copies", degraded)
+        self.tool("check", self.service.directory, "--min-free", "1GB")
 
     def check_services(self) -> None:
         for name, process in self.serving.items():
@@ -178,6 +179,30 @@ def restart_machine(d: Machines, number: int) -> None:
     d.stop(name, signal.SIGTERM)
     d.keep_clients_writing()
     d.serve(name)
+    d.eventually(d.check_health)
+
+
+@operation("machines")
+def reset_etcd(d: Machines, number: int) -> None:
+    """Two etcd members lose their data, while the volumes stay."""
+    names = NAMES.replace(d.front, "")
+    for name in names:
+        d.lose(name, with_disk=False)
+        shutil.rmtree(d.work / name / "s/etcd")
+    for name in names:
+        d.boot(name)
+    d.eventually(lambda: d.tool("machine", "reset-etcd", d.service.directory))
+    d.eventually(d.check_health)
+
+
+@operation("machines")
+def suspend_agents(d: Machines, number: int) -> None:
+    """The storage nodes and the gateways get no CPU time, as in an overload."""
+    agents = [child(process) for process in d.serving.values()]
+    send(agents, signal.SIGSTOP)
+    time.sleep(1 + number % 9)
+    # nsenter suspends itself together with its child.
+    send(agents + [process.pid for process in d.serving.values()], signal.SIGCONT)
     d.eventually(d.check_health)
 
 
