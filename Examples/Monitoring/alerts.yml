@@ -43,6 +43,14 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has the status {{ $labels.status }}"
           description: Run `aws rds describe-events` for the cause.
 
+      - alert: BorealisMachineLost
+        expr: max by (machine) (borealis_machine_up) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Machine {{ $labels.machine }} of the service does not respond"
+          description: One more failure can stop all clusters. Run `borealis check` for the details.
+
       - alert: BorealisZoneLost
         expr: max by (cluster, region, zone) (borealis_node_running) == 0
         for: 30s

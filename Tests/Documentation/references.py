@@ -181,7 +181,9 @@ def problems(update: bool) -> list[str]:
         "StatusEventsMetrics.md": {"Metrics": library_metrics(named["MetricSeries"])},
         "Metrics.md": {
             "Recorded metrics": recorded_metrics(named["ClusterMetric"]),
-            "Further metrics in Prometheus": prometheus_metrics(named["MetricsPage"] + named["MetricsPage+Backup"]),
+            "Further metrics in Prometheus": prometheus_metrics(
+                named["MetricsPage"] + named["MetricsPage+Backup"] + named["MetricsPage+Machines"]
+            ),
         },
         "AWSAPI.md": operation_tables(files),
     }

@@ -24,9 +24,11 @@ from running import (
 EXAMPLE = ROOT / "Examples/Monitoring"
 # These need a service, a second Region, or the process of a machine's storage nodes.
 ELSEWHERE = {"borealis_cluster_status", "borealis_global_replication_lag_seconds"}
+ELSEWHERE |= {f"borealis_machine_{name}" for name in ("up", "is_leader", "instances", "disk_free_bytes")}
 # Only a damaged backup has these metrics.
 ELSEWHERE |= {f"borealis_backup_lost_{end}_timestamp_seconds" for end in ("from", "to")}
 ELSEWHERE |= {"borealis_backup_unrestorable"}
+OF_SERVICES = {"no-leader", "machine-problem", "cluster-failed"}
 OF_NODES = {"borealis_node_flush_latency_seconds", "borealis_node_pages_served_total"}
 
 
@@ -73,7 +75,8 @@ def alerts(binary: str) -> None:
         reasons = cluster.attempt("check", cluster.directory, "--ignore", "?").stdout.split("one of ")[1]
         served = dict(re.findall(r'reason="(.*?)",severity="(.*?)"', scrape(port)))
         # A scrape does not compare readers, so it may not report that they are equal.
-        equal(set(served), set(reasons.strip().split(", ")) - {"reader-differs", "reader-not-compared"})
+        omitted = {"reader-differs", "reader-not-compared"} | OF_SERVICES
+        equal(set(served), set(reasons.strip().split(", ")) - omitted)
         equal(set(served.values()), set(re.findall(r'borealis_check_findings\{severity="(.*?)"\}', rules)))
 
         # The rules are unchanged, except that the test does not wait for minutes.
