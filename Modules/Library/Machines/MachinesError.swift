@@ -42,10 +42,13 @@ extension StorageBackendError {
 extension RPCEndpoint {
   /// Creates the TCP endpoint of a cluster's process; blocks while the listening address is resolved.
   convenience init(
-    cluster: String, _ security: TCPOptions.Security, listening: String?, allowsApplicationBundle: Bool = false
+    cluster: String, _ security: TCPOptions.Security, listening: String?, allowsApplicationBundle: Bool = false,
+    isOneOfMany: Bool = false
   ) throws(MachinesError) {
     var options = TCPOptions(cluster: cluster, security: security)
     options.allowsApplicationBundle = allowsApplicationBundle
+    // This saves CPU time, and the longer timeout saves new TLS handshakes in an overload. Failover relies on reports.
+    if isOneOfMany { options.pingMilliseconds *= 2 }
     let transport: TCPTransport
     do throws(TCPError) {
       if let listening { options.listening = try TCPAddress(listening) }

@@ -175,7 +175,7 @@ public final class ClusterHost: Sendable {
       do throws(MachinesError) {
         return try NodeLink(
           cluster: identifier, options.nodes, options.security, listening: options.failover?.listening,
-          allowsApplicationBundle: !needsSecrets)
+          allowsApplicationBundle: !needsSecrets, isOneOfMany: options.includesController)
       } catch { throw .storage(StorageBackendError(error)) }
     })
     link.relocate(options.failover?.store)

@@ -44,7 +44,7 @@ final class NodeLink: Sendable {
   /// Starts connecting to the machines; blocks while the listening address is resolved.
   init(
     cluster: String, _ written: [String], _ security: TCPOptions.Security, listening: String? = nil,
-    allowsApplicationBundle: Bool = false
+    allowsApplicationBundle: Bool = false, isOneOfMany: Bool = false
   )
     throws(MachinesError)
   {
@@ -53,7 +53,8 @@ final class NodeLink: Sendable {
       throw MachinesError(.invalidArgument, "list the address of every machine with storage nodes exactly once")
     }
     rpc = try RPCEndpoint(
-      cluster: cluster, security, listening: listening, allowsApplicationBundle: allowsApplicationBundle)
+      cluster: cluster, security, listening: listening, allowsApplicationBundle: allowsApplicationBundle,
+      isOneOfMany: isOneOfMany)
     state.withLock { [seeds] in $0.addresses = seeds }
     rpc.listen(to: .machineState) { [self] sender, state in receive(state, from: sender) }
     for address in seeds { rpc.transport.dial(address) }

@@ -100,7 +100,9 @@ public final class NodeServer: Sendable {
       throw MachinesError(
         .invalidArgument, "the nodes in \(options.directory) belong to zone \(zone)", advice: "use --zone \(zone)")
     }
-    rpc = try RPCEndpoint(cluster: membership?.roster.cluster ?? "", options.security, listening: options.listening)
+    rpc = try RPCEndpoint(
+      cluster: membership?.roster.cluster ?? "", options.security, listening: options.listening,
+      isOneOfMany: options.isOneOfMany)
     address = rpc.transport.address ?? TCPAddress(host: "", port: 0)
     rpc.acceptApplications(
       with: .storageNodes { [self] node in state.withLock { $0.fleet }?.host(node)?.promisedEpoch })

@@ -5,7 +5,7 @@ import BorealisSystem
 
 /// Detects a hung postmaster, which accepts no new connections while existing sessions keep working.
 ///
-/// Once per second, the probe connects to the client port and half-closes the socket without sending data. A working
+/// At most once per second, the probe connects to the client port and half-closes the socket without data. A working
 /// postmaster forks a backend, which then closes the connection. The probe takes no connection slot, and is logged only
 /// with `log_connections`. It does not depend on locks, roles, passwords, databases or access rules. A server that
 /// returns an error is considered alive.
@@ -19,7 +19,6 @@ final class PostmasterProbe: Sendable {
     var isClosing = false
     var isReadingStatus = false
   }
-  private static let pauseMilliseconds: UInt64 = 1000
   /// The time without a response before a failure is reported, which allows for a slow fork on a busy machine.
   private static let graceMilliseconds: UInt64 = 1000
   /// The timeout of one probe; until a probe is answered, each call of `acceptProblem` starts another one.
@@ -38,11 +37,11 @@ final class PostmasterProbe: Sendable {
   /// Returns why the server is not accepting connections, or nil if no problem is known.
   ///
   /// The call takes at most `milliseconds`. If the server responds after that, the next call uses the response.
-  func acceptProblem(within milliseconds: UInt64) async -> String? {
+  func acceptProblem(within milliseconds: UInt64, validFor pause: UInt64) async -> String? {
     let begin = SystemClock.now
     guard !addresses.isEmpty else { return nil }
     if state.withLock({ begin >= $0.nextAt }) {
-      _ = WorkerThread { self.runProbe() }
+      _ = WorkerThread { self.runProbe(validFor: pause) }
       let since = state.withLock { state in
         let since = state.unresponsiveSince ?? begin
         state.unresponsiveSince = since
@@ -64,10 +63,10 @@ final class PostmasterProbe: Sendable {
   ///
   /// The postmaster accepts connections in order, so its response to a new one shows that it has served the others.
   func isQueueServed() -> Bool { addresses.isEmpty || addresses.contains { $0.answers(within: 2000) } }
-  private func runProbe() {
+  private func runProbe(validFor milliseconds: UInt64) {
     guard addresses.contains(where: { $0.answers(within: Self.attemptMilliseconds) }) else { return }
     let reads = state.withLock { state in
-      state.nextAt = SystemClock.now.advanced(byMilliseconds: Self.pauseMilliseconds)
+      state.nextAt = SystemClock.now.advanced(byMilliseconds: milliseconds)
       state.unresponsiveSince = nil
       defer { state.isReadingStatus = true }
       return !state.isReadingStatus

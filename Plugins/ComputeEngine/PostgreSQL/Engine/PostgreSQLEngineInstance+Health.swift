@@ -26,7 +26,8 @@ extension PostgreSQLEngineInstance {
     }
     let isReader = attachment.database.storage.role == .reader
     // The postmaster is probed in parallel, because existing connections keep working when it hangs.
-    async let closed = attachment.database.acceptProbe.acceptProblem(within: timeoutMilliseconds)
+    async let closed = attachment.database.acceptProbe.acceptProblem(
+      within: timeoutMilliseconds, validFor: costlyCheckPause)
     let answered = await withTimeout(milliseconds: timeoutMilliseconds) { [self] in
       await runHealthQuery(attachment, timeoutMilliseconds, isIsolated: isIsolated, wasStale: staleness != nil)
     }
@@ -52,6 +53,8 @@ extension PostgreSQLEngineInstance {
     let rest = timeoutMilliseconds - min(timeoutMilliseconds, SystemClock.now.nanoseconds(since: begin) / 1_000_000)
     _ = await withTimeout(milliseconds: rest) { [self] in await checkRole(attachment.database.server, rest) }
   }
+  /// The milliseconds between checks of the postmaster and of the readers' role; a service runs many servers.
+  private var costlyCheckPause: UInt64 { engine.access.current.isBehindGateways ? 5000 : 1000 }
   /// Runs the health query, records its results, and returns whether the server responds in the expected role.
   private func runHealthQuery(
     _ attachment: Attachment, _ timeoutMilliseconds: UInt64, isIsolated: Bool, wasStale: Bool
@@ -95,7 +98,7 @@ extension PostgreSQLEngineInstance {
     let isDue = state.withLock { state in
       let now = SystemClock.now
       guard !state.own.isRepairingRole, now >= state.own.roleCheckableAt else { return false }
-      state.own.roleCheckableAt = now.advanced(byMilliseconds: 1000)
+      state.own.roleCheckableAt = now.advanced(byMilliseconds: costlyCheckPause)
       return true
     }
     guard isDue, let rows = try? await runQuery(ClusterRole.verifierQuery, timeoutMilliseconds) else { return }
