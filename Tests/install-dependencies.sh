@@ -388,7 +388,10 @@ for group in "$@"; do
   prometheus) program prometheus prometheus ;;
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
-  image) program mmdebstrap mmdebstrap; program podman podman; program runc runc; program iptables iptables ;;
+  image)
+    program mmdebstrap mmdebstrap; program gcc gcc
+    program podman podman; program runc runc; program iptables iptables
+    ;;
   compose) install_from_conda compose docker-compose ;;
   helm) install_from_conda helm kubernetes-helm; install_schemas ;;
   kubernetes)

@@ -1,25 +1,36 @@
 #!/bin/bash
 # make.sh PACKAGE IMAGE: builds the container image from the Debian package, without a registry.
 #
-# BASE_ARCHIVE names a root file system of make-base.sh to use instead of a new one.
-# IMAGE_POSTGRESQL lists the major versions of PostgreSQL, and IMAGE_PACKAGES further packages. The default version does
+# BASE_ARCHIVE names an archive of make-base.sh to reuse, and POSTGRESQL_ARCHIVE one of make-postgresql.sh.
+# IMAGE_POSTGRESQL lists the major versions of PostgreSQL, and IMAGE_PACKAGES further packages. The default versions do
 # not follow the release of Debian, because an image without a cluster's version cannot start that cluster.
+# A request without a version gets the newest one, so adding a version above 15 changes what such requests get.
 set -euo pipefail
 package=${1:?usage: make.sh PACKAGE IMAGE}
 image=${2:?usage: make.sh PACKAGE IMAGE}
 here=$(dirname "$0")
-read -ra versions <<<"${IMAGE_POSTGRESQL:-15}"
+read -ra versions <<<"${IMAGE_POSTGRESQL:-14 15}"
 read -ra further <<<"${IMAGE_PACKAGES:-}"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
+mkdir "$work/context"
+additions=$work/context/postgresql.tar
+if [ -n "${POSTGRESQL_ARCHIVE:-}" ]; then
+  cp "$POSTGRESQL_ARCHIVE" "$additions"
+else
+  "$here/make-postgresql.sh" "$additions" "${versions[@]}"
+fi
 if [ -z "${BASE_ARCHIVE:-}" ]; then
-  "$here/make-base.sh" "$work/base.tar" "${versions[@]/#/postgresql-}" "${further[@]}"
+  servers=()
+  for version in "${versions[@]}"; do
+    tar -tf "$additions" "usr/lib/postgresql/$version/bin/postgres" &>/dev/null || servers+=("postgresql-$version")
+  done
+  "$here/make-base.sh" "$work/base.tar" "${servers[@]}" "${further[@]}"
 fi
 archive=${BASE_ARCHIVE:-$work/base.tar}
 base=localhost/borealis-base:$(stat --format %Y-%s "$archive")
 podman image exists "$base" || podman import --quiet "$archive" "$base"
 
-mkdir "$work/context"
 cp -r "$here"/{Containerfile,packages,entrypoint} "$work/context"
 cp "$package" "$work/context/borealis.deb"
 # The OCI format has no health checks.

@@ -3,9 +3,11 @@
 
 import contextlib
 import json
+import os
 import re
 import shlex
 import subprocess
+import sys
 import time
 import urllib.request
 from collections.abc import Iterator
@@ -63,8 +65,6 @@ def first_run(_: None) -> None:
     start()
     login = printed_login()
     login.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (1)")
-    labels = json.loads(run("podman", "image", "inspect", IMAGE))[0]["Labels"]
-    equal([labels["borealis.postgresql"], run("podman", "exec", NAME, "ls", "/usr/lib/postgresql")], ["15", "15"])
     code = re.findall(rf"{API}/console\S*#code=(\S+)", log())[0]
     with urllib.request.urlopen(f"{API}/console/api/login", json.dumps({"code": code}).encode()) as response:
         expect(json.load(response)["token"], "the console has returned no session")
@@ -82,6 +82,61 @@ def first_run(_: None) -> None:
     run("podman", "start", NAME)
     wait_until("the container is healthy", is_healthy, 1)
     equal(login.sql("SELECT sum(n) FROM t"), "3")
+
+
+def versions(_: None) -> None:
+    """Each version in the label has pgvector, 15 is the default, and an index of vectors survives a major upgrade."""
+    start("-p", "127.0.0.1:5433:5433")
+    rds, common = client(), {"DBClusterIdentifier": "old", "Engine": POSTGRESQL}
+    offered = rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"]
+    equal(sorted(one["EngineVersion"].partition(".")[0] for one in offered), ["14", "15"])
+    equal(json.loads(run("podman", "image", "inspect", IMAGE))[0]["Labels"]["borealis.postgresql"], "14 15")
+    account = {"MasterUsername": USER, "MasterUserPassword": PASSWORD, "DatabaseName": "old"}
+    rds.create_db_cluster(EngineVersion="14", Port=5433, **account, **common)
+    rds.create_db_instance(DBInstanceIdentifier="old-1", DBInstanceClass="db.t4g.medium", **common)
+    old = Login(POSTGRESQL, "127.0.0.1", 5433, database="old")
+    major = "SELECT current_setting('server_version_num')::int / 10000"
+    nearest = "SELECT n FROM items ORDER BY v <-> '[41.9,1]' LIMIT 1"
+    for login, version in ((printed_login(), "15"), (old, "14")):
+        login.sees(major, version)
+        login.sql("CREATE EXTENSION vector")
+        login.sql("CREATE TABLE items AS SELECT n, ARRAY[n, 1]::vector(2) v FROM generate_series(1, 2000) n")
+        login.sql("CREATE INDEX nearby ON items USING hnsw (v vector_l2_ops); ANALYZE items")
+        expect("nearby" in login.sql(f"EXPLAIN {nearest}"), "the query does not use the index")
+        equal(login.sql(nearest), "42")
+        # A server from conda-forge finds its time zones only if it was relocated correctly.
+        equal(login.sql("SELECT timestamptz '2020-01-01 00:00Z' AT TIME ZONE 'Asia/Tokyo'"), "2020-01-01 09:00:00")
+    rds.get_waiter("db_instance_available").wait(DBInstanceIdentifier="old-1", WaiterConfig={"Delay": 1})
+    rds.modify_db_cluster(
+        DBClusterIdentifier="old", EngineVersion="15", AllowMajorVersionUpgrade=True, ApplyImmediately=True
+    )
+    old.sees(major, "15")
+    old.sees(nearest, "42")
+
+
+def further_packages(_: None) -> None:
+    """IMAGE_PACKAGES adds a package. The sandbox has no network, so a copy of the base gets a local repository."""
+    folder, base, image = work() / "further", work() / "base.tar", f"{IMAGE}-further"
+    files = {
+        "package/DEBIAN/control": "Package: further\nVersion: 1\nArchitecture: all\n",
+        "package/opt/further": "installed",
+        "repository/sources.list": "deb [trusted=yes] file:/repository ./\n",
+        "etc/apt/apt.conf.d/local": 'Dir::Etc::SourceList "/repository/sources.list";\n',
+    }
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    run("dpkg-deb", "--build", folder / "package", folder / "repository")
+    (folder / "repository/Packages").write_text(run("env", "-C", folder / "repository", "dpkg-scanpackages", "."))
+    run("cp", os.environ["BASE_ARCHIVE"], base)
+    run("tar", "--append", "--file", base, "--directory", folder, "./repository", "./etc/apt/apt.conf.d/local")
+    cached = set(run("podman", "images", "--quiet").split())
+    try:
+        make = ROOT / "Modules/Server/Container/make.sh"
+        run("env", f"BASE_ARCHIVE={base}", "IMAGE_PACKAGES=further", make, sys.argv[1], image)
+        equal(run("podman", "run", "--rm", image, "cat", "/opt/further"), "installed")
+    finally:
+        attempt("podman", "rmi", *(one for one in run("podman", "images", "--quiet").split() if one not in cached))
 
 
 def more_clusters(_: None) -> None:
@@ -171,4 +226,4 @@ def cleanup(_: str) -> Iterator[None]:
 
 if __name__ == "__main__":
     enter()
-    run_chosen(first_run, more_clusters, memory_limit, mistakes, compose, setup=cleanup)
+    run_chosen(first_run, versions, further_packages, more_clusters, memory_limit, mistakes, compose, setup=cleanup)

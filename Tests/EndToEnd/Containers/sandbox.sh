@@ -85,6 +85,12 @@ else
     rm -rf "$cache"/base-* "$cache/storage"
     "$root/Modules/Server/Container/make-base.sh" "$base" postgresql-15 librados2 # The tests' build has all traits.
   fi
+  recipe=$(cat "$root/Modules/Server/Container/make-postgresql.sh" /etc/os-release | sha256sum | cut -c -12)
+  additions=$cache/postgresql-$recipe.tar
+  if [ ! -e "$additions" ]; then
+    rm -f "$cache"/postgresql-*
+    "$root/Modules/Server/Container/make-postgresql.sh" "$additions" 14 15
+  fi
   WORK=$(mktemp -d -t containers-XXXXXX)
   mkdir "$WORK/logs"
   trap clean_up EXIT
@@ -97,7 +103,7 @@ else
   (
     for name in "${hierarchies[@]}"; do echo $BASHPID >"$(cat "$WORK/group-$name")/cgroup.procs"; done
     exec env -i PATH="$PATH:/usr/sbin" HOME="$WORK" WORK="$WORK" BASE_ARCHIVE="$base" BOREALIS_TOFU="${BOREALIS_TOFU:-}" \
-      AWS_EC2_METADATA_DISABLED=true PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 \
+      POSTGRESQL_ARCHIVE="$additions" AWS_EC2_METADATA_DISABLED=true PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 \
       unshare --mount --net --uts --ipc --cgroup --pid --fork --kill-child --mount-proc "$0" --inside "$@" 9>&-
   ) &
   holder=$!
