@@ -73,7 +73,7 @@ class Installation:
 
     def __exit__(self, failure: object, *_: object) -> None:
         if failure is None:
-            self.kubectl("delete", "statefulset/rds", "pod/client", "--cascade=foreground")
+            self.kubectl("delete", "statefulset/rds", "pod/client", "--cascade=foreground", "--ignore-not-found")
             self.kubectl("delete", "namespace", self.namespace, "--wait=false")
             return
         print(self.kubectl("get", "pods,services", "--output=wide"))

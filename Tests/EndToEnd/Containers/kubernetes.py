@@ -139,6 +139,36 @@ def dead_node(release: Installation) -> None:
         wait_until("the pod gets connections again", lambda: pod in targets(), 1)
 
 
+def drain(release: Installation) -> None:
+    """The pod of a drained node waits for it. The three nodes have no kubelet, so the pods are only scheduled."""
+    nodes = {"node2", "node3", "node4"}
+    for node in nodes:
+        release.create("Node", node)
+        release.kubectl("label", "node", node, "pool=drain", f"kubernetes.io/hostname={node}")
+        status = {"status": {"allocatable": {"cpu": "8", "memory": "32Gi", "pods": "10"}}}
+        release.kubectl("patch", "node", node, "--subresource=status", "--patch", json.dumps(status))
+    tolerations = [{"key": f"node.kubernetes.io/{name}", "operator": "Exists"} for name in ("not-ready", "unreachable")]
+    done = release.helm(nodeSelector={"pool": "drain"}, tolerations=tolerations)
+    expect(done.returncode == 0, done.stderr)
+
+    def placement() -> set[str]:
+        """Returns the node of each pod, or the scheduler's reason why it has none."""
+        found = [one for one in release.get("pods").get("items", []) if one["status"].get("conditions")]
+        return {one["spec"].get("nodeName") or one["status"]["conditions"][0]["reason"] for one in found}
+
+    wait_until("each node has a pod", lambda: placement() == nodes, 1)
+    for node in nodes:
+        release.kubectl("cordon", node)
+        release.kubectl("delete", "pods", f"--field-selector=spec.nodeName={node}", "--force", "--wait=false")
+        wait_until("the pod waits", lambda: "Unschedulable" in placement(), 1)
+        equal(placement(), nodes - {node} | {"Unschedulable"})
+        release.kubectl("uncordon", node)
+        wait_until("each node has a pod again", lambda: placement() == nodes, 1)
+    release.kubectl("delete", "statefulset/rds")
+    release.kubectl("delete", "pods", "--all", "--force")
+    release.kubectl("delete", "nodes", *nodes)
+
+
 def upgrade(release: Installation) -> None:
     release.install(clusters={"shop": {}, "blog": {"engine": MYSQL}})
     first = pods(release)
@@ -230,4 +260,4 @@ def opentofu(release: Installation) -> None:
 if __name__ == "__main__":
     enter()
     subprocess.run([HERE / "start-kubernetes.sh"], stdout=subprocess.DEVNULL, check=True)
-    run_chosen(access, failures, dead_node, upgrade, resize, rebuild, opentofu, setup=Installation)
+    run_chosen(access, failures, dead_node, drain, upgrade, resize, rebuild, opentofu, setup=Installation)
