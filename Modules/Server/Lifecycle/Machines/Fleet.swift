@@ -43,7 +43,8 @@ final class Fleet: Sendable {
   let timeWithoutLeader: Duration
   private let namedVersion: String?
   private let namedRevision: UInt64
-  private let publishing = Serialized(())
+  /// The last version that was sent to the machines, whether or not it became current.
+  private let publishing: Serialized<String> = Serialized("")
 
   /// Becomes the leader; `folder` is the machine's configuration folder, which `borealis join` has written.
   ///
@@ -72,16 +73,20 @@ final class Fleet: Sendable {
     let mayResign: Bool = expiredLease != nil && platform.plantedBug != .keepUnfitLeader
     platform.startThread("leader lease") { [self] in keepLease(mayResign: mayResign) }
   }
-  /// Renews the lease until it is lost, or until another machine has been more suitable for two seconds.
+  /// Renews the lease until it is lost, or until another machine is more suitable.
   private func keepLease(mayResign: Bool) {
     var unsuitableSince: ContinuousClock.Instant?
     while !hasEnded, lease.renew() {
-      let choice = LeaderChoice(on: reports.identity.own, among: reports.recent(.seconds(1)).map(\.report))
-      unsuitableSince = mayResign && choice.shouldResign ? unsuitableSince ?? platform.now : nil
+      unsuitableSince = mayResign && choice(within: .seconds(1)).shouldResign ? unsuitableSince ?? platform.now : nil
       if let unsuitableSince, platform.now - unsuitableSince >= .seconds(2) { break }
+      // A slow leader may renew its lease just in time, and still take minutes for each request.
+      if mayResign, overload.isLasting, choice(within: FleetView.hostTimeout).canReplaceSlowLeader { break }
       overload.wait(for: platform.makeSignal(), milliseconds: 700)
     }
     lose()
+  }
+  private func choice(within age: Duration) -> LeaderChoice {
+    LeaderChoice(on: reports.identity.own, among: reports.recent(age).map(\.report))
   }
 
   var hasEnded: Bool { state.withLock { $0.hasEnded } }
@@ -121,8 +126,10 @@ final class Fleet: Sendable {
   private func fetchReplica() -> ServiceReplica? {
     func fetch(_ version: String?) -> ServiceReplica? {
       guard let version else { return nil }
-      for received in reports.recent() {
-        if case .replica(let found)? = try? reports.ask(received.report.machine.name, .fetch(version: version)) {
+      // A disk that cannot be written may never complete a read either.
+      let machines: [MachineReport] = reports.recent().map(\.report)
+      for report in machines.filter(\.canWrite) + machines.filter({ !$0.canWrite }) {
+        if case .replica(let found)? = try? reports.ask(report.machine.name, .fetch(version: version)) {
           return found
         }
       }
@@ -147,7 +154,7 @@ final class Fleet: Sendable {
   ///
   /// `catalog` is the new text of `catalog.json` and has the given revision; both are nil if it is unchanged.
   func publish(catalog: String? = nil, revision: UInt64? = nil) throws(LifecycleError) {
-    try publishing.withLock { _ throws(LifecycleError) in
+    try publishing.withLock { attempted throws(LifecycleError) in
       let old = state.withLock { $0.replica }
       var files = try Self.filesBesideCatalog(in: directory, previous: old)
       files["catalog.json"] =
@@ -155,9 +162,11 @@ final class Fleet: Sendable {
       guard files != old?.files else { return }
       // The new version must also exceed `namedVersion`, which etcd named when this process became the leader. That
       // version can be above `old.version` if the replica that it names was lost and the catalog came from the backup.
-      let last = max(old?.version ?? "", namedVersion ?? "")
+      // No number is used twice, because a machine that stores a failed attempt late would delete the other replica.
+      let last = max(old?.version ?? "", namedVersion ?? "", attempted)
       let number = (UInt64(last.prefix(16), radix: 16) ?? 0) + 1
       let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)
+      attempted = new.version
       try storeInTwoZones(new, keeping: old?.version)
       guard lease.renew(version: new.version, revision: revision) else {
         lose()
@@ -186,21 +195,24 @@ final class Fleet: Sendable {
 
   private func storeInTwoZones(_ replica: ServiceReplica, keeping current: String?) throws(LifecycleError) {
     let (results, arrived) = (Guarded<[String?]>([]), platform.makeSignal())
-    let (machines, text) = (reports.recent().map(\.report), StoredJSON.encode(replica))
-    for report in machines {
-      let request: MachineRequest =
-        report.release == ProcessStatus.currentRelease
-        ? .storeText(term: term, version: replica.version, text: text, keeping: current)
-        : .store(term: term, replica, keeping: current)
-      platform.startThread("catalog copy") { [self] in
-        // A machine that fails does not count towards the two zones.
-        let isStored = (try? reports.ask(report.machine.name, request)) != nil
-        results.withLock { $0.append(isStored ? report.machine.zone : nil) }
-        arrived.raise()
-      }
-    }
+    let text: String = StoredJSON.encode(replica)
+    let deadline: ContinuousClock.Instant = platform.now + FleetView.doubtfulTimeout
+    var asked: Set<String> = []
     while case let zones = results.withLock({ $0 }), Set(zones.compactMap(\.self)).count < 2 {
-      guard zones.count < machines.count else {
+      // A machine whose first report arrives during the wait is asked too, because another one's disk may hang.
+      for report in reports.recent().map(\.report) where asked.insert(report.machine.name).inserted {
+        let request: MachineRequest =
+          report.release == ProcessStatus.currentRelease
+          ? .storeText(term: term, version: replica.version, text: text, keeping: current)
+          : .store(term: term, replica, keeping: current)
+        platform.startThread("catalog copy") { [self] in
+          // A machine that fails does not count towards the two zones.
+          let isStored = (try? reports.ask(report.machine.name, request)) != nil
+          results.withLock { $0.append(isStored ? report.machine.zone : nil) }
+          arrived.raise()
+        }
+      }
+      guard zones.count < asked.count, platform.now < deadline else {
         throw LifecycleError(
           .unavailable, nil,
           "Nothing was changed, because the machines of fewer than two zones could store the request. Check their disks."

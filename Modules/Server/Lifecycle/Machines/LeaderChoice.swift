@@ -2,6 +2,8 @@
 ///
 /// The lease keeps a second leader from changing anything, so machines that disagree only lose time.
 struct LeaderChoice {
+  /// Whether the machines of two other zones can write and have enough CPU time.
+  let canReplaceSlowLeader: Bool
   private let own: MachineReport?
   /// The reports of the machines that can start a leader, the most suitable first.
   private let candidates: [MachineReport]
@@ -11,10 +13,16 @@ struct LeaderChoice {
     candidates = reports.filter { !$0.isStopping && $0.canWrite }.sorted {
       ($1.peers.count, $0.machine.name) < ($0.peers.count, $1.machine.name)
     }
+    let zones: [String] = candidates.filter { $0.isOverloaded != true }.map(\.machine.zone)
+    canReplaceSlowLeader = Set(zones).subtracting([machine.zone]).count >= 2
   }
 
   /// The number of machines that should try before this one, or nil if it cannot write.
-  var rank: Int? { own?.canWrite == false ? nil : candidates.firstIndex { $0.machine == own?.machine } ?? 0 }
+  var rank: Int? {
+    guard own?.canWrite != false else { return nil }
+    if own?.isOverloaded == true, canReplaceSlowLeader { return candidates.count }
+    return candidates.firstIndex { $0.machine == own?.machine } ?? 0
+  }
 
   /// Whether a leader on this machine should let another machine take over.
   var shouldResign: Bool {

@@ -16,7 +16,8 @@ extension PlacementPlan {
       return
     case .running: break
     }
-    let writer = placement.hosts.first { view.report(of: $0)?.ports?.writer != nil }
+    let writers: [ClusterPlacement.Host] = placement.hosts.filter { view.report(of: $0)?.ports?.writer != nil }
+    let writer: ClusterPlacement.Host? = writers.first
     if let writer {
       placement.writer = writer.instance
       placement.isNew = false
@@ -26,7 +27,10 @@ extension PlacementPlan {
     }
     noteCollation(writer: writer, &placement)
     let collation = requiredCollation(of: cluster, placement, hasWriter: writer != nil)
-    func reachesWriter(_ machine: String) -> Bool { writer.map { !view.isLinkBroken($0.machine, machine) } ?? true }
+    // A replaced writer keeps its role until it learns of its successor, so the real one can be either of two.
+    func reachesWriter(_ machine: String) -> Bool {
+      writers.isEmpty || writers.contains { !view.isLinkBroken($0.machine, machine) }
+    }
     let candidates = catalog.machines.filter {
       view.accepts($0) && reachesWriter($0.name) && (collation == nil || $0.collation == collation)
     }
