@@ -13,8 +13,8 @@
       return first..<first + (number("BOREALIS_SERVICE_SEEDS") ?? UInt64(ServiceScenario.Fault.allCases.count))
     }()
 
-    /// These seeds have a slow leader, a new leader that meets a hanging disk, and two hosts that report a writer.
-    private static let rareSeeds: [UInt64] = [1_100_175, 2_200_153, 2_200_170]
+    /// These seeds have a slow leader, a new leader and a hanging disk, two reported writers, and a slow resume.
+    private static let rareSeeds: [UInt64] = [1_100_175, 2_200_153, 2_200_170, 4_400_021]
 
     private func run(_ seed: UInt64, _ bug: ServiceBug? = nil) async throws -> (violation: String?, trace: [String]) {
       try await onThread(throwing: { try ServiceScenario.run(seed: seed, bug: bug) })

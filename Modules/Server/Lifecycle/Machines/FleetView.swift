@@ -52,6 +52,11 @@ struct FleetView: Sendable {
   func accepts(_ machine: MachineRecord) -> Bool {
     machine.state == .active && report(of: machine.name).map { !$0.isStopping && $0.canWrite } == true
   }
+  /// Returns whether a machine has too little CPU time, while machines of two zones have enough.
+  func isSlow(_ machine: String) -> Bool {
+    guard machines[machine]?.report?.isOverloaded == true else { return false }
+    return Set(machines.keys.compactMap(report(of:)).filter { $0.isOverloaded != true }.map(\.machine.zone)).count >= 2
+  }
   /// Returns whether two machines have kept reporting to the leader, but get no reports from each other.
   func isLinkBroken(_ one: String, _ other: String) -> Bool {
     func misses(_ name: String, _ peer: String) -> Bool {

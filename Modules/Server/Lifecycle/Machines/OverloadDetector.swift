@@ -2,8 +2,8 @@ import BorealisSystem
 
 /// Notices that a process gets too little CPU time, from waits that end more than a second late.
 final class OverloadDetector: Sendable {
-  /// The number of late waits that a single stall of the process does not explain.
-  private static let lastingCount: Int = 4
+  /// The number of late waits that a single stall of the process does not explain, as two threads can wait.
+  private static let lastingCount: Int = 3
 
   private let lateTimes: Guarded<[ContinuousClock.Instant]> = Guarded([])
   private var recentCount: Int { lateTimes.withLock { $0 }.count { platform.now - $0 < .seconds(15) } }

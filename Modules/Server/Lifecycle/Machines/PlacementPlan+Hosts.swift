@@ -31,9 +31,11 @@ extension PlacementPlan {
     func reachesWriter(_ machine: String) -> Bool {
       writers.isEmpty || writers.contains { !view.isLinkBroken($0.machine, machine) }
     }
-    let candidates = catalog.machines.filter {
+    let possible: [MachineRecord] = catalog.machines.filter {
       view.accepts($0) && reachesWriter($0.name) && (collation == nil || $0.collation == collation)
     }
+    let fast: [MachineRecord] = possible.filter { !view.isSlow($0.name) }
+    let candidates: [MachineRecord] = fast.isEmpty ? possible : fast
     guard !candidates.isEmpty else { return }
     let staying = placement.hosts.filter { host in
       guard wanted.contains(where: { $0.id == host.instance }), reachesWriter(host.machine) else { return false }
@@ -71,6 +73,9 @@ extension PlacementPlan {
     guard let machine = catalog.machine(host.machine), machine.state == .active, !view.hasFailed(machine.name),
       view.report(of: machine.name)?.isStopping != true
     else { return false }
+    // A running host stays on a slow machine, but one that has yet to start, as after a pause, starts elsewhere.
+    let hasBegun: Bool = view.machines[host.machine]?.report?.hosts.contains { $0.name == host.name } == true
+    if !hasBegun, view.isSlow(host.machine), !candidates.contains(machine) { return false }
     guard !isWriter else { return true }
     // A reader leaves a machine that it shares with another instance, if a zone without a host of this cluster has a
     // machine that has been up for a minute. Only the last reader of the shared machine leaves. It stays if its current
