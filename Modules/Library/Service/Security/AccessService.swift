@@ -77,7 +77,9 @@ final class AccessService: Sendable {
     let endpoints = (engine.network?.addresses ?? []).compactMap(NetworkRange.init)
     let all = NetworkRange.ofThisMachine + endpoints + found.joined() + (found.contains([]) ? known.ranges : [])
     let ranges = Set(all).sorted { $0.description < $1.description }
-    state.withLock { $0.own = (names, ranges, SystemClock.now.advanced(byMilliseconds: 10_000)) }
+    // The machines of a service can be pods, which get a new address at each start.
+    let lifetime: UInt64 = service == nil ? 10_000 : 2000
+    state.withLock { $0.own = (names, ranges, SystemClock.now.advanced(byMilliseconds: lifetime)) }
     return ranges
   }
   /// Why IAM authentication cannot work, if it is enabled; blocks.
