@@ -9,7 +9,7 @@ import BorealisSystem
 /// The drivers call SQL functions such as `aurora_replica_status()`. This service installs those functions in
 /// PostgreSQL, and for every engine writes the *topology file* from which the servers read the instances, their roles
 /// and their lag.
-final class AuroraService: Sendable {
+final class AuroraService: ClusterFeature {
   private struct State: Sendable {
     var tasks: [Task<Void, Never>] = []
     /// The contents of the topology file.
@@ -49,7 +49,7 @@ final class AuroraService: Sendable {
     state.withLock { $0.tasks = tasks }
     await publishTopology()
   }
-  func stop() { for task in state.withLock({ $0.tasks }) { task.cancel() } }
+  func stop() async { for task in state.withLock({ $0.tasks }) { task.cancel() } }
 
   /// Writes the local ports to `ports.json`, from which the API service learns where to forward clients; blocks.
   private func publish(ports open: [String: UInt16], of status: ClusterStatus, in network: ManagedNetwork) {

@@ -4,7 +4,7 @@ import BorealisMachines
 import BorealisSystem
 
 /// Samples once a second whether the writer endpoint can commit, and keeps the result in `availability.json`.
-final class AvailabilityRecorder: Sendable {
+final class AvailabilityRecorder: ClusterFeature {
   private static let operation = ManagementOperation("availability-record")
 
   private let cluster: Cluster
@@ -22,21 +22,10 @@ final class AvailabilityRecorder: Sendable {
     path = directory + "/availability.json"
   }
 
-  /// Reads the file, starts sampling, and adds the summary to every status.
+  /// Reads the file, and starts sampling.
   func start(with hooks: inout ManagementService.Hooks) async {
     await onThread { [self] in load() }
     await sample()
-    let onStatus = hooks.onStatus
-    hooks.onStatus = { [self] status in
-      var status = await onStatus(status)
-      let now = SystemClock.wallClock / 1_000_000
-      // If the last sample is recent, the summary ends there, because the time since then would otherwise count as
-      // unobserved.
-      status.availability = state.withLock { state in
-        state.record.summary(now: state.last.flatMap { now &- $0.time < 5000 ? $0.time : nil } ?? now)
-      }
-      return status
-    }
     hooks.operations[Self.operation.name] = { [self] arguments, _ in
       guard arguments.isEmpty else { throw ManagementError(.invalidArgument, "this operation takes no arguments") }
       return ["record": state.withLock { $0.record }.text]
@@ -45,6 +34,16 @@ final class AvailabilityRecorder: Sendable {
     let sampling = Task { [self] in while (try? await Task.sleep(for: .seconds(1))) != nil { await sample() } }
     let keeping = Task { [self] in await keep() }
     tasks.withLock { $0 = [sampling, keeping] }
+  }
+  func described(_ status: ClusterStatus) async -> ClusterStatus {
+    var status: ClusterStatus = status
+    let now: UInt64 = SystemClock.wallClock / 1_000_000
+    // If the last sample is recent, the summary ends there, because the time since then would otherwise count as
+    // unobserved.
+    status.availability = state.withLock { state in
+      state.record.summary(now: state.last.flatMap { now &- $0.time < 5000 ? $0.time : nil } ?? now)
+    }
+    return status
   }
   /// Takes a last sample and writes the file.
   func stop() async {

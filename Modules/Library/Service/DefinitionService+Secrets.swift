@@ -24,7 +24,11 @@ package enum SecretOperation {
 
 // Rotates the superuser's password and maintains the certificates of a running cluster with a server engine.
 extension DefinitionService {
-  func addSecretOperations(to hooks: inout ManagementService.Hooks, _ passwords: PasswordService?) {
+  /// Registers the operations; `confirm` checks that a new certificate authority is in effect.
+  func addSecretOperations(
+    to hooks: inout ManagementService.Hooks, _ passwords: PasswordService?,
+    confirm: @escaping @Sendable () async throws -> Void
+  ) {
     hooks.operations[SecretOperation.passwordName] = { [self] arguments, _ in
       let (engine, wanted) = (try serverEngine(), arguments["password"])
       guard arguments.keys.allSatisfy({ $0 == "password" }) else {
@@ -63,7 +67,9 @@ extension DefinitionService {
       cluster.post(
         "authorityRotated",
         "the rotation of \(engine.kind.title)'s certificate authority has reached the step '\(step)'")
-      return ["behind": await distributeSecrets(within: .seconds(30)).joined(separator: ",")]
+      let behind: [String] = await distributeSecrets(within: .seconds(30))
+      try await confirm()
+      return ["behind": behind.joined(separator: ",")]
     }
   }
   static func check(password: String?) throws(ManagementError) {

@@ -9,7 +9,7 @@ import BorealisSystem
 /// Each destination has its own loop, so that an unreachable one does not delay the others. An *edit* is a user's
 /// change of `cluster.json` that is not a revision yet. Edits of parameters are first checked by starting a temporary
 /// server with them. A *live* setting takes effect without a restart.
-final class DefinitionService: Sendable {
+final class DefinitionService: ClusterFeature {
   /// The activities of this service, each of which can report one problem in the status.
   enum Part: CaseIterable {
     case file, edits, reload, restart, settings, peers, store, backup, password, certificates, authority
@@ -61,19 +61,9 @@ final class DefinitionService: Sendable {
     backup = DefinitionBackup(store, cluster, fileWriter)
   }
 
-  /// Starts the loops, and adds the status and the operations of the definition to `hooks`.
-  func start(with hooks: inout ManagementService.Hooks, passwords: PasswordService?) async {
+  func start(with hooks: inout ManagementService.Hooks) async {
     await apply()
-    let (onStatus, onChange) = (hooks.onStatus, hooks.onChange)
-    hooks.onStatus = { [self] in described(await onStatus($0)) }
-    hooks.onChange = { [self] in
-      try await onChange()
-      await apply()
-      Task { await backUp() }
-    }
     hooks.onArchive = { [self] in await backUpEdits() }
-    addSecretOperations(to: &hooks, passwords)
-    addManagedOperations(to: &hooks, passwords)
     if let failover = store.failover { deployment.host?.relocate(failover.store) }
     var tasks = [
       reviewing { [self] in await apply() }, reviewing { [self] in await backUp() },
@@ -86,6 +76,10 @@ final class DefinitionService: Sendable {
     deployment.region?.definitionReceiver.use { [self] in betweenRegions(await receive(betweenRegions($0))) }
     if !receivers.isEmpty { tasks.append(reviewing { [self] in await exchangeWithPeers() }) }
     state.withLock { [tasks] in $0.tasks = tasks }
+  }
+  func followChange() async throws {
+    await apply()
+    Task { await backUp() }
   }
   /// Ends the loops, and then makes a last attempt to store any change that they have not stored yet.
   func stop() async {
@@ -140,7 +134,7 @@ final class DefinitionService: Sendable {
 
   // MARK: Status
 
-  private func described(_ status: ClusterStatus) -> ClusterStatus {
+  func described(_ status: ClusterStatus) async -> ClusterStatus {
     var status = status
     for (name, pending) in engine?.engine.parameters.pendingRestart ?? [:] {
       guard let i = status.instances.firstIndex(where: { $0.identifier == name }) else { continue }

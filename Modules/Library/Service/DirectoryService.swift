@@ -195,20 +195,17 @@ package struct DirectoryService: Sendable {
     fileWriter.keepFile(of: cluster)
     let usage = UsageRecorder(cluster, directory: directory)
     let counting = Task { await usage.run() }
-    var hooks = hooks(definition, usage)
+    let proxy = ProxyService(definition, security.access, part: program?.base.proxy?.part)
+    let all: [(any ClusterFeature)?] = [
+      listeners, AvailabilityRecorder(cluster, deployment, directory: directory), definition, security,
+      EngineService(definition), BlueGreenWatch(definition), AuroraService(definition, listeners), proxy,
+      SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners),
+    ]
+    let features: [any ClusterFeature] = all.compactMap(\.self)
+    var hooks = hooks(definition, usage, features)
     let activity = ActivitySampler(file, in: directory, slowQueryTime: slowQueryTime)
     let sampling = MetricSampler.start(cluster, deployment, activity, directory: directory, with: &hooks)
-    listeners?.serve(with: &hooks)
-    let availability = AvailabilityRecorder(cluster, deployment, directory: directory)
-    await availability.start(with: &hooks)
-    await definition.start(with: &hooks, passwords: security.passwords)
-    await security.start(with: &hooks)
-    EngineService(definition)?.start(with: &hooks)
-    let aurora = AuroraService(definition, listeners)
-    await aurora?.start(with: &hooks)
-    let proxy = ProxyService(definition, security.access, part: program?.base.proxy?.part)
-    await proxy.start(with: &hooks)
-    SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners).serve(with: &hooks)
+    for feature in features { await feature.start(with: &hooks) }
     let management = ManagementService(cluster, hooks)
     deployment.host?.use(management)
     server.serve(management)
@@ -224,12 +221,7 @@ package struct DirectoryService: Sendable {
     await deployment.host?.handOverBeforeStopping()
     // The error can be ignored, because `save` prints a warning about it.
     if fileWriter.shared?.storage.isTaken != true { try? await fileWriter.save(cluster) }
-    await proxy.stop()
-    aurora?.stop()
-    await availability.stop()
-    await definition.stop()
-    await security.stop()
-    await listeners?.stop()
+    for feature in features.reversed() { await feature.stop() }
     await cluster.stop()
     counting.cancel()
     await usage.saveOrWarn()
@@ -263,21 +255,28 @@ package struct DirectoryService: Sendable {
     }
     return listeners
   }
-  /// Returns the hooks that every cluster has, to which the features add their own.
-  private func hooks(_ definition: DefinitionService, _ usage: UsageRecorder) -> ManagementService.Hooks {
+  /// Returns the hooks that consult the features, and the operations that every cluster has.
+  private func hooks(_ definition: DefinitionService, _ usage: UsageRecorder, _ features: [any ClusterFeature])
+    -> ManagementService.Hooks
+  {
     let host = definition.deployment.host
     let region = definition.deployment.region
     var hooks = ManagementService.Hooks()
-    hooks.onChange = { try await definition.fileWriter.save(definition.cluster) }
+    hooks.onChange = {
+      try await definition.fileWriter.save(definition.cluster)
+      for feature in features { try await feature.followChange() }
+    }
     hooks.onSaveUsage = { try await usage.save() }
     hooks.onStop = { [stopping] in stopping.raise() }
     hooks.onStatus = { status in
       var status = status
       if let global = region?.status { status.describeRegions(global) }
       if let engine = definition.engine { status.describeConnections(engine) }
+      for feature in features { status = await feature.described(status) }
       return status
     }
     hooks.forward = { request async throws(ManagementError) in
+      for feature in features { try await feature.check(request) }
       if let reply = try await region?.forward(request) { return reply }
       return try await host?.forward(request)
     }

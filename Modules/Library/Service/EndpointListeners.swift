@@ -12,7 +12,7 @@ import BorealisSystem
   ///
   /// A cluster that `borealis serve` manages gives each endpoint and instance its own address from `network.json`. Any
   /// other cluster gives each endpoint a port on one address, and runs a DNS server.
-  actor EndpointListeners {
+  actor EndpointListeners: ClusterFeature {
     private let cluster: Cluster
     private let engine: ServerEngine
     private let host: ClusterHost?
@@ -60,22 +60,15 @@ import BorealisSystem
         throw error
       }
     }
-    /// Installs hooks that update the routes when endpoints change, and add the routes' connection counts to the
-    /// status.
-    nonisolated func serve(with hooks: inout ManagementService.Hooks) {
-      hooks.onStatus = { [self, onStatus = hooks.onStatus] in await counted(onStatus($0)) }
+    nonisolated func start(with hooks: inout ManagementService.Hooks) async {
       hooks.onEndpoints = { [self] requested in
         guard requested.isEmpty || engine.network == nil else {
           throw ManagementError(.refused, "all endpoints of a managed cluster have the same port; omit the port")
         }
         try await update(requested, advice: "specify another port, or omit the port to use any free one")
       }
-      guard engine.network != nil else { return }
-      hooks.onChange = { [self, save = hooks.onChange] in
-        try await save()
-        try await update()
-      }
     }
+    func followChange() async throws { if engine.network != nil { try await update() } }
     /// Stops listening on all ports and then listens on `new`, unless it is nil; established connections stay open.
     func move(to new: [String: UInt16]?) async throws {
       ports = nil
@@ -189,7 +182,7 @@ import BorealisSystem
       return ControlError(
         "\(what) cannot listen on \(error.address): \(error.detail). \(PortCheck.advice(code)), or \(other)")
     }
-    private func counted(_ status: ClusterStatus) async -> ClusterStatus {
+    func described(_ status: ClusterStatus) async -> ClusterStatus {
       var status = status
       for (route, accepted, open) in await router.connections() {
         guard let i = status.endpoints.firstIndex(where: { $0.name == route.name }) else { continue }
@@ -209,7 +202,7 @@ import BorealisSystem
   }
 #else
   /// A placeholder for builds without the trait Router, whose clients connect to the instances.
-  actor EndpointListeners {
+  actor EndpointListeners: ClusterFeature {
     private(set) var ports: [String: UInt16]?
     let nameServer: EngineAddress? = nil
 
@@ -219,8 +212,7 @@ import BorealisSystem
       }
       ports = file.ports
     }
-    nonisolated func serve(with hooks: inout ManagementService.Hooks) {}
+    nonisolated func start(with hooks: inout ManagementService.Hooks) async {}
     func move(to new: [String: UInt16]?) throws { throw ControlError("endpoints need the trait Router") }
-    func stop() {}
   }
 #endif

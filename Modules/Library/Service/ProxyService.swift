@@ -26,7 +26,7 @@ package enum ProxyOperation {
   ///
   /// Before a planned restart or failover, it asks the proxies of all hosts to *hold* their clients, which then wait
   /// between two transactions instead of losing their connections.
-  final class ProxyService: Sendable {
+  final class ProxyService: ClusterFeature {
     private struct State: Sendable {
       var applied: ProxySettings?
       var isStopped = false
@@ -171,13 +171,12 @@ package enum ProxyOperation {
   }
 #else
   /// A placeholder for builds without the trait Router, which have no proxy.
-  struct ProxyService: Sendable {
+  struct ProxyService: ClusterFeature {
     init(_ definition: DefinitionService, _ access: AccessService?, part: (any ClusterPart)?) {}
     func start(with hooks: inout ManagementService.Hooks) async {}
     func apply(_ new: ProxySettings?, isRequired: Bool) async throws {
       throw ControlError("a proxy needs endpoints; rebuild the program with the trait Router")
     }
     func reload() async throws(ManagementError) {}
-    func stop() async {}
   }
 #endif

@@ -6,7 +6,7 @@ import BorealisMachines
 import BorealisSystem
 
 /// Checks, stores, applies and distributes every change of the settings of a running cluster.
-struct SettingsService: Sendable {
+struct SettingsService: ClusterFeature {
   static let operationName = "set"
   private static let accessSettings = ["allow", "iamCredentials", "proxy"]
 
@@ -18,7 +18,7 @@ struct SettingsService: Sendable {
   /// Registers the operation `set`, and the operations that each change particular settings.
   ///
   /// Earlier releases send the operations for particular settings, so `set` cannot replace those.
-  func serve(with hooks: inout ManagementService.Hooks) {
+  func start(with hooks: inout ManagementService.Hooks) async {
     hooks.operations[Self.operationName] = { values, _ in
       try await change(values)
       let pending = definition.engine?.engine.parameters.pendingRestart.values.joined().map { "parameters." + $0 }
@@ -43,13 +43,15 @@ struct SettingsService: Sendable {
       try await change(["proxy": arguments["settings"] ?? "null"], isChecked: arguments["checked"] == "true")
       return [:]
     }
-    hooks.operations[ManagedOperation.settingsName] = { [onChange = hooks.onChange] arguments, cluster in
+    hooks.operations[ManagedOperation.settingsName] = { arguments, cluster in
       try DefinitionService.check(arguments, has: ["backupDays", "storageTier"], mayHave: ["readerScaling"])
       var values = ["readerScaling": "null"].merging(arguments.mapValues { StoredJSON.encode($0) }) { $1 }
       values["backupDays"] = arguments["backupDays"]
       try await store(values)
       try await cluster.removeScaledReaders()
-      try await onChange()
+      try await definition.fileWriter.save(cluster)
+      try await listeners?.followChange()
+      try await definition.followChange()
       return [:]
     }
     hooks.operations[BlueGreen.Listeners.operationName] = { arguments, cluster in
@@ -60,9 +62,11 @@ struct SettingsService: Sendable {
       if new == nil { try await cluster.holdingClients { try await store(["proxy": "null"], isChecked: false) } }
       try await listeners?.move(to: new?.ports)
       if let proxy = new?.proxy { try await store(["proxy": StoredJSON.encode(proxy)], isChecked: false) }
+      if new != nil { await BlueGreenWatch.discardClosedConnections(of: cluster) }
       return [:]
     }
     serveConfirmations(with: &hooks)
+    definition.addManagedOperations(to: &hooks, security.passwords)
   }
 
   /// Changes settings, and sends them to the other hosts.
@@ -108,7 +112,7 @@ struct SettingsService: Sendable {
       throw ControlError("IAM authentication is not enabled; start the cluster with --iam-credentials")
     }
     // The proxy settings are tested by applying them. If the change is then not stored, `ProxyService` returns to the
-    // stored settings within a second.
+    // stored settings at its next review.
     try await proxy.apply(new.proxy, isRequired: isChecked)
   }
   /// Stores the change; blocks.
@@ -141,13 +145,8 @@ struct SettingsService: Sendable {
       try await confirmHere()
       return [:]
     }
-    let authorityName = SecretOperation.rotate(authority: "").name
-    hooks.operations[authorityName] = { [rotate = hooks.operations[authorityName]] arguments, cluster in
-      let results = try await rotate?(arguments, cluster) ?? [:]
-      // Only this host is checked, because `results` already names the hosts that lack the new certificate authority.
-      try await confirm(onOtherHosts: false)
-      return results
-    }
+    // Only this host is checked, because the operation reports the hosts that lack the new certificate authority.
+    definition.addSecretOperations(to: &hooks, security.passwords) { try await confirm(onOtherHosts: false) }
   }
   /// Returns a hash of the access and proxy settings, with which another host checks that it has the same ones.
   private func digest() async -> String {

@@ -5,7 +5,7 @@ import BorealisPostgreSQL
 import BorealisSystem
 
 /// Runs in each cluster of a blue/green deployment, to report stalled replication and to refuse backtracks.
-final class BlueGreenWatch: Sendable {
+final class BlueGreenWatch: ClusterFeature {
   private struct State: Sendable {
     /// When the replication was last seen to work, or a check was last skipped for lack of a writer or a deployment.
     var confirmedAt = ContinuousClock.now
@@ -22,49 +22,37 @@ final class BlueGreenWatch: Sendable {
   private let isManaged: Bool
   private let state = Guarded(State())
 
-  init?(_ definition: DefinitionService, _ engine: ServerEngine) {
-    isManaged = engine.network != nil
-    guard let engine = engine.engine as? PostgreSQLEngine else { return nil }
+  init?(_ definition: DefinitionService) {
+    isManaged = definition.engine?.network != nil
+    guard let engine = definition.engine?.engine as? PostgreSQLEngine else { return nil }
     cluster = definition.cluster
     directory = definition.store.directory
     self.engine = engine
   }
 
-  func start(with hooks: inout ManagementService.Hooks) {
-    let (onStatus, forward) = (hooks.onStatus, hooks.forward)
-    hooks.onStatus = { [self] in
-      var status = await onStatus($0)
-      // The problem is hidden as soon as the deployment ends, without waiting for the next check.
-      if let problem = state.withLock({ $0.problem }), await isInDeployment { status.addDefinitionProblems([problem]) }
-      return status
-    }
-    hooks.forward = { [self] request async throws(ManagementError) in
-      if case .backtrack = request, await isInDeployment {
-        throw ManagementError(
-          .refused,
-          "a cluster of a blue/green deployment cannot be backtracked, because the standby would no longer match "
-            + "production; run `borealis blue-green finish` first, or clone that point instead")
-      }
-      return try await forward(request)
-    }
-    if let setListeners = hooks.operations[BlueGreen.Listeners.operationName] {
-      hooks.operations[BlueGreen.Listeners.operationName] = { [self] arguments, cluster in
-        let results = try await setListeners(arguments, cluster)
-        // A switch calls this operation without arguments to close the cluster's ports, and later with arguments to
-        // open the new ports.
-        if !arguments.isEmpty { await discardClosedConnections() }
-        return results
-      }
-    }
+  func start(with hooks: inout ManagementService.Hooks) async {
     Task { [weak self] in
       while (try? await Task.sleep(for: Self.interval)) != nil, let self { await review() }
     }
+  }
+  func check(_ request: ManagementRequest) async throws(ManagementError) {
+    guard case .backtrack = request, await isInDeployment else { return }
+    throw ManagementError(
+      .refused,
+      "a cluster of a blue/green deployment cannot be backtracked, because the standby would no longer match "
+        + "production; run `borealis blue-green finish` first, or clone that point instead")
+  }
+  func described(_ status: ClusterStatus) async -> ClusterStatus {
+    var status: ClusterStatus = status
+    // The problem is hidden as soon as the deployment ends, without waiting for the next check.
+    if let problem = state.withLock({ $0.problem }), await isInDeployment { status.addDefinitionProblems([problem]) }
+    return status
   }
   /// Runs queries until the connection pool of `cluster.writer` has discarded all connections that a blue/green switch
   /// has terminated.
   ///
   /// Each such connection would otherwise make a later command fail.
-  private func discardClosedConnections() async {
+  static func discardClosedConnections(of cluster: Cluster) async {
     for _ in 0..<100 {
       do throws(SQLError) {
         _ = try await cluster.writer.rows("SELECT 1")

@@ -8,7 +8,7 @@ import BorealisSystem
 /// Reports the versions of a cluster's servers, and coordinates patches and major upgrades on all hosts and Regions.
 ///
 /// A *patch* restarts servers to apply an installed minor version or pending parameters.
-final class EngineService: Sendable {
+final class EngineService: ClusterFeature {
   /// One step of a patch or an upgrade, which the coordinating process sends to hosts and Regions.
   struct Step: Sendable {
     /// What a step does.
@@ -43,10 +43,7 @@ final class EngineService: Sendable {
     self.engine = engine
   }
 
-  /// Adds the versions to each status, and the operations to `hooks`.
-  func start(with hooks: inout ManagementService.Hooks) {
-    hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
-    BlueGreenWatch(definition, engine)?.start(with: &hooks)
+  func start(with hooks: inout ManagementService.Hooks) async {
     hooks.operations[EngineOperation.patchName] = { [self] arguments, _ in
       try DefinitionService.check(arguments, has: ["force", "patience"])
       let step = Step(
@@ -88,7 +85,7 @@ final class EngineService: Sendable {
 
   // MARK: Versions
 
-  private func described(_ status: ClusterStatus) async -> ClusterStatus {
+  func described(_ status: ClusterStatus) async -> ClusterStatus {
     await onThread { [engine] in
       var status = status
       for server in engine.engine.parameters.servers {

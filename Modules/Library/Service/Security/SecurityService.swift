@@ -6,7 +6,7 @@ import BorealisMachines
 import BorealisSystem
 
 /// Manages the encryption key, passwords, access rules and audit trail of a running cluster, and reports on them.
-final class SecurityService: Sendable {
+final class SecurityService: ClusterFeature {
   private struct State: Sendable {
     var tasks: [Task<Void, Never>] = []
     /// The cluster file whose access rules `updateAccess` has last tried to apply.
@@ -42,11 +42,10 @@ final class SecurityService: Sendable {
   }
   private var cluster: Cluster { definition.cluster }
 
-  /// Starts the background tasks, and registers the security status, operations and request auditing in `hooks`.
+  /// Starts the background tasks, and registers the operations and the auditing of requests in `hooks`.
   func start(with hooks: inout ManagementService.Hooks) async {
     hooks.audit = ManagementAudit(recordingIn: audit)
     definition.deployment.region?.audit.withLock { [audit = hooks.audit] in $0 = audit }
-    hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
     addKeyOperations(to: &hooks)
     addAccessOperations(to: &hooks)
     if let engine = definition.engine {
@@ -82,7 +81,7 @@ final class SecurityService: Sendable {
     throw ControlError("the cluster has stopped, because its key has been denied for ten minutes: \(error)")
   }
 
-  private func described(_ status: ClusterStatus) async -> ClusterStatus {
+  func described(_ status: ClusterStatus) async -> ClusterStatus {
     var (status, security) = (status, status.security ?? ClusterStatus.Security())
     let (file, accessProblems) = state.withLock { ($0.applied, $0.accessProblems) }
     let (report, rotation) = (keys?.watch.report, await passwords?.rotation)
