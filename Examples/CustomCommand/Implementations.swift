@@ -16,3 +16,13 @@ struct TwoMirrors: ReplicationPolicy {
     QuorumRule(write: [[Threshold(2, of: active)]], read: [[Threshold(1, of: active)]])
   }
 }
+
+/// Keeps one copy in each of three zones, as a service of several machines needs, and commits when two have the data.
+struct TwoOfThree: ReplicationPolicy {
+  let name: String = "two-of-three"
+  let slots: [CopySlot] = CopySlot.full(copiesPerZone: 1, zones: 3)
+
+  func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
+    QuorumRule(write: [[Threshold(2, of: active)]], read: [[Threshold(2, of: active)]])
+  }
+}

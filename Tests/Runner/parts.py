@@ -331,6 +331,8 @@ PARTS = [
          needs_root=True),
     Part("service-operations", LONG, 330, 1800, aws("service_operations.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
+    Part("service-plugins", LONG, 150, 1200, aws("service_plugins.py").replace("$BOREALIS", "$BUILD/CustomCommand"),
+         alone=True, needs=("aws", "etcd"), needs_root=True, builds=("CustomCommand",)),
     Part("vanished-clients", LONG, 120, 1800, aws("vanished_clients.py"), alone=True,
          needs=(*AWS_MYSQL, "etcd", "nftables"), needs_root=True),
     Part("service-long", LONG, 1200, 3600,

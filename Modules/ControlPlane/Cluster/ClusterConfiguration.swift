@@ -184,6 +184,8 @@ public struct Storage: Sendable {
   package var owner: (cluster: String, engine: String, zones: [String])?
   /// The cluster's encryption keys, which are set when the cluster starts.
   package var encryption: (any DataEncryption)?
+  /// The registered backend in which storage nodes on other machines keep a new volume, or nil for their files.
+  package var remoteBackend: String?
   /// Receives the storage nodes when they have been opened.
   package var onOpen: @Sendable (StorageFleet) -> Void = { _ in }
   /// The default node limits, with 48 MiB of memory for the index of the log records that are not coalesced yet.

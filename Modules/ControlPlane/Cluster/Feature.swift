@@ -4,7 +4,8 @@ package enum Feature: String, CaseIterable, Sendable {
   case failover = "planned failovers"
   case reboot = "reboots of an instance"
   case customEndpoints = "custom endpoints"
-  case balancing = "a choice of endpoint resolver and health checks"
+  case balancing = "a choice of endpoint resolver"
+  case healthChecks = "a choice of health checks"
   case serverless = "serverless capacity"
   case pause = "pauses at 0 ACU"
   case readerScaling = "reader auto scaling"
@@ -17,6 +18,7 @@ package enum Feature: String, CaseIterable, Sendable {
   case clones = "clones"
   case pastQueries = "queries of the past"
   case backtrack = "backtracking"
+  case globalDatabase = "global databases"
   case switchover = "switchovers"
   case recoveryPoint = "a recovery point objective"
   case encryption = "encryption and key rotation"
@@ -39,13 +41,14 @@ package enum Feature: String, CaseIterable, Sendable {
   /// The kinds of deployment.
   ///
   /// With `machine`, `nodes` and `ceph`, one process runs the cluster, and the case says where the volume is stored.
-  /// `hosts` and `regions` apply with any storage.
+  /// `hosts` and `regions` apply with any storage. The clusters of a `service` have only what the API offers.
   package enum Layout: String, CaseIterable, Sendable {
     case machine = "a cluster on one machine"
     case nodes = "a cluster with remote storage"
     case ceph = "a cluster in Ceph"
     case hosts = "a multi-host cluster"
     case regions = "a Region of a global database"
+    case service = "a service of several machines"
   }
   package enum FrontEnd: String, CaseIterable, Sendable {
     case swift = "Swift"
@@ -53,54 +56,77 @@ package enum Feature: String, CaseIterable, Sendable {
     case api = "the RDS API"
   }
   package struct Refusal: Error, CustomStringConvertible {
-    package enum Cause: Sendable { case meaningless, engine, missing }
-    package let cause: Cause
     package let reason: String
     package let remedy: String
     package var description: String { "\(reason); \(remedy)" }
+  }
+
+  private enum Engines { case all, servers, postgresql, sqlite, sqliteAndPostgreSQL, allButMySQL }
+  /// Where the feature works; whatever is not listed here is refused.
+  private var support: (engines: Engines, layouts: [Layout], frontEnds: [FrontEnd]) {
+    let ownProcess: [Layout] = [.machine, .nodes, .ceph]
+    let unmanaged: [Layout] = ownProcess + [.hosts, .regions]
+    let all: [Layout] = unmanaged + [.service]
+    let (direct, any): ([FrontEnd], [FrontEnd]) = ([.swift, .commandLine], [.swift, .commandLine, .api])
+    return switch self {
+    case .readers, .failover, .reboot, .customEndpoints, .balancing, .serverless, .readerScaling, .cost, .policies,
+      .plugins, .liveSettings, .snapshots, .restore, .clones, .encryption, .audit, .insights:
+      (.all, all, any)
+    case .healthChecks, .pastQueries: (.all, unmanaged, direct)
+    case .pause: (.all, ownProcess + [.service], any)
+    case .backtrack: (.all, ownProcess + [.hosts, .service], any)
+    case .globalDatabase: (.all, unmanaged, any)
+    case .switchover: (.all, [.regions], any)
+    case .recoveryPoint: (.all, [.regions], direct)
+    case .statementAudit: (.allButMySQL, all, any)
+    case .remoteClients, .allowList, .iamTokens, .passwords, .parameters, .patches: (.servers, all, any)
+    case .majorUpgrade, .proxy: (.postgresql, all, any)
+    case .blueGreen: (.postgresql, [.machine], [.commandLine, .api])
+    case .multipleWriters: (.sqlite, unmanaged, direct)
+    case .parallelQuery, .models: (.sqliteAndPostgreSQL, unmanaged, direct)
+    }
   }
 
   /// Throws unless the feature works with an engine, in a deployment and through a front end.
   package func check(engine: String, _ layout: Layout = .machine, from frontEnd: FrontEnd = .commandLine)
     throws(Refusal)
   {
-    func refusal(_ cause: Refusal.Cause, _ subject: String, _ remedy: String) -> Refusal {
-      Refusal(cause: cause, reason: "\(subject) does not support \(rawValue)", remedy: remedy)
+    func refusal(_ subject: String, _ remedy: String) -> Refusal {
+      Refusal(reason: "\(subject) does not support \(rawValue)", remedy: remedy)
     }
-    let subject = "the engine \(engine)"
-    switch self {
-    case .remoteClients, .allowList, .iamTokens, .passwords, .parameters, .patches, .majorUpgrade, .blueGreen, .proxy:
-      if engine == "sqlite" { throw refusal(.meaningless, subject, "it runs inside Borealis, so use a server engine") }
-      guard engine != "postgresql", [.majorUpgrade, .blueGreen, .proxy].contains(self) else { break }
-      let remedy = self == .proxy ? "use the connection pool of your driver" : "move the database with a dump"
-      throw refusal(.engine, subject, "only PostgreSQL does, so " + remedy)
-    case .multipleWriters where engine != "sqlite":
-      throw refusal(.engine, subject, "turn the feature off, or use SQLite")
-    case .parallelQuery, .models:
-      guard !["sqlite", "postgresql"].contains(engine) else { break }
-      throw refusal(.engine, subject, "turn the feature off, or use SQLite or PostgreSQL")
-    case .statementAudit where engine == "mysql":
-      throw refusal(.engine, subject, "MySQL Community Server has no audit plugin, so use MariaDB")
-    default: break
+    if let remedy = remedy(ifLackedBy: engine) { throw refusal("the engine \(engine)", remedy) }
+    guard support.layouts.contains(layout) else {
+      guard self == .backtrack else { throw refusal(layout.rawValue, remedy(for: layout)) }
+      throw Refusal(reason: "\(layout.rawValue) cannot be backtracked", remedy: "clone it at that point instead")
     }
+    if engine == "sqlite", frontEnd == .api || layout == .service {
+      throw refusal(FrontEnd.api.rawValue, "it offers only server engines")
+    }
+    let managed: [Layout] = [.machine, .ceph, .service] + (self == .majorUpgrade ? [] : [.regions])
+    guard support.frontEnds.contains(frontEnd), frontEnd != .api || managed.contains(layout) else {
+      throw refusal(frontEnd.rawValue, "use the command line")
+    }
+  }
+  private func remedy(ifLackedBy engine: String) -> String? {
+    switch (support.engines, engine) {
+    case (.servers, "sqlite"), (.postgresql, "sqlite"): "it runs inside Borealis, so use a server engine"
+    case (.allButMySQL, "mysql"): "MySQL Community Server has no audit plugin, so use MariaDB"
+    case (.all, _), (.servers, _), (.allButMySQL, _), (.postgresql, "postgresql"), (.sqlite, "sqlite"),
+      (.sqliteAndPostgreSQL, "sqlite"), (.sqliteAndPostgreSQL, "postgresql"):
+      nil
+    case (.postgresql, _) where self == .proxy: "only PostgreSQL does, so use the connection pool of your driver"
+    case (.postgresql, _): "only PostgreSQL does, so move the database with a dump"
+    case (.sqlite, _): "turn the feature off, or use SQLite"
+    case (.sqliteAndPostgreSQL, _): "turn the feature off, or use SQLite or PostgreSQL"
+    }
+  }
+  private func remedy(for layout: Layout) -> String {
     switch (self, layout) {
-    case (.switchover, _), (.recoveryPoint, _):
-      if layout != .regions { throw refusal(.meaningless, layout.rawValue, "make it a Region first") }
-    case (.pause, .hosts), (.pause, .regions):
-      throw refusal(.missing, layout.rawValue, "clients of other machines could not resume it, so it keeps running")
-    case (.backtrack, .regions):
-      throw Refusal(
-        cause: .missing, reason: "\(layout.rawValue) cannot be backtracked", remedy: "clone it at that point instead")
-    case (.blueGreen, _) where layout != .machine:
-      throw refusal(.missing, layout.rawValue, "upgrade it in place with `borealis upgrade --engine-version`")
-    default: break
-    }
-    if frontEnd == .swift, self == .blueGreen { throw refusal(.missing, "Swift", "use `borealis blue-green`") }
-    guard frontEnd == .api else { return }
-    if engine == "sqlite" { throw refusal(.meaningless, frontEnd.rawValue, "it offers only server engines") }
-    let lacking: [Feature] = [.balancing, .pastQueries, .recoveryPoint, .parallelQuery, .models]
-    if lacking.contains(self) || layout == .nodes || layout == .hosts || self == .majorUpgrade && layout == .regions {
-      throw refusal(.missing, frontEnd.rawValue, "use the command line")
+    case (.blueGreen, .service): "upgrade the cluster in place, after a trial on a clone"
+    case (.blueGreen, _): "upgrade it in place with `borealis upgrade --engine-version`"
+    case (.pause, _): "clients of other machines could not resume it, so it keeps running"
+    case (_, .service): "run a multi-host cluster with `borealis host` instead"
+    default: "make it a Region first"
     }
   }
 }

@@ -32,12 +32,7 @@ extension StorageLocation {
         in: directory, topology: StorageFleet.topology(for: storage.replication, spares: storage.spares),
         configuration: storage.nodes, marksNodes: false
       ) { placement throws(StorageBackendError) in
-        do { return try open(placement) } catch {
-          throw error as? StorageBackendError
-            ?? StorageBackendError(
-              .cannotOpen, operation: "open", file: nil, detail: "\(placement.node): \(error)",
-              advice: "check the storage that the custom backend uses")
-        }
+        do { return try open(placement) } catch { throw .custom(error, of: placement) }
       }
       // If no node has started, throw the first node's error now. Recovery would otherwise wait until its timeout.
       let failures = fleet.topology.compactMap { fleet.startFailure(of: $0.node) }
@@ -47,5 +42,15 @@ extension StorageLocation {
     }
     location.backupBeside = { .beside(directory) }
     return location
+  }
+}
+
+extension StorageBackendError {
+  /// Converts the error with which a custom backend has failed to open.
+  package static func custom(_ error: any Error, of placement: NodePlacement) -> StorageBackendError {
+    error as? StorageBackendError
+      ?? StorageBackendError(
+        .cannotOpen, operation: "open", file: nil, detail: "\(placement.node): \(error)",
+        advice: "check the storage that the custom backend uses")
   }
 }

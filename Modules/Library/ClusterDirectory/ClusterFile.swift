@@ -168,7 +168,7 @@ public struct ClusterFile: Sendable, Hashable {
   /// The names of the settings for which an embedding Swift program supplies objects, such as a custom backend.
   package var program: [String]?
   /// The JSON of the settings in `ClusterSetting.all` that have no property of this type.
-  var otherSettings: [String: String] = [:]
+  package var otherSettings: [String: String] = [:]
   /// The key of the DNS server in `ports`, which no endpoint can have as its name.
   public static let nameServer = "name server"
 
@@ -365,6 +365,7 @@ public struct ClusterFile: Sendable, Hashable {
     if isBegun == true, volume.replication is FullAndTailPolicy { volume.replication = .standard }
     volume.place.backupBeside = { .beside(directory) }
     volume.spares = spares
+    volume.remoteBackend = backend
     volume.nodes.pageSize = pageSize ?? Storage.defaultNodes.pageSize
     volume.owner = (identifier, engine, zones)
     volume.encryption = try keyring(in: directory)

@@ -1,4 +1,5 @@
 public import Borealis
+import BorealisMachines
 import BorealisSystem
 import Synchronization
 
@@ -11,7 +12,8 @@ import Synchronization
 public enum PluginRegistry {
   /// Opens the backend of a storage node.
   ///
-  /// `argument` is the text after the colon in `--set backend=NAME:ARGUMENT`, and `directory` is the cluster directory.
+  /// `argument` is the text after the colon in `--set backend=NAME:ARGUMENT`. `directory` is the cluster directory,
+  /// or on a storage machine the directory of the volume's nodes.
   public typealias OpenBackend =
     @Sendable (NodePlacement, _ argument: String, _ directory: String) throws -> any StorageBackend
   struct State: Sendable {
@@ -19,7 +21,6 @@ public enum PluginRegistry {
     var resolvers: [String: any EndpointResolver] = [
       "round-robin": .roundRobin, "least-connections": .leastConnections, "zone-aware": .zoneAware,
     ]
-    var backends: [String: OpenBackend] = [:]
     var sinks: [String: @Sendable (String) throws -> any BackupSink] = [:]
     var settings: [ClusterSetting] = []
   }
@@ -43,7 +44,7 @@ public enum PluginRegistry {
   }
   /// Registers a storage backend, for `--set backend=NAME`; `StorageLocation.custom` describes its contract.
   public static func register(backend name: String, open: @escaping OpenBackend) {
-    state.withLock { $0.backends[name] = open }
+    NamedBackend.registered.withLock { $0[name] = open }
   }
   /// Registers a backup sink, for `--backup-to SCHEME://…`; `open` receives the whole address, and may block.
   public static func register(sink scheme: String, open: @escaping @Sendable (String) throws -> any BackupSink) {
@@ -58,13 +59,14 @@ public enum PluginRegistry {
     state.withLock { $0.resolvers }.filter { isSameValue($0.value, resolver) }.keys.min()
   }
   static var resolverNames: [String] { state.withLock { $0.resolvers.keys.sorted() } }
-  static func resolver(_ name: String) throws(ControlError) -> any EndpointResolver {
+  package static func resolver(_ name: String) throws(ControlError) -> any EndpointResolver {
     try find(name, "endpoint resolver", in: state.withLock { $0.resolvers.sorted { $0.key < $1.key } })
   }
   static func location(ofBackend text: String, in directory: String) throws(ControlError) -> StorageLocation {
-    let name = String(text.prefix { $0 != ":" })
-    let open = try find(name, "storage backend", in: state.withLock { $0.backends.sorted { $0.key < $1.key } })
-    return .custom(metadataIn: directory) { try open($0, String(text.dropFirst(name.count + 1)), directory) }
+    do {
+      let backend = try NamedBackend(text, in: directory)
+      return .custom(metadataIn: directory) { try backend.open($0) }
+    } catch { throw ControlError("\(error)") }
   }
   /// Opens `address` with the sink that is registered for its scheme, or returns nil if there is none; may block.
   static func destination(_ address: String) throws(ControlError) -> BackupDestination? {

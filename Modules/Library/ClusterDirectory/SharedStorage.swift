@@ -104,8 +104,8 @@ extension ControlError {
 extension ClusterFile {
   /// Returns the location of the volume of the cluster in `directory`.
   func place(in directory: String) throws(ControlError) -> StorageLocation {
-    guard [nodes != nil, storage != nil, backend != nil].count(where: \.self) <= 1 else {
-      throw ControlError("\"nodes\", \"storage\" and \"backend\" cannot be combined; keep only one of them")
+    guard storage == nil || nodes == nil && backend == nil else {
+      throw ControlError("\"storage\" cannot be combined with \"nodes\" or \"backend\"; keep only one of them")
     }
     if let nodes { return place(on: nodes, in: directory) }
     if let backend { return try PluginRegistry.location(ofBackend: backend, in: directory) }

@@ -34,6 +34,11 @@ public final class LifecycleService: Sendable {
     ///
     /// Ceph replicates the data, so set `replication` to `single`.
     public var storage: String?
+    /// The implementations from `PluginRegistry` that new clusters use, such as `["balancing": "zone-aware"]`.
+    ///
+    /// The kinds are `backend`, `replication`, `balancing`, `scaler` and `backup-to`. A key such as `shop.backend`
+    /// applies only to the cluster that is created with the identifier `shop`. `program` must register them too.
+    public var plugins: [String: String] = [:]
     /// The keys that can encrypt clusters, such as `file:/etc/borealis.key`, by the names that requests use.
     ///
     /// The entry `defaultKey` is required unless the dictionary is empty, and its key also encrypts the catalog. If the
@@ -116,11 +121,13 @@ public final class LifecycleService: Sendable {
   /// Returns whether a serverless cluster is paused with all its processes ended, which happens only on several
   /// machines.
   package func isPaused(_ cluster: ClusterRecord) -> Bool { catalog.isPaused(cluster) }
-  /// Refuses a feature if the service runs on several machines; `instead` is the advice in the error.
-  func requireOneMachine(for feature: String, instead: String) throws(LifecycleError) {
-    guard options.machine != nil else { return }
-    throw LifecycleError(
-      .invalidCombination, nil, "A service of several machines does not support \(feature). \(instead)")
+  /// Throws unless this service supports a feature, for an existing cluster or else for a new one with an engine.
+  package func require(_ feature: Feature, engine: String, of cluster: ClusterRecord? = nil) throws(LifecycleError) {
+    let isInCeph: Bool = cluster.map { $0.storage != nil } ?? (options.storage != nil)
+    let layout: Feature.Layout = options.machine != nil ? .service : isInCeph ? .ceph : .machine
+    do { try feature.check(engine: engine, layout, from: .api) } catch {
+      throw LifecycleError(.invalidCombination, nil, "Nothing was changed, because \(error).")
+    }
   }
 
   /// Stops supervising the clusters, which keep running.

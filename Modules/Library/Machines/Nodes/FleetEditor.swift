@@ -188,7 +188,7 @@ package final class FleetEditor: Sendable {
   }
   private func emptyDirectory(_ path: String) throws(MachinesError) -> NodeDirectory {
     let directory = try NodeDirectory(path, keyProvider: keyProvider)
-    _ = try directory.keys.open(roster)
+    try directory.checkCanRun(roster)
     guard try directory.load() == nil else { throw MachinesError(.directory, "\(path) already contains storage nodes") }
     return directory
   }

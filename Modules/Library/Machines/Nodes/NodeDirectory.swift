@@ -74,11 +74,18 @@ final class NodeDirectory: Sendable {
   /// Whether `node.json` is missing although node directories exist.
   var hasLostFile: Bool { !Files.exists(file) && Files.names(in: path).contains { $0.hasPrefix("node-") } }
 
+  /// Throws unless this process has the volume's key and its storage backend.
+  func checkCanRun(_ roster: Roster) throws(MachinesError) { _ = try (keys.open(roster), backend(of: roster)) }
+  private func backend(of roster: Roster) throws(MachinesError) -> NamedBackend? {
+    guard let text = roster.backend else { return nil }
+    return try NamedBackend(text, in: path)
+  }
+
   /// Saves a membership and formats its nodes, unless that was done before; durable on return.
   func format(_ membership: Membership) throws(MachinesError) -> Membership {
     guard !membership.isFormatted else { return membership }
     var formatted = membership
-    _ = try keys.open(membership.roster)
+    try checkCanRun(membership.roster)
     try save(membership)
     // The first start formats the nodes. It uses a transport that no writer can reach, so that the nodes acknowledge no
     // records before `isFormatted` is saved. Until that flag is saved, a restart treats a node that has lost its files
@@ -105,7 +112,7 @@ final class NodeDirectory: Sendable {
           policy: roster.policy, allocationLimit: 0))
     }
     let formatted = Guarded<Set<NodeID>>([])
-    let keyring = try keys.open(roster)
+    let (keyring, custom) = try (keys.open(roster), backend(of: roster))
     var configuration = roster.configuration
     configuration.scrubPeriod = options?.scrubPeriod ?? configuration.scrubPeriod
     if options?.isOneOfMany == true { configuration.gossipInterval *= 4 }
@@ -116,6 +123,7 @@ final class NodeDirectory: Sendable {
           metadataStore: known, configuration: configuration, network: network
         ) { [path] place throws(StorageBackendError) in
           guard !roster.lostNodes.contains(place.node) else { throw .declaredLost(place.node) }
+          if let custom { return try custom.open(place) }
           let isNew = !isFormatted && formatted.withLock { $0.insert(place.node).inserted }
           return try FileStorageBackend(
             directory: "\(path)/node-\(place.node.value)",

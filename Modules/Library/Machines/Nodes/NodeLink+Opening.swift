@@ -29,6 +29,10 @@ extension NodeLink {
         "the storage nodes hold cluster '\(roster.cluster)' with engine \(roster.engine) and replication \(roster.policy)",
         advice: "use the same engine and replication policy")
     }
+    guard storage.remoteBackend ?? roster.backend == roster.backend else {
+      throw MachinesError(
+        .invalidArgument, "the volume was not created with this storage backend", advice: "omit the setting backend")
+    }
     adopt(roster)
     try checkKey(of: storage, against: roster, isOnlyReading: isOnlyReading)
     let nodes = LinkedNodes(self, roster, NodeBackedMetadataStore(store, link: self))
@@ -124,6 +128,10 @@ extension NodeLink {
       throw MachinesError(
         .directory, "the cluster already has a volume, but its storage nodes are empty",
         advice: "mount their disks; if the disks are lost, restore the cluster from its backup")
+    }
+    guard storage.remoteBackend == nil || commonFormatLevel >= NamedBackend.formatLevel else {
+      throw MachinesError(
+        .invalidArgument, "a machine's release cannot use a custom storage backend", advice: "upgrade all machines")
     }
     let ordered = addresses.sorted { $0.description < $1.description }
     let zones = ordered.map { ($0.description, reports[$0]?.state.zone ?? "") }

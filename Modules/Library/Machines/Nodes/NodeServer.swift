@@ -281,7 +281,9 @@ public final class NodeServer: Sendable {
     do throws(MachinesError) {
       switch request {
       case .assign(let roster, let machine):
-        let level = roster.needsChangeLevel ? Roster.changeLevel : FormatLevel.first
+        let level =
+          roster.backend != nil
+          ? NamedBackend.formatLevel : roster.needsChangeLevel ? Roster.changeLevel : FormatLevel.first
         let new = Membership(format: level, roster: roster, machine: machine, generation: 0)
         guard new.isValid, roster.metadata == nil, roster.machines[machine].zone == options.zone else {
           throw MachinesError(

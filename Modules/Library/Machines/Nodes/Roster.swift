@@ -77,6 +77,8 @@ struct Roster: Hashable, Sendable, Codable {
   var keys: [VolumeKey]?
   /// The IDs of the nodes that an operator has declared lost, in ascending order; nil if there are none.
   var lost: [UInt32]?
+  /// The `NamedBackend` of all nodes, which never changes; nil if they use files.
+  var backend: String?
 
   var lostNodes: [NodeID] { (lost ?? []).map { NodeID($0) } }
   var volumeID: VolumeID { VolumeID(UInt64(volume, radix: 16) ?? 0) }
@@ -193,6 +195,6 @@ extension Roster {
       engine: storage.owner?.engine ?? "", policy: policy.name, zones: policy.zones,
       settings: Settings(
         pageSize: nodes.pageSize, chunkSize: nodes.chunkSize, logLimit: nodes.logLimit, indexMemory: nodes.indexMemory,
-        stagedLimit: nodes.stagedLimit), machines: machines)
+        stagedLimit: nodes.stagedLimit), machines: machines, backend: storage.remoteBackend)
   }
 }

@@ -13,12 +13,12 @@
       ]
       return [
         AWSOperation(.rds, "DescribeDBEngineVersions", members: listing + versions) { request in
-          try await onThread(throwing: { try Self.describeEngineVersions(request) })
+          try await onThread(throwing: { try self.describeEngineVersions(request) })
         },
         AWSOperation(
           .rds, "DescribeOrderableDBInstanceOptions", members: listing + ["DBInstanceClass", "LicenseModel", "Vpc"]
         ) { request in
-          try await onThread(throwing: { try Self.describeInstanceOptions(request) })
+          try await onThread(throwing: { try self.describeInstanceOptions(request) })
         },
       ]
     }
@@ -37,10 +37,14 @@
       }
     }
 
-    private static func describeEngineVersions(_ request: AWSRequest) throws -> AWSValue {
+    private func supports(_ feature: Feature, _ engine: InstalledEngine) -> AWSValue {
+      (try? service.require(feature, engine: engine.engine)) == nil ? false : true
+    }
+
+    private func describeEngineVersions(_ request: AWSRequest) throws -> AWSValue {
       let filters = try request.filters(
         allowing: ["db-parameter-group-family", "engine", "engine-mode", "engine-version", "status"])
-      var found = engines(selectedBy: request).filter { engine, version in
+      var found = Self.engines(selectedBy: request).filter { engine, version in
         let values = [
           "db-parameter-group-family": engine.family, "engine": InstalledEngine.rdsName(of: engine.engine),
           "engine-mode": "provisioned", "engine-version": version, "status": "available",
@@ -58,11 +62,13 @@
           "MajorEngineVersion": .string(engine.majorVersion), "DBParameterGroupFamily": .string(engine.family),
           "DBEngineDescription": engine.engine == "postgresql" ? "Borealis (PostgreSQL)" : "Borealis (MySQL)",
           "DBEngineVersionDescription": .string(engine.server), "Status": "available",
-          "ValidUpgradeTarget": upgradeTargets(of: engine),
+          "ValidUpgradeTarget": Self.upgradeTargets(of: engine),
           "SupportedEngineModes": ["provisioned"], "SupportedFeatureNames": [],
           "ExportableLogTypes": engine.engine == "postgresql" ? ["postgresql"] : ["error", "slowquery"],
-          "SupportsLogExportsToCloudwatchLogs": true, "SupportsReadReplica": false, "SupportsGlobalDatabases": true,
-          "SupportsParallelQuery": false, "SupportsBabelfish": false, "SupportsLimitlessDatabase": false,
+          "SupportsLogExportsToCloudwatchLogs": true, "SupportsReadReplica": false,
+          "SupportsGlobalDatabases": supports(.globalDatabase, engine),
+          "SupportsParallelQuery": supports(.parallelQuery, engine), "SupportsBabelfish": false,
+          "SupportsLimitlessDatabase": false,
           "ServerlessV2FeaturesSupport": ["MinCapacity": .double(0), "MaxCapacity": .double(256)],
         ]
       }
@@ -76,15 +82,15 @@
         })
     }
 
-    private static func describeInstanceOptions(_ request: AWSRequest) throws -> AWSValue {
+    private func describeInstanceOptions(_ request: AWSRequest) throws -> AWSValue {
       _ = try request.filters(allowing: [])
-      _ = try InstalledEngine.find(rdsEngine: request.requiredText("Engine"), version: nil)
+      let engine = try InstalledEngine.find(rdsEngine: request.requiredText("Engine"), version: nil)
       let classes = (InstanceClass.all.map(\.name) + [InstanceRecord.serverlessClass]).filter {
         request["DBInstanceClass"].string ?? $0 == $0
       }
       let license = request["Engine"] == "aurora-mysql" ? "general-public-license" : "postgresql-license"
       var options: [(version: String, instanceClass: String, storage: String)] = []
-      for (_, version) in engines(selectedBy: request) where request["LicenseModel"].string ?? license == license {
+      for (_, version) in Self.engines(selectedBy: request) where request["LicenseModel"].string ?? license == license {
         for name in classes { options += [(version, name, "aurora"), (version, name, "aurora-iopt1")] }
       }
       let zones = AWSValue.list(["a", "b", "c"].map { ["Name": .string(request.region + $0)] })
@@ -95,10 +101,12 @@
             "Engine": request["Engine"], "EngineVersion": .string(option.version), "LicenseModel": .string(license),
             "DBInstanceClass": .string(option.instanceClass), "StorageType": .string(option.storage),
             "AvailabilityZones": zones, "Vpc": true, "MultiAZCapable": false, "ReadReplicaCapable": false,
-            "SupportsClusters": true, "SupportsGlobalDatabases": true, "SupportedEngineModes": ["provisioned"],
-            "SupportedNetworkTypes": ["IPV4"], "SupportsStorageEncryption": true, "SupportsIops": false,
-            "SupportsEnhancedMonitoring": true, "SupportsPerformanceInsights": true,
-            "SupportsIAMDatabaseAuthentication": true, "SupportsKerberosAuthentication": false,
+            "SupportsClusters": true, "SupportsGlobalDatabases": supports(.globalDatabase, engine),
+            "SupportedEngineModes": ["provisioned"],
+            "SupportedNetworkTypes": ["IPV4"], "SupportsStorageEncryption": supports(.encryption, engine),
+            "SupportsIops": false,
+            "SupportsEnhancedMonitoring": true, "SupportsPerformanceInsights": supports(.insights, engine),
+            "SupportsIAMDatabaseAuthentication": supports(.iamTokens, engine), "SupportsKerberosAuthentication": false,
           ]
         })
     }

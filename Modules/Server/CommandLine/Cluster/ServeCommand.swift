@@ -84,6 +84,13 @@ struct ServeCommand: AsyncParsableCommand {
   @Option(
     help: ArgumentHelp(
       """
+      A registered backend, replication, balancing, scaler or backup-to for all new clusters or for one, such as \
+      shop.balancing=zone-aware. You can repeat this option.
+      """, valueName: "[cluster.]kind=name"))
+  var plugin: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      """
       A key for StorageEncrypted: \(KeyName.forms). The key without a name is the default, and also encrypts the \
       catalog. KmsKeyId selects another one as alias/NAME. You can repeat this option.
       """, valueName: "[name=]key"))
@@ -221,6 +228,11 @@ struct ServeCommand: AsyncParsableCommand {
       }
       options.otherKeys = try otherKey.map(KeyName.normalized)
       options.storage = storage
+      for written in plugin {
+        guard let match = written.wholeMatch(of: /([^=]+)=(.+)/),
+          options.plugins.updateValue(String(match.2), forKey: match.1.lowercased()) == nil
+        else { throw ValidationError("each --plugin needs the form KIND=NAME or CLUSTER.KIND=NAME, and its own key") }
+      }
       options.replication = replication ?? (storage == nil ? options.replication : "single")
       options.machine = machine.map(Self.absolute)
       options.endpointNames = endpointNames

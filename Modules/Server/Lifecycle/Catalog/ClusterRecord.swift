@@ -72,6 +72,7 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   let backupLocation: String
   /// The location of the volume in Ceph, or nil if the cluster does not use Ceph.
   var storage: String?
+  var plugins: PluginChoice?
   /// The name of the master user.
   public internal(set) var masterUsername: String
   /// The name of the database that is created with the cluster.

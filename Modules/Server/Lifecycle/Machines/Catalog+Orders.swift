@@ -73,6 +73,9 @@ extension Catalog {
     // still stopping, so the routes stay paused until the hosts are ordered to run again.
     let isPaused = isPaused(cluster) || cluster.placement?.activity != .running
     let keepalive = Keepalive(parameters: parameters(of: cluster))
+    let balancing: MachineOrders.Balancing? = cluster.plugins?.balancing.map { name in
+      .init(resolver: name, instances: Dictionary(cluster.placement?.hosts.map { ($0.name, $0.instance) } ?? []) { $1 })
+    }
     func route(
       _ address: String, to targets: [Int], port: UInt16? = nil, isReader: Bool = false, excludesWriter: Bool = false
     )
@@ -81,7 +84,8 @@ extension Catalog {
       MachineOrders.Route(
         address: address, port: port ?? cluster.port, network: cluster.network, targets: targets,
         prefersReaders: isReader, excludesWriter: excludesWriter, engine: cluster.engine, allow: allow,
-        isPaused: isPaused, keepalive: keepalive == .standard ? nil : keepalive)
+        isPaused: isPaused, keepalive: keepalive == .standard ? nil : keepalive,
+        balancing: isReader || targets.count > 1 ? balancing : nil)
     }
     let hosts = cluster.instanceIdentifiers.map(\.host)
     // A target is the last byte of an address in the cluster network: 1 is the writer endpoint, and 2 is the reader

@@ -48,6 +48,13 @@ struct MachineOrders: Codable, Equatable, Sendable {
     let isPaused: Bool
     /// When a client has vanished, or nil for the standard times.
     var keepalive: Keepalive?
+    var balancing: Balancing?
+  }
+  /// What a gateway needs to ask the endpoint resolver that was chosen for a cluster.
+  struct Balancing: Codable, Equatable, Sendable {
+    let resolver: String
+    /// The resource ID of each host's instance, by the name of the host.
+    let instances: [String: String]
   }
 
   var machines: [MachineRecord] = []

@@ -37,7 +37,8 @@ extension StepRunner {
   private func createVolume(from found: (any RestorableCommit)?, isCopied: Bool, _ driver: FleetDriver) throws {
     supervisor.views?.remove(record.id)
     try supervisor.change {
-      try $0.placeVolume(of: record.id, replication: supervisor.options.replication, driver.view(of: $0))
+      try $0.placeVolume(
+        of: record.id, replication: record.plugins?.replication ?? supervisor.options.replication, driver.view(of: $0))
     }
     let catalog = supervisor.store.current
     guard let found, let current = catalog.cluster(id: record.id), let placement = current.placement else { return }

@@ -111,6 +111,7 @@ struct ClusterTarget: Equatable, Sendable {
   /// Returns the size of an instance as a cluster's status reports it.
   func size(of instance: InstanceRecord) -> String {
     if instance.instanceClass == InstanceRecord.serverlessClass, let range = record.serverless {
+      if let scaler = record.plugins?.scaler { return scaler }
       func text(_ acu: Double) -> String { acu == acu.rounded() ? "\(Int(acu))" : "\(acu)" }
       let pause = range.minimum == 0 ? " pause \(range.secondsUntilPause ?? 300)" : ""
       return "serverless \(text(range.minimum))-\(text(range.maximum))\(pause)"
@@ -126,14 +127,17 @@ struct ClusterTarget: Equatable, Sendable {
       excludedMembers: only == nil ? endpoint.excludedMembers.filter(present.contains).sorted() : nil)
   }
 
-  /// Returns the `cluster.json` of a cluster that has not started yet.
+  /// Returns the `cluster.json` of a cluster that has not started yet; `replication` is the default policy.
   func newFile(replication: String) -> ClusterFile {
     var file = ClusterFile(identifier: name, readers: 0, size: InstanceClass.localSmall.name)
-    (file.engine, file.replication, file.isBegun) = (record.engine, replication, true)
+    (file.engine, file.replication, file.isBegun) = (record.engine, record.plugins?.replication ?? replication, true)
     (file.superuser, file.database) =
       record.engine == "postgresql" ? ("rdsadmin", nil) : (record.masterUsername, record.databaseName)
     file.initialVersion = record.majorVersion
     file.storage = record.storage
+    // Each attempt to create a volume gets a place of its own, because an earlier one may have left data behind.
+    file.backend = record.plugins?.backend(ofVolume: record.placement?.volume ?? "\(record.id)-\(randomName())")
+    file.otherSettings["balancing"] = record.plugins?.balancing.map { StoredJSON.encode($0) }
     return applied(to: file)
   }
   /// Returns the `cluster.json` for the next start.

@@ -54,6 +54,7 @@ final class ServiceDirectory: Sendable {
       throw ControlError("\(path) is the directory of a single cluster; specify another directory for the service")
     }
     let policy = try PluginRegistry.policy(options.replication)
+    try PluginChoice.check(options)
     if let pool = options.storage {
       guard !pool.contains("/") else { throw ControlError("specify only a pool as the storage, as in rados:POOL") }
       let address = try StorageAddress(pool + "/service")
@@ -155,19 +156,23 @@ final class ServiceDirectory: Sendable {
       || cluster.phase == .created && !hasVolume(cluster)
   }
   /// Returns whether the directory of a cluster may have storage nodes, or the record of its volume in Ceph.
-  func hasVolume(_ cluster: ClusterRecord) -> Bool { Self.mayHaveVolume(in: directory(of: cluster.id)) }
+  func hasVolume(_ cluster: ClusterRecord) -> Bool {
+    Self.mayHaveVolume(in: directory(of: cluster.id), hasCustomBackend: cluster.plugins?.backend != nil)
+  }
   /// Returns false only if a cluster directory is known to have no volume.
   ///
   /// The service deletes a directory without a volume and restores the cluster from its backup, so a wrong answer of
   /// false would destroy data. The result is therefore true if the directory exists but cannot be listed.
-  static func mayHaveVolume(in directory: String) -> Bool {
+  static func mayHaveVolume(in directory: String, hasCustomBackend: Bool = false) -> Bool {
     guard let stream = opendir(directory) else { return errno != ENOENT && errno != ENOTDIR }
     defer { closedir(stream) }
     while true {
       errno = 0
       guard let entry = readdir(stream) else { return errno != 0 }
       let name = withUnsafeBytes(of: &entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-      if name.hasPrefix("zone-") || name == "stored.json" { return true }
+      if name.hasPrefix("zone-") || name == "stored.json" || hasCustomBackend && name.hasPrefix("volume.") {
+        return true
+      }
     }
   }
   /// Returns the directories of the clusters that a catalog does not have.
@@ -176,7 +181,8 @@ final class ServiceDirectory: Sendable {
       .filter { Files.exists(ClusterFile.path(in: $0)) }
   }
   func directory(of cluster: String) -> String { "\(path)/clusters/\(cluster)" }
-  func backupLocation(of cluster: String) -> String {
+  func backupLocation(of cluster: String, in destination: String? = nil) -> String {
+    let backups: String = destination ?? self.backups
     // The URL of a bucket can end with options after a `?`, so the cluster's folder is inserted before them.
     let address = backups.prefix { $0 != "?" || !backups.contains("://") }
     return address + (address.hasSuffix("/") ? "" : "/") + cluster + backups.dropFirst(address.count)

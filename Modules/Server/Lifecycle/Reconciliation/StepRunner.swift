@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisMachines
 import BorealisService
 import BorealisSystem
 
@@ -183,7 +184,15 @@ struct StepRunner {
     supervisor.views?.remove(record.id)
     if Files.exists(directory) {
       // Delete `cluster.json` first, under the lock, so that no process can start on a partly deleted directory.
-      try process.whileAbsent { Files.removeAll(ClusterFile.path(in: directory)) }
+      try process.whileAbsent {
+        if supervisor.views == nil, record.plugins?.backend != nil, let file = try ClusterFile.load(from: directory),
+          let text = file.backend
+        {
+          let nodes = StorageFleet.topology(for: try PluginRegistry.policy(file.replication), spares: file.spares)
+          try NamedBackend(text, in: directory).erase(nodes)
+        }
+        Files.removeAll(ClusterFile.path(in: directory))
+      }
       try process.remove(directory)
     }
     try removeSharedVolume()

@@ -19,8 +19,7 @@ extension LifecycleService {
   )
     async throws(LifecycleError) -> BlueGreenRecord
   {
-    try requireOneMachine(
-      for: "blue/green deployments", instead: "Upgrade the cluster in place, after a trial on a clone.")
+    try require(.blueGreen, engine: source.engine, of: source)
     return try await submit { [self] catalog in
       let blue = try catalog.started(source)
       let name = try Catalog.check(identifier: name, of: .cluster)
@@ -142,7 +141,7 @@ extension LifecycleService {
     let suffix = "-green-" + hexadecimal(.random(in: 0..<1 << 24), digits: 6)
     var green = try newCluster(
       blue.identifier.ending(with: suffix), in: blue.region, engine: blue.engine, version: blue.engineVersion,
-      port: blue.port, catalog: catalog)
+      port: blue.port, like: blue, catalog: catalog)
     (green.masterUsername, green.databaseName, green.keyName) = (blue.masterUsername, blue.databaseName, blue.keyName)
     (green.acceptsIAMTokens, green.securityGroups) = (blue.acceptsIAMTokens, blue.securityGroups)
     (green.backupRetentionDays, green.backtrackWindowSeconds) = (blue.backupRetentionDays, blue.backtrackWindowSeconds)

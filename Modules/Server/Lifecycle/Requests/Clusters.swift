@@ -173,7 +173,8 @@ extension LifecycleService {
 
   /// Returns the record of a cluster that has no master user and is not in the catalog yet; blocks.
   func newCluster(
-    _ identifier: String, in region: String, engine: String, version: String, port: UInt16, catalog: Catalog
+    _ identifier: String, in region: String, engine: String, version: String, port: UInt16,
+    like model: ClusterRecord? = nil, catalog: Catalog
   ) throws(LifecycleError) -> ClusterRecord {
     let identifier = try catalog.unusedClusterIdentifier(identifier, in: region)
     let quota = options.machine == nil ? 250 : 2000
@@ -181,10 +182,12 @@ extension LifecycleService {
       throw LifecycleError(.quotaExceeded, .cluster, "A service can have \(quota) clusters. Delete one first.")
     }
     let id = Catalog.newID(for: identifier)
+    let plugins: PluginChoice? = if let model { model.plugins } else { .of(identifier, in: options.plugins) }
     return ClusterRecord(
       id: id, region: region, identifier: identifier, created: Catalog.requestTime, engine: engine,
       engineVersion: version, network: try allocateNetwork(port: port, in: catalog), port: port,
-      backupLocation: backupLocation(ofCluster: id), storage: options.storage.map { "\($0)/\(id)" },
+      backupLocation: supervisor.layout.backupLocation(of: id, in: plugins?.backupDestination),
+      storage: options.storage.map { "\($0)/\(id)" }, plugins: plugins,
       masterUsername: "")
   }
 }

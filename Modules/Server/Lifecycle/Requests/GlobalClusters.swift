@@ -1,3 +1,5 @@
+import Borealis
+
 /// A switchover or failover of a global cluster that has not finished.
 public struct PendingPromotion: Equatable, Sendable {
   /// The resource ID of the cluster that becomes the primary.
@@ -118,16 +120,16 @@ extension LifecycleService {
     _ identifier: String, rdsEngine: String, engineVersion: String? = nil, databaseName: String? = nil,
     hasDeletionProtection: Bool = false, annotations: Annotations = Annotations()
   ) async throws -> GlobalClusterRecord {
-    try requireOneMachine(for: "global clusters", instead: "Use `borealis host --region` for several Regions.")
     if let databaseName, databaseName.wholeMatch(of: /[A-Za-z][A-Za-z0-9_]{0,62}/) == nil {
       throw LifecycleError(
         .invalidValue, .globalCluster,
         "'\(databaseName)' is not a valid database name; use up to 63 letters, digits and underscores, and begin with "
           + "a letter.")
     }
-    return try await change { catalog in
+    return try await change { [self] catalog in
       let identifier = try catalog.freeGlobalIdentifier(identifier)
       let installed = try InstalledEngine.find(rdsEngine: rdsEngine, version: engineVersion)
+      try require(.globalDatabase, engine: installed.engine)
       let global = GlobalClusterRecord(
         id: Catalog.newID(for: identifier), identifier: identifier, engine: installed.engine,
         engineVersion: engineVersion ?? installed.version, databaseName: databaseName,
@@ -143,10 +145,10 @@ extension LifecycleService {
     _ identifier: String, from source: String, in region: String, hasDeletionProtection: Bool = false,
     annotations: Annotations = Annotations()
   ) async throws -> GlobalClusterRecord {
-    try requireOneMachine(for: "global clusters", instead: "Use `borealis host --region` for several Regions.")
-    return try await change { catalog in
+    try await change { [self] catalog in
       let identifier = try catalog.freeGlobalIdentifier(identifier)
       var cluster = try catalog.cluster(source, in: region)
+      try require(.globalDatabase, engine: cluster.engine, of: cluster)
       guard catalog.globalCluster(of: cluster) == nil, cluster.deletion == nil else {
         throw LifecycleError(
           .invalidState, .cluster,

@@ -109,6 +109,7 @@
     private let machine: SimulatedMachine
     private let changed: any Signal
     private var routes: [MachineOrders.Route] = []
+    private var balancer = GatewayBalancer()
     private var lastUse: [String: UInt64] = [:]
 
     init(_ reports: MachineReports, on machine: SimulatedMachine, changed: any Signal) {
@@ -128,7 +129,8 @@
       guard let route = routes.first(where: { $0.network == network }) else { return false }
       let world = machine.world
       if world.now >= (lastUse.updateValue(world.now, forKey: network) ?? 0) + 1200 { changed.raise() }
-      guard !route.isPaused, let port = route.choose(among: reports.recent(.milliseconds(1500)).map(\.report))?.port,
+      let machines = reports.recent(.milliseconds(1500)).map(\.report)
+      guard !route.isPaused, let port = balancer.choose(for: route, among: machines, from: machine.name)?.port,
         let host = world.hosts.first(where: { $0.number == port }), world.connects(machine, host.machine)
       else { return false }
       return host.reachableHosts.contains(where: \.commits)

@@ -20,6 +20,7 @@
       /// When each cluster last had a client, by its network.
       var lastUse: [String: ContinuousClock.Instant] = [:]
       var problems: [String] = []
+      var balancer = GatewayBalancer()
     }
     /// The time without a report after which a machine gets no new clients.
     private static let routingTimeout = Duration.milliseconds(1500)
@@ -46,7 +47,7 @@
       }
     }
 
-    /// Listens on the endpoints in the orders, and returns up to three failures; blocks.
+    /// Listens on the endpoints in the orders, and returns the problems; blocks.
     ///
     /// If `orders` is nil, it keeps the previous endpoints and retries those on which it could not listen.
     func apply(_ orders: MachineOrders?) -> [String] {
@@ -55,20 +56,30 @@
       let routes = orders.map {
         Dictionary($0.routes.map { (EngineAddress(host: $0.address, port: $0.port), $0) }) { $1 }
       }
+      let servers: [EngineAddress] = gateway.clients.compactMap(\.server)
       let known = table.withLock { table in
         for (name, ranges) in found {
           table.resolved[name] =
             ranges.first.map { String($0.description.prefix { $0 != "/" }) } ?? table.resolved[name]
         }
         table.own = own
+        let names: [String: String] = Dictionary(table.resolved.map { ($1, $0) }, uniquingKeysWith: min)
+        table.balancer.connections = servers.reduce(into: [:]) {
+          $0[.init(machine: names[$1.host] ?? "", port: $1.port), default: 0] += 1
+        }
         table.routes = routes ?? table.routes
         return table
       }
       guard routes != nil || !known.problems.isEmpty else { return [] }
-      let problems = gateway.listen(on: Set(known.routes.keys)).prefix(3).map {
+      var problems = gateway.listen(on: Set(known.routes.keys)).prefix(3).map {
         "the gateway \($0); the network of --addresses must be local to this machine, and its ports free"
       }
-      table.withLock { $0.problems = problems }
+      for name in Set(known.routes.values.compactMap(\.balancing?.resolver)).sorted() {
+        do { _ = try PluginRegistry.resolver(name) } catch {
+          problems.append("the gateway chooses at random: \(error)")
+        }
+      }
+      table.withLock { [problems] in $0.problems = problems }
       return problems
     }
     func stop() {
@@ -127,36 +138,14 @@
       let wasIdle = table.withLock { $0.lastUse.updateValue(.now, forKey: route.network) == nil }
       if wasIdle { changed.raise() }
       let machines = reports.recent(routingTimeout).map(\.report)
-      if !route.isPaused, let (machine, port) = route.choose(among: machines), let host = resolved[machine] {
-        return .connect(EngineAddress(host: host, port: port))
+      let zone: String = reports.identity.own.zone
+      if !route.isPaused, let server = table.withLock({ $0.balancer.choose(for: route, among: machines, from: zone) }),
+        let host = resolved[server.machine]
+      {
+        return .connect(EngineAddress(host: host, port: server.port))
       }
       guard .now - client.arrival > clientWaitTimeout else { return .wait }
       return refusal("the endpoint has no available instance", isDenied: false)
-    }
-  }
-
-  extension MachineOrders.Route {
-    /// Returns the address of a machine and a port that serve the route.
-    func choose(among machines: [MachineReport]) -> (machine: String, port: UInt16)? {
-      var all: [(machine: String, port: UInt16, rank: Int)] = []
-      for report in machines {
-        for host in report.hosts where host.network == network {
-          guard let open = host.ports else { continue }
-          for target in targets where !excludesWriter || open.writer != target {
-            guard let port = open.ports[target] else { continue }
-            // Any host can relay to any instance. Prefer the host that runs the wanted instance, which saves a hop. A
-            // lower rank is better. The members of a custom endpoint rank equally.
-            let isWriter = open.writer != nil
-            let isBest = targets.count > 1 && !prefersReaders || open.hasInstance && isWriter != prefersReaders
-            all.append((report.machine.address, port, isBest ? 0 : open.hasInstance ? 1 : 2))
-          }
-        }
-      }
-      let best = all.map(\.rank).min()
-      let equal = all.filter { $0.rank == best }
-      guard !equal.isEmpty else { return nil }
-      let chosen = equal[Int(platform.random(in: 0...UInt64(equal.count - 1)))]
-      return (chosen.machine, chosen.port)
     }
   }
 #endif

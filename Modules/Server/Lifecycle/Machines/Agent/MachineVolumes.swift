@@ -99,7 +99,7 @@
           let result = step(order, in: path, &open)
           if state.withLock({ $0.states.updateValue(result, forKey: name) }) != result { changed.raise() }
         } else {
-          if isGarbage || platform.plantedBug == .deleteClosedVolume { Files.removeAll(path) }
+          if isGarbage || platform.plantedBug == .deleteClosedVolume { delete(path) }
           let hasEnded = state.withLock { [isClosed = open == nil] state in
             state.states[name] = nil
             if isClosed, state.orders[name] == nil { state.threads[name] = nil }
@@ -109,6 +109,13 @@
         }
         signal.wait(milliseconds: 1000)
       }
+    }
+
+    private func delete(_ path: String) {
+      do {
+        try NamedBackend.eraseNodes(in: path)
+        Files.removeAll(path)
+      } catch { log("the volume in \(path) cannot be deleted now, which is tried again later: \(error)") }
     }
 
     private func step(
