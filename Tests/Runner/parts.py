@@ -336,7 +336,7 @@ PARTS = [
     Part("vanished-clients", LONG, 120, 1800, aws("vanished_clients.py"), alone=True,
          needs=(*AWS_MYSQL, "etcd", "nftables"), needs_root=True),
     Part("service-long", LONG, 1200, 3600,
-         aws("machines.py", "lost_machine maintenance paused rebuilt churn neighbors"), alone=True,
+         aws("machines.py", "lost_machine maintenance paused rebuilt single_faults neighbors"), alone=True,
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu")),
 

@@ -8,7 +8,6 @@ import dataclasses
 import datetime
 import json
 import os
-import random
 import re
 import signal
 import ssl
@@ -335,37 +334,27 @@ def features(fleet: Fleet) -> None:
     wait_until("the volumes are deleted", lambda: not list(fleet.work.glob("?/s/volumes/*")))
 
 
-def churn(fleet: Fleet) -> None:
-    """A random sequence of lost and partitioned machines, lost leaders and failovers, under writes."""
-    seed = int(os.environ.get("SEED", "1"))
-    choices = random.Random(seed)
+def single_faults(fleet: Fleet) -> None:
+    """A machine is cut off, an agent is killed, and etcd loses its keys. The simulator tries sequences of faults."""
+
+    def recover(fault: str) -> None:
+        time.sleep(6)
+        settle(fleet)
+        report(fault, running)
+
     with ledgers(*three_clusters(fleet)) as running:
-        for _ in range(int(os.environ.get("BOREALIS_ROUNDS", "6"))):
-            machine, fault = (
-                fleet.machines[choices.choice("abc")],
-                choices.choice(["partition", "power", "serve", "etcd"]),
-            )
-            if choices.random() < 0.5:
-                fleet.rds.failover_db_cluster(DBClusterIdentifier=choices.choice(["orders", "shop"]))
-            if fault == "partition":
-                machine.connect(False)
-                time.sleep(choices.uniform(1, 15))
-                machine.connect(True)
-            elif fault == "power":
-                machine.lose()
-                time.sleep(choices.uniform(0, 10))
-                machine.boot()
-            elif fault == "serve":
-                for pid, words in machine.processes().items():
-                    if "serve" in words and "--lead" not in words:
-                        os.kill(pid, 9)
-                machine.process.wait()
-                machine.start()
-            else:
-                etcdctl(fleet, "del", "--prefix", "/")
-            time.sleep(6)
-            settle(fleet)
-            report(f"seed {seed}, {fault}, machine {machine.name}", running)
+        machine = fleet.leader()
+        machine.connect(False)
+        time.sleep(10)
+        machine.connect(True)
+        recover("partition")
+        machine = fleet.leader()
+        os.kill(next(p for p, words in machine.processes().items() if "serve" in words and "--lead" not in words), 9)
+        machine.process.wait()
+        machine.start()
+        recover("killed agent")
+        etcdctl(fleet, "del", "--prefix", "/")
+        recover("deleted keys")
 
 
 def etcdctl(fleet: Fleet, *arguments: str) -> str:
@@ -422,6 +411,6 @@ def neighbors(fleet: Fleet) -> None:
 if __name__ == "__main__":
     isolate()
     run_chosen(
-        lost_machine, lost_requests, maintenance, paused, rebuilt, features, churn, neighbors,
+        lost_machine, lost_requests, maintenance, paused, rebuilt, features, single_faults, neighbors,
         setup=lambda binary: Fleet(binary, "--replace-after", "30s"),
     )  # fmt: skip
