@@ -128,7 +128,7 @@ def clones(fleet: Fleet) -> None:
     equal([event for event in fleet.events() if "has failed" in event], [])
     lost = next(one for one in fleet.machines.values() if one.name not in fleet.hosts())
     lost.lose()
-    wait_until("the loss is reported", lambda: "lack a copy" in fleet.listing())
+    wait_until("the loss is reported", lambda: f"Machine {lost.name} does not respond" in fleet.events())
     last = request(CLONES)
     time.sleep(12)
     expect(any("needs all zones" in event for event in fleet.events()), "the reason for the wait is not reported")

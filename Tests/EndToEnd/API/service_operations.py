@@ -53,7 +53,7 @@ def monitoring(fleet: Fleet) -> None:
         print(f"A hung etcd member was reported after {time.monotonic() - began:.0f} s.")
     began = time.monotonic()
     machine.lose()
-    wait_until("the loss is reported", lambda: findings(fleet) > {("machine-problem", "b"), ("copies-missing", "idle0")})
+    wait_until("the loss is shown", lambda: findings(fleet) > {("machine-problem", "b"), ("copies-missing", "idle0")})
     wait_until("the alerts fire", lambda: all(name in str(alerting(fleet)) for name in ('"idle0"', 'machine="b"')))
     print(f"A lost machine was reported after {time.monotonic() - began:.0f} s.")
     expect('borealis_machine_up{machine="b",zone="b"} 0' in scrape(fleet)[1], "the machine is not shown as down")
@@ -124,7 +124,7 @@ def two_disks(fleet: Fleet) -> None:
         fleet.machines[name].boot()
     wait_until("the remedy is named", lambda: "reset-etcd" in attempt(fleet, "machine", "list", fleet.directory).stderr)
     fleet.machine("reset-etcd")
-    wait_until("both have failed", lambda: findings(fleet) > {("cluster-failed", "orders"), ("cluster-failed", "idle0")})
+    wait_until("both fail", lambda: findings(fleet) > {("cluster-failed", "orders"), ("cluster-failed", "idle0")})
     equal(len([event for event in fleet.events() if "a and b have lost their copies" in event]), 2)
     wait_until("the API tells the restorable time", lambda: "LatestRestorableTime" in fleet.cluster("orders"))
     for name in "orders", "idle0":

@@ -69,7 +69,7 @@ class API(Deployment):
             for folder in Path("/opt").glob("mysql*"):
                 subprocess.run(["mount", "-t", "tmpfs", "none", folder], check=True)
         options = ["--addresses", NETWORK, "--backup-to", self.fleet.backup]
-        options += self.replication_options()
+        options += self.replication_options() + ["--plugin", "balancing=least-connections"] * self.has_features
         if self.is_encrypted:
             self.tool("key", "create", self.work / "service.key")
             options += ["--key", f"file:{self.work}/service.key"]
