@@ -180,7 +180,8 @@ public final class NodeServer: Sendable {
       rpc.transport.raiseFormatLevel(to: new.format)
       let fleet = try directory.start(new, on: rpc.transport, options)
       rpc.transport.flush(through: fleet.transport)
-      let sector: UInt64? = FileStorageBackend.directAlignment(of: options.directory + "/node.json")
+      let sector: UInt64? =
+        new.roster.backend != nil ? nil : FileStorageBackend.directAlignment(of: options.directory + "/node.json")
       state.withLock { [new] in ($0.membership, $0.fleet, $0.sectorBytes) = (new, fleet, sector) }
       fleet.saveLostCommits(in: options.directory) { [options] in options.onEvent(.error, $0.message) }
       fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
