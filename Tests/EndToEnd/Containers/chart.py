@@ -8,6 +8,7 @@ import json
 import socket
 import subprocess
 import sys
+import tarfile
 import tempfile
 import unittest
 from pathlib import Path
@@ -276,19 +277,22 @@ class DeadNodes(unittest.TestCase):
 
 class Image(unittest.TestCase):
     def commands(self, **variables: str) -> str:
-        """Runs the build script with programs that only print their arguments."""
+        """Runs the build script with programs that only print their arguments, on a Debian without PostgreSQL 14."""
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         programs = {"podman": 'printf "<%s>" "$@"', "unshare": '"${@:2}"', "mmdebstrap": 'echo "$@"; touch "${@: -1}"'}
         for name, script in programs.items():
             (folder / name).write_text(f"#!/bin/bash\n{script}\n")
             (folder / name).chmod(0o755)
+        variables["POSTGRESQL_ARCHIVE"] = str(folder / "postgresql.tar")
+        with tarfile.open(variables["POSTGRESQL_ARCHIVE"], "w") as archive:
+            archive.addfile(tarfile.TarInfo("usr/lib/postgresql/14/bin/postgres"))
         command = [ROOT / "Modules/Server/Container/make.sh", "/dev/null", "image"]
         return subprocess.check_output(command, env=variables | {"PATH": f"{folder}:/usr/bin:/bin"}, text=True)
 
     def test_the_version_does_not_depend_on_the_release_of_debian(self) -> None:
         commands = self.commands()
         self.assertEqual([word for word in commands.split() if word.startswith("postgresql")], ["postgresql-15"])
-        self.assertIn("<POSTGRESQL=15>", commands)
+        self.assertIn("<POSTGRESQL=14 15>", commands)
 
     def test_versions_and_packages_can_be_chosen(self) -> None:
         commands = self.commands(IMAGE_POSTGRESQL="16 17", IMAGE_PACKAGES="jq less")
