@@ -136,10 +136,14 @@
       (inputs.hasWriter, inputs.hasFailed) = (epoch != nil && !hasFailed, hasFailed)
       inputs.isSuspended = lease.isExpired
       inputs.isExcluded = lease.isExpired && world.bug == .stopWriterWithoutLease
+      let served = role.served
       switch role.step(inputs, now: now) {
       case .promote: promote()
       case .demote:
         note("is demoted")
+        if inputs.hasWriter, !isStopping, served == volume.assignment {
+          world.fail("needless restart: \(network.prefix) stops a healthy writer that has not been replaced")
+        }
         epoch = nil
         role.finish(now: now)
       case .open, .cancel, nil: break
