@@ -27,6 +27,8 @@
     /// The volume epoch of the running writer.
     private(set) var epoch: Int?
     private var (hasReader, isStartingReader, isAsking, isStopping, isAlive) = (false, false, false, false, true)
+    /// Whether the last promotion was canceled, so that its writer ends before it has had a client.
+    private var wasCanceled = false
     private var nextRead: UInt64 = 0
     private var nodeReports: [UInt64] = [0, 0, 0]
     private var published: HostPorts?
@@ -138,15 +140,18 @@
       inputs.isExcluded = lease.isExpired && world.bug == .stopWriterWithoutLease
       let served = role.served
       switch role.step(inputs, now: now) {
-      case .promote: promote()
+      case .promote:
+        wasCanceled = false
+        promote()
+      case .cancel: wasCanceled = true
       case .demote:
         note("is demoted")
-        if inputs.hasWriter, !isStopping, served == volume.assignment {
+        if inputs.hasWriter, !isStopping, !wasCanceled, served == volume.assignment {
           world.fail("needless restart: \(network.prefix) stops a healthy writer that has not been replaced")
         }
         epoch = nil
         role.finish(now: now)
-      case .open, .cancel, nil: break
+      case .open, nil: break
       }
     }
     private func promote() {
