@@ -196,16 +196,12 @@
     private static func listen(for relay: RouteRelay, on group: MultiThreadedEventLoopGroup, _ limits: RouterLimits)
       async throws -> any Channel
     {
-      var bootstrap = ServerBootstrap(group: group)
-        .serverChannelOption(.backlog, value: 4096)
-        .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+      var bootstrap = ServerBootstrap.relaying(on: group)
         .serverChannelInitializer { listener in
           listener.eventLoop.makeCompletedFuture {
             try listener.pipeline.syncOperations.addHandler(AcceptThrottle(relay))
           }
         }
-        .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-        .childChannelOption(.allowRemoteHalfClosure, value: true)
         .childChannelInitializer { client in relay.accept(client) }
       if let bytes = limits.sendBufferBytes {
         bootstrap = bootstrap.childChannelOption(.socketOption(.so_sndbuf), value: bytes)

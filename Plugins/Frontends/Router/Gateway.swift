@@ -73,11 +73,7 @@
     }
 
     private func open(_ address: EngineAddress) throws -> any Channel {
-      try ServerBootstrap(group: group)
-        .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-        .serverChannelOption(.backlog, value: 1024)
-        .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-        .childChannelOption(.allowRemoteHalfClosure, value: true)
+      try ServerBootstrap.relaying(on: group)
         .childChannelInitializer { channel in
           channel.eventLoop.makeCompletedFuture { try self.accept(channel, on: address) }
         }
@@ -117,14 +113,7 @@
     private func connect(_ client: Client, _ relay: NIOLoopBound<RelayHandler>, to address: EngineAddress) {
       let channel = client.channels[0]
       let other = NIOLoopBound(RelayHandler(.server, bytes, linger: Self.linger), eventLoop: channel.eventLoop)
-      let bootstrap = ClientBootstrap(group: channel.eventLoop)
-        .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-        .channelOption(.socketOption(.so_keepalive), value: 1)
-        .channelOption(.allowRemoteHalfClosure, value: true)
-        .connectTimeout(.seconds(1))
-        .channelInitializer { server in
-          server.eventLoop.makeCompletedFuture { try server.pipeline.syncOperations.addHandler(other.value) }
-        }
+      let bootstrap = ClientBootstrap.relaying(through: other, on: channel.eventLoop).connectTimeout(.seconds(1))
       // `decide` must return a numeric address. For a host name, NIO may open one channel per resolved address, but a
       // `RelayHandler` can belong to only one channel.
       guard let numeric = try? SocketAddress(ipAddress: address.host, port: Int(address.port)) else {

@@ -165,14 +165,7 @@
     private func connect(
       _ address: EngineAddress, from loop: any EventLoop, _ handler: NIOLoopBound<RelayHandler>
     ) -> EventLoopFuture<any Channel> {
-      var bootstrap = ClientBootstrap(group: loop)
-        .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-        .channelOption(.socketOption(.so_keepalive), value: 1)
-        .channelOption(.allowRemoteHalfClosure, value: true)
-        .connectTimeout(.seconds(2))
-        .channelInitializer { server in
-          server.eventLoop.makeCompletedFuture { try server.pipeline.syncOperations.addHandler(handler.value) }
-        }
+      var bootstrap = ClientBootstrap.relaying(through: handler, on: loop).connectTimeout(.seconds(2))
       if let bytes = limits.sendBufferBytes {
         bootstrap = bootstrap.channelOption(.socketOption(.so_sndbuf), value: bytes)
       }
