@@ -74,6 +74,10 @@ final class HostsFile: Sendable {
     }
     if lines.last?.isEmpty == true { lines.removeLast() }
     let new = lines.flatMap { $0 + [UInt8(ascii: "\n")] } + Array((section.isEmpty ? "" : mark + "\n" + section).utf8)
+    // Two services that share the file would otherwise keep moving their sections to its end.
+    if new.count == old.count, old.firstRange(of: (mark + "\n" + section).utf8) != nil {
+      return Files.version(of: path)
+    }
     // This service's section is last, so that a write that is cut short by a full disk loses none of the other lines.
     guard
       new == old || pwrite(descriptor, new, new.count, 0) == new.count && ftruncate(descriptor, off_t(new.count)) == 0
