@@ -1,7 +1,7 @@
 #if Etcd
   import BorealisMetadataStore
 
-  /// Lists, adds and removes the members of an etcd cluster.
+  /// Lists and replaces the members of an etcd cluster.
   ///
   /// All calls block. A change whose response is lost may have been made, so list the members before you repeat it.
   package struct EtcdMembership: Sendable {
@@ -28,13 +28,33 @@
       _ = try store.call(.probe(Self.key), about: Self.key)
       return try post("list", "{}").members ?? []
     }
-    /// Adds a member that has not started yet; `peerURL` must not need escaping in JSON.
-    package func add(peerURL: String) throws(MetadataStoreError) {
-      _ = try post("add", #"{"peerURLs":["\#(peerURL)"]}"#)
-    }
-    /// Removes a member permanently.
-    package func remove(_ member: Member) throws(MetadataStoreError) {
-      _ = try post("remove", #"{"ID":"\#(UInt64(member.identifier) ?? 0)"}"#)
+    /// Replaces the members with the `former` peer URLs, and any started one with `peerURL`, by a new member.
+    ///
+    /// The call can be repeated after an interruption at any point. `peerURL` must not need escaping in JSON.
+    ///
+    /// - Returns: The environment variables for the first start of the new member, which must have no data, or nil if
+    ///   `limit` other members remain.
+    package func replace(_ former: [String], by name: String, at peerURL: String, limit: Int) throws(MetadataStoreError)
+      -> [String]?
+    {
+      var remaining: [Member] = []
+      for member in try members() {
+        // A member with this URL and no name was added by an earlier attempt and has never started, so it is reused.
+        let urls: [String] = member.peerURLs ?? []
+        if urls == [peerURL] ? member.name != nil : former.contains(where: { [$0] == urls }) {
+          _ = try post("remove", #"{"ID":"\#(UInt64(member.identifier) ?? 0)"}"#)
+        } else {
+          remaining.append(member)
+        }
+      }
+      if !remaining.contains(where: { $0.peerURLs == [peerURL] }) {
+        guard remaining.count < limit else { return nil }
+        _ = try post("add", #"{"peerURLs":["\#(peerURL)"]}"#)
+      }
+      let cluster: [String] = try members().flatMap { member in
+        (member.peerURLs ?? []).map { "\($0 == peerURL ? name : member.name ?? "unstarted")=\($0)" }
+      }
+      return ["ETCD_INITIAL_CLUSTER=\(cluster.joined(separator: ","))", "ETCD_INITIAL_CLUSTER_STATE=existing"]
     }
 
     private func post(_ action: String, _ body: String) throws(MetadataStoreError) -> EtcdAnswer {

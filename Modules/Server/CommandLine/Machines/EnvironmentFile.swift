@@ -1,3 +1,4 @@
+import BorealisSystem
 import Foundation
 
 /// A file of variables for systemd, in which single values can be changed while everything else stays as it is.
@@ -67,5 +68,13 @@ struct EnvironmentFile {
       }
     }
     self[variable] = words.joined(separator: " ")
+  }
+}
+
+extension EnvironmentFile {
+  /// Returns the variables of the etcd member in a folder that `borealis join` has written; blocks.
+  static func etcdVariables(in folder: String) -> [String] {
+    ["environment.local", "environment"].flatMap { EnvironmentFile(Files.text(of: "\(folder)/\($0)") ?? "").variables }
+      .filter { $0.hasPrefix("ETCD_") }
   }
 }

@@ -81,7 +81,7 @@ struct MachineCommand: ParsableCommand {
         print("Created new storage nodes in \(setup.nodeDirectory).")
       }
       let (member, endpoints) = (try LocalEtcdMember(setup), try setup.etcdEndpoints(editor))
-      if endpoints.contains(LocalEtcdMember.endpoint(on: member.host)) {
+      if endpoints.contains(EtcdProcess.endpoint(on: member.host)) {
         let isNew = try member.establish(replacing: member.host, among: endpoints)
         unlink(setup.noEtcdMark)
         print(isNew ? "Replaced this machine's etcd member." : "This machine's etcd member works, and is kept.")
@@ -114,7 +114,7 @@ struct MachineCommand: ParsableCommand {
         try editor.add(own.name, at: address, zone: own.effectiveZone, in: setup.nodeDirectory)
       }
       try editor.announce(setup.nodeDirectory)
-      if try !setup.etcdEndpoints(editor).contains(LocalEtcdMember.endpoint(on: own.address)) {
+      if try !setup.etcdEndpoints(editor).contains(EtcdProcess.endpoint(on: own.address)) {
         try Files.write("", to: setup.noEtcdMark, mode: 0o644)
       }
       print("Machine \(own.name) belongs to zone \(own.effectiveZone) of '\(setup.cluster)'.")
@@ -176,7 +176,7 @@ struct MachineCommand: ParsableCommand {
       -> MachineSetup?
     {
       let endpoints = editor.etcdEndpoints ?? file.host?.etcd ?? []
-      guard endpoints.contains(LocalEtcdMember.endpoint(on: Self.host(of: leaving))) else { return nil }
+      guard endpoints.contains(EtcdProcess.endpoint(on: Self.host(of: leaving))) else { return nil }
       let others = editor.machines.filter {
         $0.zone == leaving.zone && $0.index != leaving.index && !$0.isRemoved && !$0.isDraining
       }
@@ -196,7 +196,7 @@ struct MachineCommand: ParsableCommand {
       unlink(setup.noEtcdMark)
       try Files.syncDirectory(of: setup.noEtcdMark)
       let isStarted = try setup.systemctl("start", setup.unit("etcd"))
-      let (gone, own) = (LocalEtcdMember.endpoint(on: former), LocalEtcdMember.endpoint(on: member.host))
+      let (gone, own) = (EtcdProcess.endpoint(on: former), EtcdProcess.endpoint(on: member.host))
       try editor.setEtcdEndpoints(old.filter { $0 != gone && $0 != own } + [own])
       print("The etcd member has moved to this machine." + (isStarted ? "" : " Start etcd here now."))
     }

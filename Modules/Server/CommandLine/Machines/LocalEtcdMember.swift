@@ -18,12 +18,6 @@ struct LocalEtcdMember {
     host = try TCPAddress(setup.option("--listen", in: "NODE_OPTIONS")).host
   }
 
-  /// The address at which clients reach the member that `borealis join` configures on a machine.
-  static func endpoint(on host: String) -> String { TCPAddress(host: host, port: Invitation.etcd).description }
-  private static func peerURL(on host: String) -> String {
-    "https://\(TCPAddress(host: host, port: Invitation.etcdPeers))"
-  }
-
   #if Etcd
     /// Returns whether a member serves a read, which it does only as part of a majority.
     private static func isServing(_ member: EtcdMembership) -> Bool {
@@ -39,16 +33,18 @@ struct LocalEtcdMember {
     ///
     /// - Returns: Whether a member was created.
     func establish(replacing former: String, among endpoints: [String]) throws -> Bool {
-      let local = try EtcdMembership(endpoints: [Self.endpoint(on: host)], bundle: setup.bundle)
+      let local = try EtcdMembership(endpoints: [EtcdProcess.endpoint(on: host)], bundle: setup.bundle)
       guard TCPAddress(host: host, port: Invitation.etcd).connectionProblem() != nil || !Self.isServing(local) else {
         return false
       }
-      let (etcd, own) = (try installedProgram("etcd"), Self.peerURL(on: host))
+      let (etcd, own) = (try installedProgram("etcd"), EtcdProcess.peerURL(on: host))
       guard let data = setup.environment["ETCD_DATA_DIR"], data.hasPrefix("/") else {
         throw ControlError("\(setup.folder)/environment has no absolute ETCD_DATA_DIR; run `borealis join` again")
       }
       try setup.checkMount(of: data)
-      let remaining = endpoints.filter { ![Self.endpoint(on: former), Self.endpoint(on: host)].contains($0) }
+      let remaining = endpoints.filter {
+        ![EtcdProcess.endpoint(on: former), EtcdProcess.endpoint(on: host)].contains($0)
+      }
       // The other two of etcd's three members must respond, because etcd would otherwise have no majority after the
       // removal.
       for other in remaining {
@@ -60,44 +56,26 @@ struct LocalEtcdMember {
         throw ControlError("an etcd that does not work is listening at \(own); stop it, and run the command again")
       }
       let others = try EtcdMembership(endpoints: remaining, bundle: setup.bundle)
-      try retrying("remove the former etcd member") {
-        for member in try others.members() where [[own], [Self.peerURL(on: former)]].contains(member.peerURLs ?? []) {
-          try others.remove(member)
-        }
+      let settings: [String] = try retrying("replace the etcd member") {
+        try others.admit(setup.environment["ETCD_NAME"] ?? "", on: host, replacing: [former], limit: .max)
       }
       Files.removeAll(data + "/member")
-      let members = try retrying("add the new etcd member") {
-        if try !others.members().contains(where: { $0.peerURLs == [own] }) { try others.add(peerURL: own) }
-        return try others.members()
-      }
-      let name = setup.environment["ETCD_NAME"] ?? ""
-      let cluster = members.flatMap { member in
-        (member.peerURLs ?? []).map { "\($0 == own ? name : member.name ?? "unstarted")=\($0)" }
-      }
-      try initialize(etcd, cluster: cluster.joined(separator: ","), local)
+      try initialize(etcd, settings, local)
       return true
     }
 
     /// Runs etcd as a new member until it has received its data, after which systemd can start it with the usual
     /// settings.
-    private func initialize(_ etcd: String, cluster: String, _ local: EtcdMembership) throws {
-      let variables =
-        EnvironmentFile(Files.text(of: setup.folder + "/environment.local") ?? "").variables
-        + setup.environment.variables + ["ETCD_INITIAL_CLUSTER=\(cluster)", "ETCD_INITIAL_CLUSTER_STATE=existing"]
-      let lines = Guarded<[String]>([])
-      let process = try ChildProcess(
-        .etcd(at: etcd, variables: variables.filter { $0.hasPrefix("ETCD_") }),
-        failing: SystemError.self, onLine: { line in lines.withLock { $0 = Array($0.suffix(4)) + [line] } })
-      defer {
-        process.signal(SIGTERM)
-        if process.waitForEnd(milliseconds: 30_000) == nil { process.signal(SIGKILL) }
-      }
+    private func initialize(_ etcd: String, _ settings: [String], _ local: EtcdMembership) throws {
+      let process = try EtcdProcess(
+        at: etcd, variables: EnvironmentFile.etcdVariables(in: setup.folder), settings: settings)
+      defer { process.stop() }
       let deadline = ContinuousClock.now + .seconds(90)
       while !Self.isServing(local) {
-        guard process.ending != nil || .now > deadline else { continue }
+        guard !process.isRunning || .now > deadline else { continue }
         throw ControlError(
           "the new etcd member did not join; correct the cause, and run the command again. Its last output was:"
-            + lines.withLock { $0.map { "\n  " + printable($0) }.joined() })
+            + process.lastLines.map { "\n  " + printable($0) }.joined())
       }
     }
 

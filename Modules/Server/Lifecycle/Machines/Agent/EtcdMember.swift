@@ -13,8 +13,7 @@
     private struct State: Sendable {
       /// The machines according to the leader's orders, or nil until orders have arrived.
       var machines: [MachineRecord]?
-      var process: ChildProcess?
-      var lastLine = ""
+      var process: EtcdProcess?
       var problem: String?
       var isStopped = false
       /// The members of a new etcd cluster, from a reset until the next orders; empty while the old members stop.
@@ -41,11 +40,11 @@
       self.reports = reports
       self.log = log
       _ = WorkerThread("etcd member") { [self] in run() }
-      let store = try EtcdStore(endpoints: [address(own.address, MachineIdentity.Port.etcd)], bundle: reports.bundle)
+      let store = try EtcdStore(endpoints: [EtcdProcess.endpoint(on: own.address)], bundle: reports.bundle)
       _ = WorkerThread("etcd probe") { [self] in probe(store) }
     }
 
-    var isRunning: Bool { state.withLock { $0.process.map { $0.ending == nil } ?? false } }
+    var isRunning: Bool { state.withLock { $0.process?.isRunning == true } }
     var problem: String? {
       state.withLock { $0.problem ?? ($0.misses >= 2 ? "its etcd member hangs, or reaches no majority" : nil) }
     }
@@ -62,12 +61,7 @@
       state.withLock { $0.isStopped = true }
       end()
     }
-    private func end() {
-      guard let process = state.withLock({ $0.process.take() }) else { return }
-      _ = process.signal(SIGTERM)
-      if process.waitForEnd(milliseconds: 5000) == nil { _ = process.signal(SIGKILL) }
-      _ = process.waitForEnd(milliseconds: 5000)
-    }
+    private func end() { state.withLock { $0.process.take() }?.stop() }
 
     private func run() {
       while !state.withLock({ $0.isStopped }) {
@@ -96,7 +90,7 @@
         // etcd keeps exiting if its data is damaged or its member was replaced. After three exits in quick
         // succession, this machine therefore tries to join as a new member, without its data.
         try start(discardingData: exits >= 3, known)
-        if exits >= 3 { note("the etcd member keeps exiting: \(known.lastLine.suffix(300))") }
+        if exits >= 3 { note("the etcd member keeps exiting: \(known.process?.lastLines.last?.suffix(300) ?? "")") }
       } catch { note("the etcd member cannot start: \(error)") }
     }
     /// Reads a key through this machine's member, which answers only as a part of a majority.
@@ -119,53 +113,23 @@
     private func start(discardingData: Bool, _ known: State) throws {
       var settings = ["ETCD_DATA_DIR=\(data)"]
       if let founders = known.founders {
-        let members: [String] = founders.map { "\($0.name)=\(url($0.address))" }
+        let members: [String] = founders.map { "\($0.name)=\(EtcdProcess.peerURL(on: $0.address))" }
         settings += ["ETCD_INITIAL_CLUSTER=\(members.joined(separator: ","))", "ETCD_INITIAL_CLUSTER_STATE=new"]
       } else if discardingData || !Files.exists(data + "/member") {
-        let ownEndpoint = address(own.address, MachineIdentity.Port.etcd)
-        let inZone = (known.machines ?? []).filter { $0.zone == own.zone }.map(\.address)
-        let endpoints = reports.etcdEndpoints.filter { endpoint in
-          endpoint != ownEndpoint && !inZone.contains { address($0, MachineIdentity.Port.etcd) == endpoint }
-        }
+        let inZone = (known.machines ?? []).filter { $0.zone == own.zone }.map(\.address) + [own.address]
+        let endpoints = reports.etcdEndpoints.filter { !inZone.map(EtcdProcess.endpoint).contains($0) }
         let others = try EtcdMembership(endpoints: endpoints, bundle: reports.bundle)
         // The data is deleted only if the other members respond. If they do not, a founder starts with its configured
         // member list, as it must when the etcd cluster is first created.
-        if let members = try? others.members() {
+        if (try? others.members()) != nil {
           Files.removeAll(data)
-          settings += try join(others, members, replacing: inZone)
+          settings += try others.admit(own.name, on: own.address, replacing: inZone, limit: 3)
         } else if !own.isFounder {
           throw ControlError("the other two members do not respond")
         }
       }
-      let names = settings.map { $0.prefix { $0 != "=" } + "=" }
-      let kept = variables.filter { variable in !names.contains { variable.hasPrefix($0) } }
-      let process = try ChildProcess(
-        .etcd(at: program, variables: kept + settings), failing: SystemError.self,
-        onLine: { [state] line in state.withLock { $0.lastLine = line } })
+      let process: EtcdProcess = try EtcdProcess(at: program, variables: variables, settings: settings)
       state.withLock { ($0.process, $0.startedAt) = (process, .now) }
-    }
-    private func url(_ host: String) -> String { "https://" + address(host, MachineIdentity.Port.etcdPeers) }
-    /// Replaces the members on `machines` with this one, and returns the environment variables for its first start.
-    private func join(_ others: EtcdMembership, _ members: [EtcdMembership.Member], replacing machines: [String]) throws
-      -> [String]
-    {
-      let (ownURL, replaced) = (url(own.address), (machines + [own.address]).map { [url($0)] })
-      var remaining = members
-      // A member with this machine's URL and no name was added by an earlier attempt and has never started, so it is
-      // reused.
-      for member in members
-      where replaced.contains(member.peerURLs ?? []) && !(member.peerURLs == [ownURL] && member.name == nil) {
-        try others.remove(member)
-        remaining.removeAll { $0.peerURLs == member.peerURLs }
-      }
-      if !remaining.contains(where: { $0.peerURLs == [ownURL] }) {
-        guard remaining.count < 3 else { throw ControlError("another machine has the member of this zone") }
-        try others.add(peerURL: ownURL)
-      }
-      let cluster = try others.members().flatMap { member in
-        (member.peerURLs ?? []).map { "\($0 == ownURL ? own.name : member.name ?? "unstarted")=\($0)" }
-      }
-      return ["ETCD_INITIAL_CLUSTER=\(cluster.joined(separator: ","))", "ETCD_INITIAL_CLUSTER_STATE=existing"]
     }
   }
 
