@@ -75,13 +75,13 @@ package enum Feature: String, CaseIterable, Sendable {
     case .healthChecks, .pastQueries: (.all, unmanaged, direct)
     case .pause: (.all, ownProcess + [.service], any)
     case .backtrack: (.all, ownProcess + [.hosts, .service], any)
-    case .globalDatabase: (.all, unmanaged, any)
-    case .switchover: (.all, [.regions], any)
+    case .globalDatabase: (.all, all, any)
+    case .switchover: (.all, [.regions, .service], any)
     case .recoveryPoint: (.all, [.regions], direct)
     case .statementAudit: (.allButMySQL, all, any)
     case .remoteClients, .allowList, .iamTokens, .passwords, .parameters, .patches: (.servers, all, any)
     case .majorUpgrade, .proxy: (.postgresql, all, any)
-    case .blueGreen: (.postgresql, [.machine], [.commandLine, .api])
+    case .blueGreen: (.postgresql, [.machine, .service], [.commandLine, .api])
     case .multipleWriters: (.sqlite, unmanaged, direct)
     case .parallelQuery, .models: (.sqliteAndPostgreSQL, unmanaged, direct)
     }
@@ -122,7 +122,6 @@ package enum Feature: String, CaseIterable, Sendable {
   }
   private func remedy(for layout: Layout) -> String {
     switch (self, layout) {
-    case (.blueGreen, .service): "upgrade the cluster in place, after a trial on a clone"
     case (.blueGreen, _): "upgrade it in place with `borealis upgrade --engine-version`"
     case (.pause, _): "clients of other machines could not resume it, so it keeps running"
     case (_, .service): "run a multi-host cluster with `borealis host` instead"

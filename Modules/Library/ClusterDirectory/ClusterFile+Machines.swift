@@ -59,6 +59,9 @@ extension ClusterFile {
     options.following = region.followed
     options.directory = directory
     options.waitsForSecondary = region.waitsForSecondary == true
+    if let global = try ManagedNetwork.load(from: directory)?.service?.global {
+      (options.database, options.mayFound) = (global.database, !global.isCopy)
+    }
     return options
   }
   /// The configured listening address of a host or a Region, without its port, or nil for any other cluster.

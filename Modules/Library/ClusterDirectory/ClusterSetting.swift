@@ -76,7 +76,7 @@ package struct ClusterSetting: Sendable {
   let isRequired: Bool
   /// Returns the value as JSON, or nil for the default.
   package let json: @Sendable (ClusterFile) -> String?
-  let setJSON: @Sendable (String?, inout ClusterFile) throws -> Void
+  package let setJSON: @Sendable (String?, inout ClusterFile) throws -> Void
   let encode: @Sendable (ClusterFile, inout KeyedEncodingContainer<Key>) throws -> Void
   let decode: @Sendable (KeyedDecodingContainer<Key>, inout ClusterFile) throws -> Void
   /// Converts a user's text to JSON, for a setting with a special syntax such as `7d`.

@@ -1,3 +1,4 @@
+import BorealisMachines
 import BorealisSystem
 
 /// The file `ports.json`, in which a host of a managed cluster publishes the ports on which it accepts clients.
@@ -13,10 +14,13 @@ package struct HostPorts: Codable, Equatable, Sendable {
   package var writer: Int?
   /// The version of glibc that has sorted the database's indexes, if their order depends on it.
   package var collation: String?
+  package var region: RegionHost.Summary?
 
   package init() {}
 
   package static func path(in directory: String) -> String { directory + "/ports.json" }
+  /// Whether the host writes to the volume, as the writer's host or for a secondary Region.
+  package var holdsVolume: Bool { writer != nil || region?.isReplicating == true }
   /// Whether an instance of the host accepts clients.
   package var hasInstance: Bool {
     writer != nil || ports.keys.contains { ManagedNetwork.instanceHosts ~= $0 || ManagedNetwork.scaledHosts ~= $0 }

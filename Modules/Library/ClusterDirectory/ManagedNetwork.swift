@@ -6,6 +6,8 @@ import BorealisSystem
 package struct ManagedNetwork: Codable, Equatable, Sendable {
   /// The last bytes of the addresses of custom endpoints; the writer and reader endpoints have 1 and 2.
   package static let endpointHosts = 3...7
+  /// The last byte of the address at which a green cluster reaches its blue cluster through the gateways.
+  package static let publisherHost: Int = 8
   /// The last bytes of the addresses of the instances that users create.
   package static let instanceHosts = 10...25
   /// The last bytes of the addresses of the readers that auto scaling adds.
@@ -42,6 +44,22 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   /// The cluster then does not listen on the addresses itself. The service's *gateways* do, and forward to the hosts.
   package var service: Service?
 
+  /// A cluster's part in a global cluster.
+  package struct Global: Codable, Equatable, Sendable {
+    /// The name that all members share, whose volumes have different names.
+    package let database: String
+    /// The addresses of the other members' hosts.
+    package let peers: [String]
+    /// Whether the cluster has got its data from another member, and so must never begin a database of its own.
+    package let isCopy: Bool
+    package let isSecondary: Bool
+
+    package init(database: String, peers: [String], isCopy: Bool, isSecondary: Bool) {
+      (self.database, self.peers, self.isCopy, self.isSecondary) = (database, peers, isCopy, isSecondary)
+    }
+  }
+  /// A cluster's part in a blue/green deployment; `changing` means that the replication is being set up or removed.
+  package enum BlueGreen: String, Codable, Sendable { case changing, publishing, subscribing }
   /// What a host knows about a service of several machines.
   package struct Service: Codable, Equatable, Sendable {
     /// The addresses of all machines, from which the gateways connect.
@@ -50,6 +68,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
     package var hosts: [String]
     /// Whether all machines run a release that checks collation versions; nil means false.
     package var checksCollations: Bool?
+    package var global: Global?
+    package var blueGreen: BlueGreen?
 
     package init(machines: [String], hosts: [String], checksCollations: Bool? = nil) {
       self.machines = machines

@@ -25,8 +25,11 @@ package final class ServiceLink: Sendable {
   private let endpoint: RPCEndpoint
 
   /// Creates a link that listens on `listening`, or only dials if that is nil; blocks.
+  ///
+  /// With an empty name, the link connects to any service whose certificates the bundle trusts.
   package init(service: String, bundle: String, listening: String?) throws(MachinesError) {
-    endpoint = try RPCEndpoint(cluster: "service \(service)", .mutualTLS(bundle: bundle), listening: listening)
+    let name: String = service.isEmpty ? "" : "service \(service)"
+    endpoint = try RPCEndpoint(cluster: name, .mutualTLS(bundle: bundle), listening: listening)
   }
 
   package func close() { endpoint.close() }

@@ -55,6 +55,7 @@ final class AuroraService: ClusterFeature {
   private func publish(ports open: [String: UInt16], of status: ClusterStatus, in network: ManagedNetwork) {
     var new = HostPorts()
     new.collation = (engine.engine as? PostgreSQLEngine)?.collationVersion(of: engine.cluster)
+    new.region = definition.deployment.region?.summary
     let lacksLease: Bool = definition.deployment.host?.isLeaseExpired == true
     let available = status.instances.filter { $0.state == "available" && !($0.role == "writer" && lacksLease) }
     for name in ["cluster", "reader"] + available.map(\.identifier) {
@@ -81,6 +82,7 @@ final class AuroraService: ClusterFeature {
       engine.storageLimit.update(network.storageLimit, status, cluster, engine.engine.directories)
       if let service = network.service {
         publish(ports: open, of: status, in: network)
+        definition.deployment.region?.follow(service.global?.peers ?? [])
         definition.deployment.host?.forgetHosts(besides: service.hosts)
       }
       var lines = status.instances.filter { $0.state != "failed" && $0.state != "leaving" }.compactMap {

@@ -38,6 +38,16 @@ extension DefinitionService {
       }
       return [:]
     }
+    hooks.operations[ManagedOperation.login.name] = { arguments, cluster in
+      try Self.check(arguments, has: [])
+      guard let address = await cluster.writerState.writer?.address else {
+        throw ManagementError(.refused, "the cluster has no writer; try again")
+      }
+      let password: String = try await onThread(throwing: {
+        try engine.engine.directories.clusterPassword(of: engine.cluster)
+      })
+      return ["address": "\(address.host):\(address.port)", "password": password]
+    }
     hooks.operations[ManagedOperation.eventsName] = { arguments, cluster in
       guard arguments.count == 1, let time = arguments["after"].flatMap({ UInt64($0) }) else {
         throw ManagementError(.invalidArgument, "the only argument of this operation is 'after', which is a time")

@@ -6,11 +6,26 @@ package enum ManagedOperation {
   static let (settingsName, masterUserName) = ("managed-settings", "managed-master-user")
   static let (rebootName, eventsName) = ("managed-reboot", "managed-events")
 
-  /// Applies and saves the reader scaler, the backup retention period and the storage tier without a restart.
-  package static func settings(readerScaling: String?, backupDays: Int, isIOOptimized: Bool) -> ManagementOperation {
-    var arguments = ["backupDays": "\(backupDays)", "storageTier": isIOOptimized ? "io-optimized" : "standard"]
-    arguments["readerScaling"] = readerScaling
-    return ManagementOperation(settingsName, arguments: arguments)
+  /// Changes settings, whose values are given as in `ClusterFile.values`, with `null` for a default.
+  package static func set(_ values: [String: String]) -> ManagementOperation {
+    ManagementOperation(SettingsService.operationName, arguments: values)
+  }
+  /// Returns an operation that gives a process of release 0.3.0, which lacks `set`, some of the named settings.
+  package static func formerOperation(setting names: [String], to file: ClusterFile) -> ManagementOperation? {
+    let parameters: [String] = names.compactMap { file.parameter(of: file.key(of: $0)) }
+    if !parameters.isEmpty {
+      return ParameterReport.operation(changing: Dictionary(parameters.map { ($0, file.parameters?[$0]) }) { $1 })
+    }
+    if names.contains("proxy") { return ProxyOperation.set(file.proxy, isChecked: false) }
+    if names.contains("allow") || names.contains("iamCredentials") {
+      return SecurityOperation.access(allow: file.allow, iamCredentials: file.iamCredentials)
+    }
+    let others: [String: String?] = [
+      "backupDays": file.backupDays.map(String.init), "storageTier": file.storageTier,
+      "readerScaling": file.readerScaling,
+    ]
+    guard names.contains(where: others.keys.contains) else { return nil }
+    return ManagementOperation(settingsName, arguments: others.compactMapValues(\.self))
   }
   /// Creates the master user and its database if they are missing, and sets the password unless it is nil.
   ///
@@ -26,6 +41,8 @@ package enum ManagedOperation {
   /// Makes the cluster reread the instance identifiers and DNS names that the API service has written to
   /// `network.json`.
   package static let names = ManagementOperation("managed-names")
+  /// Returns the `address` of the writer's server, and the `password` of the role that Borealis itself uses.
+  static let login: ManagementOperation = ManagementOperation("managed-login", runsOnWriterHost: true)
   /// Restarts the server of an instance in its current role, and returns when it is available again.
   package static func reboot(instance: String) -> ManagementOperation {
     ManagementOperation(rebootName, arguments: ["instance": instance])

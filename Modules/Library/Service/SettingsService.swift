@@ -20,7 +20,8 @@ struct SettingsService: ClusterFeature {
   /// Earlier releases send the operations for particular settings, so `set` cannot replace those.
   func start(with hooks: inout ManagementService.Hooks) async {
     hooks.operations[Self.operationName] = { values, _ in
-      try await change(values)
+      // The API service learns from the cluster's status that a proxy does not start.
+      try await change(values, isChecked: definition.engine?.network == nil || values["proxy"] == nil)
       let pending = definition.engine?.engine.parameters.pendingRestart.values.joined().map { "parameters." + $0 }
       return ["pending": (pending ?? []).joined(separator: ",")]
     }

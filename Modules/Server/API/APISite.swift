@@ -12,7 +12,7 @@
     private let console: ConsoleSite
     private let metrics: MetricsEndpoint
     private let tasks: [Task<Void, Never>]
-    private let audit: AuditTrail
+    private let service: LifecycleService
 
     /// Starts the background tasks, and creates the access key file `credentials` unless it exists.
     ///
@@ -28,7 +28,7 @@
       dispatcher = audited
       console = ConsoleSite(service, dispatcher: audited, isSecure: isSecure)
       metrics = try await onThread(throwing: { try MetricsEndpoint(service) })
-      audit = service.audit
+      self.service = service
       tasks = [
         Task { await EnhancedMonitoring(service: service).run() }, Task { await service.audit.keepShipping() },
         Task { await APIContext(service: service).maintainMasterSecrets() },
@@ -53,15 +53,31 @@
       else {
         return Data()
       }
-      let response = await respond(to: request, hasRedeemedLink: message.hasRedeemedLink)
+      let response: HTTPResponse
+      if let region = request.signedRegion, service.isPeer(region) {
+        do { return try await forward(message, to: region) } catch {
+          response = AWSDispatcher.response(AWSError(error), to: request)
+        }
+      } else {
+        response = await respond(to: request, hasRedeemedLink: message.hasRedeemedLink)
+      }
       return (try? JSONEncoder().encode(ForwardedHTTP(response))) ?? Data()
+    }
+
+    private func forward(_ message: ForwardedHTTP, to region: String) async throws(LifecycleError) -> Data {
+      var marked: ForwardedHTTP = message
+      (marked.isFromPeer, marked.hasRedeemedLink) = (true, false)
+      guard message.isFromPeer == nil, let data = try? JSONEncoder().encode(marked) else {
+        throw LifecycleError(.invalidValue, nil, "Two services refer \(region) to another one. Correct their --peer.")
+      }
+      return try await service.forward(http: data, to: region)
     }
 
     package func close() async {
       for task in tasks { task.cancel() }
       // Audit records that cannot be uploaded to the backup destination now stay on disk, and are uploaded at the next
       // start.
-      _ = await withTimeout(milliseconds: 3000) { [audit] in try? await audit.ship() }
+      _ = await withTimeout(milliseconds: 3000) { [audit = service.audit] in try? await audit.ship() }
     }
   }
 

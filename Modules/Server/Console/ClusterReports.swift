@@ -136,7 +136,7 @@
           file[keyPath: path]?[entry.key] = "(not shown)"
         }
       }
-      return ["settings": file.listing, "managed": record.map { _ in ["backupDays", "storageTier"] }]
+      return ["settings": file.listing, "managed": record.map { _ in ServiceBackend.changeableSettings }]
     }
 
     private func logs(_ request: ConsoleRequest) throws -> JSON {

@@ -99,13 +99,7 @@
         }
         let reboot = rds("RebootDBInstance", [("DBInstanceIdentifier", .string(target))], region: record.region)
         return [action == .reboot ? reboot : removal(target)]
-      case .set:
-        let members: [String: (String, AWSValue)?] = [
-          "backupDays": Int64(request.value ?? "").map { ("BackupRetentionPeriod", .integer($0)) },
-          "storageTier": ("StorageType", request.value == "io-optimized" ? "aurora-iopt1" : "aurora"),
-        ]
-        guard case let member?? = members[request.name ?? ""] else { throw ControlError("Enter a number of days.") }
-        return [step("ModifyDBCluster", [member, ("ApplyImmediately", .bool(true))])]
+      case .set: return [try change(request.name ?? "", to: request.value ?? "", of: record)]
       case .killWriter, .loseZone, .restoreZone: return [try .drill(action, request, in: cluster.directory)]
       case .snapshot:
         return [
@@ -116,6 +110,33 @@
       case .switchover: return [try switchover(of: record, to: request.word(\.target, "a Region"))]
       case .restore, .clone: return try copy(of: record, request, isClone: action == .clone, region: record.region)
       }
+    }
+
+    /// The settings that `ModifyDBCluster` changes, each with its parameter for a user's text if that is valid.
+    private static let parameters: [String: @Sendable (String) -> (String, AWSValue)?] = [
+      "backupDays": { Int64($0 == "default" ? "1" : $0).map { ("BackupRetentionPeriod", .integer($0)) } },
+      "storageTier": { ("StorageType", $0 == "io-optimized" ? "aurora-iopt1" : "aurora") },
+    ]
+    /// The settings that belong to the cluster itself; the others come from resources such as its parameter group.
+    static var changeableSettings: [String] { parameters.keys.sorted() + TaggedSettings.all.map(\.name) }
+
+    private func change(_ name: String, to text: String, of cluster: ClusterRecord) throws -> ConsoleStep {
+      if let parameter = Self.parameters[name] {
+        guard let member = parameter(text) else { throw ControlError("Enter a number of days.") }
+        let members: Members = [
+          ("DBClusterIdentifier", .string(cluster.identifier)), member, ("ApplyImmediately", true),
+        ]
+        return rds("ModifyDBCluster", members, region: cluster.region)
+      }
+      let key: AWSValue = .string(TaggedSettings.prefix + name)
+      let resource: Members = [
+        ("ResourceName", .string("arn:aws:rds:\(cluster.region):000000000000:cluster:\(cluster.identifier)"))
+      ]
+      guard text != "default" else {
+        return rds("RemoveTagsFromResource", resource + [("TagKeys", [key])], region: cluster.region)
+      }
+      return rds(
+        "AddTagsToResource", resource + [("Tags", [["Key": key, "Value": .string(text)]])], region: cluster.region)
     }
 
     private func copy(of source: ClusterRecord, _ request: ConsoleRequest, isClone: Bool, region: String) throws
@@ -151,7 +172,7 @@
     private func switchover(of cluster: ClusterRecord, to region: String) throws -> ConsoleStep {
       let catalog = service.catalog
       guard let global = catalog.globalCluster(of: cluster),
-        let target = global.members.compactMap(catalog.cluster(id:)).first(where: { $0.region == region })
+        let target = global.members.compactMap(catalog.member(id:)).first(where: { $0.region == region })
       else { throw ControlError("The global cluster has no member in \(region).") }
       let arn = "arn:aws:rds:\(region):000000000000:cluster:\(target.identifier)"
       let members: Members = [

@@ -42,8 +42,6 @@ public struct ClusterState: Equatable, Sendable {
   public var dataBytes: UInt64?
   /// The status of the connection proxy, or nil until the cluster runs it with the requested settings.
   package var proxy: ClusterStatus.Proxy?
-  /// The secondary Regions that are applying the primary's log, according to this cluster.
-  package var followingRegions: [String] = []
 }
 
 /// Something that has happened to a resource.

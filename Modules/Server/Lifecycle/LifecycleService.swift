@@ -62,6 +62,10 @@ public final class LifecycleService: Sendable {
     /// How long a machine may be unresponsive before its copies of volumes are rebuilt on another machine in its zone.
     public var replaceAfter = Duration.seconds(600)
 
+    /// The addresses of the machines of other Regions' services, by Region; it needs `machine`.
+    ///
+    /// Global clusters can span the services that list each other, and whose machines have one certificate authority.
+    public var peers: [String: [String]] = [:]
     /// The name of the default key.
     public static let defaultKey = "default"
 
@@ -127,6 +131,10 @@ public final class LifecycleService: Sendable {
     let layout: Feature.Layout = options.machine != nil ? .service : isInCeph ? .ceph : .machine
     do { try feature.check(engine: engine, layout, from: .api) } catch {
       throw LifecycleError(.invalidCombination, nil, "Nothing was changed, because \(error).")
+    }
+    // A leader of release 0.4.0 would drop what the catalog records about these features.
+    if [.globalDatabase, .blueGreen, .plugins].contains(feature), !catalog.areMachinesUpgraded {
+      throw LifecycleError(.invalidCombination, nil, "To use \(feature.rawValue), upgrade all machines first.")
     }
   }
 

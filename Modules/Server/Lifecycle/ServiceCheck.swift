@@ -48,6 +48,7 @@ package struct ServiceCheck: Sendable {
   func report() async -> Report {
     let catalog: Catalog = supervisor.store.current
     var findings: [HealthCheck.Finding] = (status?.machines ?? []).flatMap(findings(of:))
+    findings += supervisor.peers.problems.map { HealthCheck.machineProblem.finding($0) }
     if let problem = supervisor.store.backup.problem {
       findings.append(HealthCheck.backupStalled.finding("the catalog is not backed up: \(problem)"))
     }

@@ -1,6 +1,7 @@
 #if API
   import BorealisCrypto
   import BorealisSystem
+  import Foundation
   import NIOHTTP1
 
   /// The AWS Signature Version 4 in a request's `Authorization` header.
@@ -92,5 +93,10 @@
     private static func mismatch(_ message: String) -> AWSError {
       AWSError("SignatureDoesNotMatch", message, status: 403)
     }
+  }
+
+  extension HTTPRequest {
+    /// The Region for which the request is signed, or nil if it is not; the signature has not been verified.
+    package var signedRegion: String? { (try? SignatureV4(head.headers, now: Date().timeIntervalSince1970))?.region }
   }
 #endif

@@ -41,7 +41,7 @@ def run(*command: object) -> str:
 
 class Machine:
     def __init__(self, fleet: "Fleet", name: str) -> None:
-        self.fleet, self.name, self.address = fleet, name, ADDRESSES[name]
+        self.fleet, self.name, self.address = fleet, name, fleet.addresses[name]
         self.binary = fleet.program(name)
         self.root = fleet.work / name
         self.directory, self.folder = self.root / "s", self.root / "etc/borealis/rds"
@@ -66,11 +66,11 @@ class Machine:
         init = ["bash", "-c", "while :; do sleep 1000 & wait; done"]
         self.holder = subprocess.Popen(["unshare", *namespaces, *init], stderr=subprocess.DEVNULL)
         self.link = f"{self.name}{self.holder.pid}"
-        mac = f"02:00:00:00:00:0{self.name}"
+        mac = f"02:00:00:00:0{self.fleet.site}:0{self.name}"
         run("ip", "link", "add", self.link, "type", "veth", "peer", "eth0", "address", mac, "netns", self.init)
         run("ip", "link", "set", self.link, "master", "hub", "up")
         steps = f"ip link set lo up; ip address add {self.address}/24 dev eth0; ip link set eth0 up"
-        run(*self.command("sh", "-ec", f"{steps}; ip route add local {ENDPOINTS} dev lo"))
+        run(*self.command("sh", "-ec", f"{steps}; ip route add local {self.fleet.endpoints} dev lo"))
         self.root.mkdir(mode=0o711, exist_ok=True)
         run(self.binary, "join", self.fleet.work / f"keys/{self.name}.pem", "--root", self.root)
         self.start()
@@ -81,7 +81,7 @@ class Machine:
         joined = next(line for line in lines if line.startswith("BOREALIS_SERVE_OPTIONS=")).split("=", 1)[1].split()
         work = self.fleet.work
         options = ["--listen", self.address, "--tls-certificate", work / "api.crt", "--tls-key", work / "api.key"]
-        options += ["--addresses", ENDPOINTS, "--hosts-file", "/etc/hosts", *joined, *self.fleet.options]
+        options += ["--addresses", self.fleet.endpoints, "--hosts-file", "/etc/hosts", *joined, *self.fleet.options]
         with (work / "serve.log").open("a") as log:
             command = self.command(self.binary, "serve", self.directory, *options)
             # The kernel divides the CPUs among sessions, and each database process has one.
@@ -134,11 +134,14 @@ class Fleet(Service):
         self.machines: dict[str, Machine] = {}
         self.unreachable: set[str] = set()
         self.front = "c"
+        # A second service on the same bridge is at another site, and has other addresses.
+        self.site, self.addresses, self.endpoints = 0, ADDRESSES, ENDPOINTS
 
     def __enter__(self) -> "Fleet":
-        shutil.copy("/etc/hosts", self.work / "hosts")
-        run("mount", "--bind", self.work / "hosts", "/etc/hosts")
-        names = "subjectAltName=" + ",".join(f"IP:{address}" for address in ADDRESSES.values())
+        if not self.site:
+            shutil.copy("/etc/hosts", self.work / "hosts")
+            run("mount", "--bind", self.work / "hosts", "/etc/hosts")
+        names = "subjectAltName=" + ",".join(f"IP:{address}" for address in self.addresses.values())
         files = ["-keyout", self.work / "api.key", "-out", self.work / "api.crt"]
         run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=api", "-addext", names, *files)
         os.environ["AWS_CA_BUNDLE"] = str(self.work / "api.crt")
@@ -146,7 +149,8 @@ class Fleet(Service):
         (self.work / "key").chmod(0o600)
         service = ["--service", "--name", "rds", "--backup-to", self.work / "backups"]
         service += ["--key", self.work / "key"] if self.has_key else []
-        run(self.binary, "certs", self.work / "keys", *service, *(f"{name}={ADDRESSES[name]}" for name in "abc"))
+        service += [f"{name}={self.addresses[name]}" for name in "abc"]
+        run(self.binary, "certs", self.work / "keys", *service)
         try:
             for name in "abc":
                 self.machines[name] = Machine(self, name)
@@ -177,7 +181,8 @@ class Fleet(Service):
     def __exit__(self, failure: object, *_: object) -> None:
         for machine in self.machines.values():
             machine.lose()
-        run("umount", "/etc/hosts")
+        if not self.site:
+            run("umount", "/etc/hosts")
         if failure is not None:
             print(f"The files are kept in {self.work}. The machines printed:\n{self.log()[-5000:]}", file=sys.stderr)
         else:
@@ -188,15 +193,16 @@ class Fleet(Service):
         up = [name for name, one in self.machines.items() if one.holder and name not in {*self.unreachable, avoiding}]
         if up:
             self.front = self.front if self.front in up else up[-1]
-            run("ip", "route", "replace", ENDPOINTS, "via", ADDRESSES[self.front])
-            self.endpoint, self.directory = f"https://{ADDRESSES[self.front]}:7480", self.machines[self.front].directory
+            run("ip", "route", "replace", self.endpoints, "via", self.addresses[self.front])
+            self.endpoint = f"https://{self.addresses[self.front]}:7480"
+            self.directory = self.machines[self.front].directory
             self.rds = self.client("rds") if hasattr(self, "key") else None
 
     def add(self, name: str, zone: str) -> Machine:
-        run(self.binary, "certs", self.work / "keys", f"{name}={ADDRESSES[name]}", "--zone", zone)
+        run(self.binary, "certs", self.work / "keys", f"{name}={self.addresses[name]}", "--zone", zone)
         self.machines[name] = Machine(self, name)
         self.machines[name].boot()
-        wait_until(f"machine {name} has joined", lambda: ADDRESSES[name] in self.listing())
+        wait_until(f"machine {name} has joined", lambda: self.addresses[name] in self.listing())
         return self.machines[name]
 
     def machine(self, command: str, *arguments: str) -> str:

@@ -315,11 +315,6 @@ def features(fleet: Fleet) -> None:
     answer = console(fleet, "query", session, cluster=page["clusters"][0]["overview"]["id"], sql="SELECT 6 * 7")
     expect("42" in str(answer), answer)
 
-    arn = fleet.cluster("orders")["DBClusterArn"]
-    global_cluster = {"GlobalClusterIdentifier": "world", "SourceDBClusterIdentifier": arn}
-    refused("InvalidParameterCombination", rds.create_global_cluster, **global_cluster)
-    blue_green = {"BlueGreenDeploymentName": "next", "Source": arn}
-    refused("SourceClusterNotSupportedFault", rds.create_blue_green_deployment, **blue_green)
     rds.stop_db_cluster(**orders)
     fleet.wait("orders", "stopped")
     wait_until("the hosts have ended", lambda: not fleet.hosts())

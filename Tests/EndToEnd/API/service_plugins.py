@@ -70,7 +70,7 @@ def three_machines(binary: str) -> None:
     choose(fleet)
     with fleet:
         create_shop(fleet)
-        expect(not offers_global_clusters(fleet), "the API offers what it refuses")
+        expect(offers_global_clusters(fleet), "the API hides global clusters")
         with ledgers(fleet.login("shop")) as (ledger,):
             fleet.machines["a"].lose(with_disk=True)
             ledger.pause()

@@ -73,7 +73,8 @@ struct ModelCluster {
       (isRunning, wasKilled) = (true, false)
     case .stop: isRunning = false
     case .destroy: (file, network) = (nil, nil)
-    case .setSettings: file?.backupDays = target.record.backupRetentionDays
+    case .set(_, let values):
+      do { for (name, json) in values { try file?.assign(name, json: json) } } catch { violations.append("\(error)") }
     case .addInstance(let instance):
       guard var entry = file?.instances.first else { return }
       (entry.identifier, entry.role, entry.size) = (instance.id, .reader, target.size(of: instance))

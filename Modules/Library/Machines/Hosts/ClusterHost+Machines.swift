@@ -49,7 +49,7 @@ extension ClusterHost {
 extension RegionHost {
   /// The host names and addresses of all Regions of the global database.
   package var machineNames: [String] {
-    (replicator.view.state?.record.members ?? []).compactMap { try? TCPAddress($0.address).host }
+    (replicator.view.state?.record.members ?? []).map(\.address).flatMap(RegionReport.addresses).map(\.host)
   }
 }
 

@@ -45,7 +45,9 @@ public final class RegionHost: Sendable {
     /// Whether the Region may create a global database if none of the Regions in `following` belongs to one.
     ///
     /// If the value is nil, the Region may do so only if `following` is empty.
-    var mayFound: Bool?
+    package var mayFound: Bool?
+    /// The name by which the hosts of all Regions recognize each other, or nil for the cluster's name.
+    package var database: String?
     /// The Regions of a durable database that are in memory by default, and therefore must not become the primary.
     var regionsWithoutStorage: [String] = []
 
@@ -73,6 +75,8 @@ public final class RegionHost: Sendable {
     var isHolder: Bool
     /// The last known `GlobalRecord`, which is used while no host holds the volume in which it is stored.
     var lastRecord: GlobalRecord?
+    /// The addresses that `follow(_:)` has added to `Options.following`.
+    var peers: [String] = []
   }
   /// The interval between reports, in milliseconds.
   private static let reportPeriod: UInt64 = 100
@@ -157,7 +161,7 @@ public final class RegionHost: Sendable {
     return try await onThread(throwing: { () throws(ClusterError) in
       do {
         _ = try options.following.map(TCPAddress.init)
-        return try RPCEndpoint(cluster: cluster, options.security, listening: options.listening)
+        return try RPCEndpoint(cluster: options.database ?? cluster, options.security, listening: options.listening)
       } catch { throw .refused("\(error)") }
     })
   }
@@ -230,6 +234,45 @@ public final class RegionHost: Sendable {
   ///
   /// If it is the primary, the database accepts no writes until a restart or a failover.
   public func stop() async { await cluster.stop() }
+
+  /// Sets the current addresses of other Regions' hosts, which change when a service moves those hosts.
+  package func follow(_ addresses: [String]) {
+    let former: [String] = state.withLock { Swift.exchange(&$0.peers, with: addresses) }
+    guard former != addresses else { return }
+    for address in former.filter({ !addresses.contains($0) }).flatMap(RegionReport.addresses) {
+      rpc.transport.hangUp(address)
+    }
+    driver.wake()
+  }
+  var following: [String] { options.following + state.withLock { $0.peers } }
+
+  /// What a host tells its service about its part in a global database.
+  package struct Summary: Codable, Equatable, Sendable {
+    /// The Region that is the primary in a term; the greater value is the later one.
+    package struct Primary: Codable, Comparable, Sendable {
+      package let region: String
+      private let generation: UInt32
+      private let nonce: UInt64
+
+      package init(region: String, generation: UInt32, nonce: UInt64) {
+        (self.region, self.generation, self.nonce) = (region, generation, nonce)
+      }
+      package static func < (lhs: Self, rhs: Self) -> Bool { (lhs.generation, lhs.nonce) < (rhs.generation, rhs.nonce) }
+    }
+    /// The address at which other Regions reach the host.
+    package let address: String
+    /// Whether the host writes to the volume of a secondary Region.
+    package let isReplicating: Bool
+    /// The primary according to the volume, or nil unless the host has it open and it lists other Regions.
+    package let primary: Primary?
+  }
+  package var summary: Summary {
+    let known: RegionState? = state.withLock { $0.isHolder } ? replicator.view.state : nil
+    let record: GlobalRecord? = known.flatMap { $0.record.members.count > 1 ? $0.record : nil }
+    return Summary(
+      address: rpc.transport.address?.description ?? "", isReplicating: known?.isPrimary == false,
+      primary: record.map { .init(region: $0.primary, generation: $0.term.generation, nonce: $0.term.nonce) })
+  }
 
   // MARK: Reports
 

@@ -43,7 +43,7 @@ extension RoleDriver {
       if let host { state.report.address = host.regionAddresses.joined(separator: ",") }
     }
     let own = region.state.withLock { $0.report.address }
-    let known = region.options.following + (record?.members.map(\.address) ?? [])
+    let known = region.following + (record?.members.map(\.address) ?? [])
     for address in (known + [own]).flatMap(RegionReport.addresses) { region.rpc.transport.dial(address) }
     var inputs = RoleController.Region()
     (inputs.isChanging, inputs.isSwitchingOver) = (membership.isChanging, membership.isSwitchingOver)
@@ -146,7 +146,7 @@ extension RoleDriver {
   /// Takes the next step to join or create a global database, and returns the problem that prevents this, if any.
   private func join(_ region: RegionHost, _ view: Replicator.View) -> String? {
     let (own, others) = (region.state.withLock { $0.report }, region.watch.present)
-    let addresses = region.options.following.flatMap(RegionReport.addresses)
+    let addresses = region.following.flatMap(RegionReport.addresses)
     // Only the host that has a Region's volume open reports the record. The configured address may be that of another
     // host, so dial all hosts of that Region.
     let dialed = others.filter { other in addresses.contains { region.rpc.others(at: $0).contains(other.peer) } }

@@ -27,7 +27,7 @@ extension BlueGreen {
 
   private func differencesInSettings(_ production: Side, _ standby: Side) throws -> [String] {
     // As in RDS, the standby of a managed cluster may deliberately have other settings.
-    guard production.engine.network == nil else { return [] }
+    guard production.engine.network == nil, !production.isRemote else { return [] }
     for side in [production, standby] { try side.reload() }
     let (own, other) = (
       try production.file.comparableSettings(in: production.directory),
@@ -63,7 +63,7 @@ extension BlueGreen {
 
   /// Gives the standby the certificate authority that clients trust, and waits until its writer uses it.
   func copyAuthority(from production: Side, to standby: Side) throws {
-    guard try copy(["ca.key", "ca.crt"], from: production, to: standby) else { return }
+    guard !production.isRemote, try copy(["ca.key", "ca.crt"], from: production, to: standby) else { return }
     let deadline = ContinuousClock.now + .seconds(60)
     while !standby.server.client.canConnect {
       guard .now < deadline else {
@@ -74,6 +74,10 @@ extension BlueGreen {
   }
   /// Gives the standby the passwords of all roles, the superuser's password file and the schedule of its rotation.
   func copyPasswords(from production: Side, to standby: Side) throws {
+    // Only a service itself uses the superuser, so the standby can keep the password that its hosts know.
+    if production.isRemote {
+      return try production.server.copyPasswords(to: standby.server, except: production.file.superuser ?? "")
+    }
     try production.server.copyPasswords(to: standby.server)
     // A restored cluster may have no stored password. The switch still works, and the cluster's status warns about the
     // missing password file.

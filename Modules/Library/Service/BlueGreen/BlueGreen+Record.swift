@@ -55,7 +55,19 @@ extension BlueGreen {
     init(production: String, standby: String) { (self.production, self.standby) = (production, standby) }
     private static func path(in directory: String) -> String { directory + "/blue-green.json" }
     /// Returns whether a directory has the file, even one that cannot be read; blocks.
-    static func exists(in directory: String) -> Bool { Files.exists(path(in: directory)) }
+    static func exists(in directory: String) -> Bool {
+      Files.exists(path(in: directory)) || ofHost(in: directory) != nil
+    }
+    /// Returns what a service on several machines has told a host, which has no such file.
+    private static func ofHost(in directory: String) -> Record? {
+      // A host does not start with an unreadable `network.json`.
+      guard let part = try? ManagedNetwork.load(from: directory)?.service?.blueGreen else { return nil }
+      let own: String = RestoreTarget.resolved(directory)
+      var record: Record =
+        part == .publishing ? Record(production: own, standby: "") : Record(production: "", standby: own)
+      record.isReady = part != .changing
+      return record
+    }
 
     /// Returns the deployment that a directory is part of, or nil if there is none; blocks.
     package static func load(from directory: String) throws(ControlError) -> Record? {
@@ -64,7 +76,7 @@ extension BlueGreen {
         guard let text = try mustBeReadable ? StoredJSON.text(at: file) : Files.text(of: file) else { return nil }
         return try StoredJSON.decode(text, at: file) as Record
       }
-      guard let own = try read(directory, mustBeReadable: true) else { return nil }
+      guard let own = try read(directory, mustBeReadable: true) else { return ofHost(in: directory) }
       let pair = [own.production, own.standby]
       guard pair.contains(RestoreTarget.resolved(directory)) else {
         throw ControlError(

@@ -12,9 +12,12 @@ extension BlueGreen {
     private(set) var file: ClusterFile
     let engine: ServerEngine
     let server: BlueGreenServer
+    /// Whether the cluster runs on other machines, which have its secrets.
+    let isRemote: Bool
     private let lock: Int32
 
-    init(_ directory: String, isManaged: Bool = false) throws {
+    /// `authority` is the CA certificate of a service on several machines, whose clusters run outside `directory`.
+    init(_ directory: String, isManaged: Bool = false, authority: String? = nil) throws {
       let file = try ClusterFile.existing(in: directory)
       try file.require(.blueGreen)
       guard isManaged || !ManagedNetwork.exists(in: directory) && file.program == nil && file.backend == nil,
@@ -24,8 +27,10 @@ extension BlueGreen {
           "a blue/green deployment needs a cluster that `borealis up` runs on local files; upgrade others in place, "
             + "with `borealis upgrade --engine-version`, or use `aws rds create-blue-green-deployment`")
       }
-      let address = try Self.writerAddress(in: directory)
-      server = try BlueGreenServer(AdminClient(postgreSQL, cluster: file.identifier, at: address))
+      server = try BlueGreenServer(
+        authority.map { try Self.remoteClient(of: directory, authority: $0) }
+          ?? AdminClient(postgreSQL, cluster: file.identifier, at: Self.writerAddress(in: directory)))
+      isRemote = authority != nil
       self.directory = directory
       self.file = file
       self.engine = engine
@@ -36,6 +41,13 @@ extension BlueGreen {
     }
     deinit { Files.closeLocked(lock) }
 
+    private static func remoteClient(of directory: String, authority: String) throws -> AdminClient {
+      let login: [String: String] = try ControlClient(directory: directory).perform(ManagedOperation.login)
+      guard let address = EngineAddress(reported: login["address"]), let password = login["password"] else {
+        throw ControlError("the cluster has sent an unexpected reply")
+      }
+      return AdminClient(at: address, password: password, authority: authority)
+    }
     private static func writerAddress(in directory: String) throws -> EngineAddress {
       // This statement resumes the cluster if it is paused, and waits until any failover in progress has ended.
       _ = try ControlExecutor(directory: directory, endpoint: "cluster").run("SELECT 1") { _ in }

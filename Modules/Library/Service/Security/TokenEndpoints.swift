@@ -49,6 +49,8 @@ extension TokenEndpoints {
         // This is an API service on several machines, which accepts the connection proxy's clients itself, on port
         // 5432. The valid hosts are the names in the servers' certificates, which include the proxy's addresses. The
         // machines' names (`machines` and `knownServerNames`) are left out, because all clusters share them.
+        // `prefixes` is not used, because a blue/green switchover changes the network of a running host.
+        prefixes = []
         let own = engine.engine.serverNames(of: engine.cluster).filter { !file.knownServerNames.contains($0) }
         groups = [Group(hosts: own.filter { !machines.contains($0) }, ports: [network.port, 5432])]
         return

@@ -9,7 +9,7 @@
     func dbCluster(_ cluster: ClusterRecord, in catalog: Catalog) -> AWSValue {
       let (state, stored) = (service.state(of: cluster), cluster.annotations)
       let global = catalog.globalCluster(of: cluster)
-      let primary = global?.members.first.flatMap { $0 == cluster.id ? nil : catalog.cluster(id: $0) }
+      let primary = catalog.primary(of: cluster)
       var value: AWSValue = [
         "DBClusterIdentifier": .string(cluster.identifier), "DBClusterArn": .string(cluster.clusterARN),
         "DbClusterResourceId": .string(cluster.id), "Status": .string(state.status.rawValue),

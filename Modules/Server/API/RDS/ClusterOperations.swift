@@ -70,6 +70,7 @@
       let global = request.given("GlobalClusterIdentifier").map {
         Self.resource($0, type: "global-cluster", region: "").name
       }
+      if global != nil { await service.refreshGlobalClusters() }
       var settings = input.settings
       if service.catalog.globalClusters.first(where: { $0.identifier == global })?.annotations[
         attribute: "StorageEncrypted"] == true

@@ -11,6 +11,7 @@
         _ body: @escaping @Sendable (AWSRequest) async throws -> GlobalClusterRecord
       ) -> AWSOperation {
         AWSOperation(.rds, title, members: [name] + members) { request in
+          await service.refreshGlobalClusters()
           var global = describe(global: try await body(request), in: service.catalog)
           if title == "DeleteGlobalCluster" { global["Status"] = "deleting" }
           return ["GlobalCluster": global]
@@ -36,7 +37,8 @@
         operation("SwitchoverGlobalCluster", [target]) { try await promote($0) },
         operation("FailoverGlobalCluster", [target, "AllowDataLoss", "Switchover"]) { try await promote($0) },
         AWSOperation(.rds, "DescribeGlobalClusters", members: [name, "Filters", "MaxRecords", "Marker"]) {
-          try describeGlobalClusters($0)
+          await service.refreshGlobalClusters()
+          return try describeGlobalClusters($0)
         },
       ]
     }
@@ -83,7 +85,7 @@
       let wanted = filters["db-cluster-id"]?.map { Self.resource($0, type: "cluster", region: request.region) }
       let found = all.filter { global in
         filters.isEmpty
-          || global.members.compactMap(catalog.cluster(id:)).contains { member in
+          || global.members.compactMap(catalog.member(id:)).contains { member in
             wanted?.contains { $0.region == member.region && $0.name == member.identifier } != false
               && filters["region"]?.contains(member.region) != false
           }
@@ -93,13 +95,12 @@
 
     private func describe(global: GlobalClusterRecord, in catalog: Catalog) -> AWSValue {
       func arn(_ id: String?) -> AWSValue {
-        AWSValue(id.flatMap(catalog.cluster(id:)).map { Self.arn("cluster", $0.identifier, region: $0.region) })
+        AWSValue(id.flatMap(catalog.member(id:)).map { Self.arn("cluster", $0.identifier, region: $0.region) })
       }
-      let primary = global.members.first.flatMap(catalog.cluster(id:))
+      let primary = global.members.first.flatMap(catalog.member(id:))
       func synchronization(of id: String) -> AWSValue {
-        guard let primary, let secondary = catalog.cluster(id: id) else { return .null }
-        let views = [primary, secondary].map { service.state(of: $0).followingRegions }
-        return views.allSatisfy { $0.contains(secondary.region) } ? "connected" : "pending-resync"
+        guard let primary, let secondary = catalog.member(id: id) else { return .null }
+        return service.isFollowing(secondary, primary) ? "connected" : "pending-resync"
       }
       let members = global.members.enumerated().map { index, id -> AWSValue in
         [

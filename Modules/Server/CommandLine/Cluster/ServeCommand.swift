@@ -112,6 +112,11 @@ struct ServeCommand: AsyncParsableCommand {
       "The time after which the copies of a lost machine are rebuilt on another machine of its zone. Default: 10min.",
       valueName: "duration"))
   var replaceAfter: String?
+  @Option(
+    help: ArgumentHelp(
+      "With --machine, the machines of the service of another Region, for global clusters. You can repeat this option.",
+      valueName: "region=addresses"))
+  var peer: [String] = []
   @Flag(help: .private) var lead = false
   @Flag(help: "Stop all clusters when this command exits. The next run starts them again.") var stopClusters = false
 
@@ -177,16 +182,12 @@ struct ServeCommand: AsyncParsableCommand {
         guard !stopClusters else {
           throw ValidationError("--stop-clusters does not apply to a service of several machines")
         }
-        let variables = ["environment.local", "environment"].flatMap {
-          EnvironmentFile(Files.text(of: "\(options.machine ?? "")/\($0)") ?? "").variables.filter {
-            $0.hasPrefix("ETCD_")
-          }
-        }
         // The storage nodes of all clusters would otherwise get no more CPU time than one backend of one of them.
         ProcessorShare.own.set(-15)
         let agent = try await onThread(throwing: {
           try MachineAgent(
-            directory: directory, options: options, etcdVariables: variables,
+            directory: directory, options: options,
+            etcdVariables: EnvironmentFile.etcdVariables(in: options.machine ?? ""),
             leaderArguments: CommandLine.arguments.dropFirst() + ["--lead"]
           ) { LineWriter.errors.add(Self.escaped("warning: " + $0)) }
         })
@@ -232,6 +233,11 @@ struct ServeCommand: AsyncParsableCommand {
         guard let match = written.wholeMatch(of: /([^=]+)=(.+)/),
           options.plugins.updateValue(String(match.2), forKey: match.1.lowercased()) == nil
         else { throw ValidationError("each --plugin needs the form KIND=NAME or CLUSTER.KIND=NAME, and its own key") }
+      }
+      for written in peer {
+        guard let match = written.wholeMatch(of: /([^=]+)=(.+)/),
+          options.peers.updateValue(listed(String(match.2)), forKey: String(match.1)) == nil
+        else { throw ValidationError("each --peer needs the form REGION=ADDRESS,ADDRESS,ADDRESS, and its own Region") }
       }
       options.replication = replication ?? (storage == nil ? options.replication : "single")
       options.machine = machine.map(Self.absolute)

@@ -66,7 +66,7 @@ extension LeaderClient {
     }
     let header = ["machine", "address", "zone", "state", "roles", "instances", "volumes", "free", "release"]
     print(table(header, rows.map { $0.map(printable) }).joined(separator: "\n"))
-    for problem in status.machines.flatMap(\.problems) { print(printable(problem)) }
+    for problem in status.machines.flatMap(\.problems) + (status.peerProblems ?? []) { print(printable(problem)) }
     let more = status.degraded.count > 10 ? " and \(status.degraded.count - 10) more" : ""
     print(
       status.degraded.isEmpty

@@ -32,6 +32,10 @@ package struct BlueGreenRecord: Codable, Equatable, Sendable {
   var upgrade: ClusterRecord.VersionChange?
   /// The position in the WAL of blue at which green was copied.
   var position: String?
+  /// The digests of the schemas of blue and then of green, with which a switch detects DDL.
+  var digests: [String]?
+  /// Whether the gateways keep all clients away from both clusters; nil for no.
+  var isClosed: Bool?
   /// For how long a switch waits for green to catch up, in seconds.
   var timeout = 0
 

@@ -19,6 +19,8 @@ public struct Catalog: Codable, Equatable, Sendable {
   var storedProxies: [ProxyRecord]?
   var storedDeployments: [BlueGreenRecord]?
   var storedMachines: [MachineRecord]?
+  /// What the services of other Regions have last reported, by Region.
+  var peers: [String: PeerRecord]?
   /// The deleted volumes that may still have keys in etcd.
   var discardedVolumes: [String]?
   /// The size at which the tables of a cluster stop growing, in bytes, unless the cluster has a limit of its own.

@@ -73,6 +73,8 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// The location of the volume in Ceph, or nil if the cluster does not use Ceph.
   var storage: String?
   var plugins: PluginChoice?
+  /// The JSON of the `TaggedSettings`, with `null` for one whose tag has been removed.
+  var taggedSettings: [String: String]?
   /// The name of the master user.
   public internal(set) var masterUsername: String
   /// The name of the database that is created with the cluster.

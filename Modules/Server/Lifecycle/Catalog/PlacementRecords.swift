@@ -1,4 +1,5 @@
 import BorealisClusterDirectory
+import BorealisMachines
 
 /// One machine of a service on several machines.
 package struct MachineRecord: Codable, Equatable, Sendable {
@@ -37,6 +38,8 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
     let machine: String
     /// The resource ID of the instance, or `ClusterPlacement.storageInstance`.
     let instance: String
+    /// The address at which the other members of a global cluster reach the host.
+    var regionAddress: String?
   }
   /// A reader that auto scaling has added.
   struct ScaledReader: Codable, Equatable, Sendable {
@@ -90,6 +93,10 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
   var writer: String?
   /// The version of glibc that has sorted the database's indexes, as the hosts have last reported it.
   var collation: String?
+  /// The latest primary of a global cluster that the volume has named.
+  var primary: RegionHost.Summary.Primary?
+  /// Whether the database may have the replication objects of a blue/green deployment; nil for no.
+  var isInDeployment: Bool?
   var activity = Activity.stopped
   var isPaused = false
   var maintenance: Maintenance?
@@ -116,6 +123,8 @@ extension Catalog {
     get { storedMachines ?? [] }
     set { storedMachines = newValue }
   }
+  /// Whether no machine runs release 0.4.0, which reports no collation version.
+  var areMachinesUpgraded: Bool { machines.allSatisfy { $0.state == .removed || $0.collation != nil } }
   func machine(_ name: String) -> MachineRecord? { storedMachines?.first { $0.name == name } }
 
   mutating func update(machine name: String, _ change: (inout MachineRecord) -> Void) {
@@ -150,7 +159,8 @@ extension Catalog {
     cluster.serverless?.minimum == 0 && cluster.phase == .created && cluster.commands.isEmpty
       && cluster.pendingPassword == nil && cluster.isRecovering != true && !cluster.instances.isEmpty
       && cluster.instances.allSatisfy { $0.hasBeenAvailable && $0.instanceClass == InstanceRecord.serverlessClass }
-      && !proxies.contains { $0.cluster == cluster.id }
+      && !proxies.contains { $0.cluster == cluster.id } && cluster.replication == nil
+      && cluster.placement?.isInDeployment == nil && deployment(of: cluster) == nil
   }
   func isPaused(_ cluster: ClusterRecord) -> Bool { cluster.placement?.isPaused == true && canPause(cluster) }
 
@@ -160,7 +170,8 @@ extension Catalog {
   var dormantClusters: Set<String> {
     guard storedMachines != nil else { return [] }
     let sources = clusters.compactMap { $0.pendingOrigin?.cluster }
-    let needed = Set(snapshots.filter { $0.status == .creating }.map(\.backup.cluster) + sources)
+    let replicating: [String] = globalClusters.filter { $0.members.count > 1 }.flatMap(\.members)
+    let needed = Set(snapshots.filter { $0.status == .creating }.map(\.backup.cluster) + sources + replicating)
     let dormant = clusters.lazy.filter { cluster in
       let isAtRest: Bool? = cluster.placement.map {
         $0.activity == .stopped && $0.end != nil && !$0.isLost && $0.maintenance == nil && cluster.phase != .new

@@ -30,7 +30,9 @@ struct PluginChoice: Codable, Equatable, Sendable {
   func backend(ofVolume name: String) -> String? { backend.map { $0.contains(":") ? "\($0)/\(name)" : $0 } }
 
   /// Throws unless this program has every chosen implementation, and the service can use it; may block.
-  static func check(_ options: LifecycleService.Options) throws(ControlError) {
+  ///
+  /// A leader does not open the backup sink, which could delay its takeover; its agent has done so.
+  static func check(_ options: LifecycleService.Options, opensSink: Bool) throws(ControlError) {
     for (key, name) in options.plugins.sorted(by: <) {
       guard let match = key.wholeMatch(of: /(?:[a-z][a-z0-9-]*\.)?([a-z-]+)/),
         let path = kinds.first(where: { $0.key == match.1 })?.value
@@ -41,6 +43,7 @@ struct PluginChoice: Codable, Equatable, Sendable {
       }
       var choice = PluginChoice()
       choice[keyPath: path] = name
+      if !opensSink { choice.backupDestination = nil }
       do { try choice.check(for: options) } catch { throw ControlError("the plugin \(key) cannot be used: \(error)") }
     }
   }

@@ -90,8 +90,10 @@ public struct GlobalClusterRecord: Codable, Equatable, Sendable {
   public internal(set) var databaseName: String?
   /// Whether a deletion is refused.
   public internal(set) var hasDeletionProtection = false
-  /// The resource IDs of the clusters, the primary first.
+  /// The resource IDs of the clusters, the primary first; `Catalog.clusters` lacks those of other services.
   public internal(set) var members: [String] = []
+  /// The Region of the service that has created the global cluster, or nil for this service.
+  var home: String?
   /// The tags of the global cluster.
   public package(set) var annotations = Annotations()
 }

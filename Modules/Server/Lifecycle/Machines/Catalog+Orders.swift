@@ -56,10 +56,12 @@ extension Catalog {
     file.host = ClusterFile.Host(
       name: host.name, listen: address(machine(host.machine)?.address ?? "", 0),
       etcd: machines.filter(\.hasEtcd).map { address($0.address, MachineIdentity.Port.etcd) })
+    file.region = file.region.map { ClusterFile.Region(name: $0.name, listen: file.host?.listen ?? "", follow: nil) }
     order.file = file
     order.addresses = target.network
     order.keepsPassword =
-      file.superuser == cluster.masterUsername && (cluster.origin != nil || cluster.phase == .created)
+      file.superuser == cluster.masterUsername
+      && (cluster.origin != nil || cluster.phase == .created || target.isSecondary)
     return order
   }
 
@@ -73,7 +75,7 @@ extension Catalog {
     // still stopping, so the routes stay paused until the hosts are ordered to run again.
     let isPaused = isPaused(cluster) || cluster.placement?.activity != .running
     let keepalive = Keepalive(parameters: parameters(of: cluster))
-    let balancing: MachineOrders.Balancing? = cluster.plugins?.balancing.map { name in
+    let balancing: MachineOrders.Balancing? = cluster.balancing.map { name in
       .init(resolver: name, instances: Dictionary(cluster.placement?.hosts.map { ($0.name, $0.instance) } ?? []) { $1 })
     }
     func route(
@@ -109,6 +111,21 @@ extension Catalog {
       guard proxy.readerEndpoint != nil else { continue }
       all.append(route(proxy.readerAddress, to: [numbers.reader], port: ProxyRecord.port, isReader: true))
     }
-    return all
+    return adjustedForDeployment(all, of: cluster)
+  }
+  private func adjustedForDeployment(_ routes: [MachineOrders.Route], of cluster: ClusterRecord) -> [MachineOrders
+    .Route]
+  {
+    guard blueGreenDeployments.contains(where: { [$0.blue, $0.green].contains(cluster.id) }) else { return routes }
+    let current: BlueGreenRecord? = deployment(of: cluster)
+    var all: [MachineOrders.Route] = routes
+    for index in all.indices {
+      all[index].hosts = cluster.placement?.hosts.map(\.name)
+      if current?.isClosed == true { (all[index].isPaused, all[index].isClosed) = (true, true) }
+    }
+    guard current?.blue == cluster.id, current?.isReplicating == true, var publisher = routes.first else { return all }
+    // The subscriptions have an address of their own, which stays open and admits only the service's machines.
+    (publisher.address, publisher.allow) = (cluster.address(ofHost: ManagedNetwork.publisherHost), [])
+    return all + [publisher]
   }
 }

@@ -54,7 +54,7 @@ final class ClusterViews: Sendable {
   /// Returns the host that runs the writer, or else any that responds.
   private func leadHost(of id: String) -> ClusterPlacement.Host? {
     let hosts = store.current.cluster(id: id)?.placement?.hosts ?? []
-    return hosts.first { report(of: $0)?.ports?.writer != nil } ?? hosts.first { report(of: $0)?.ports != nil }
+    return hosts.first { report(of: $0)?.ports?.holdsVolume == true } ?? hosts.first { report(of: $0)?.ports != nil }
   }
 
   /// Brings the directory of a cluster up to date, apart from the logs and metrics.
@@ -63,7 +63,7 @@ final class ClusterViews: Sendable {
     guard let record = catalog.cluster(id: id), let placement = record.placement, !placement.isLost else { return }
     let directory = directory(of: id)
     var file = ClusterTarget(record, in: catalog).newFile(replication: placement.replication)
-    file.isBegun = nil
+    (file.isBegun, file.region) = (nil, nil)
     try withView(of: id) { view in
       if view.file != file { try platform.writing { try file.save(in: directory) } }
       view.file = file
@@ -197,6 +197,7 @@ extension ClusterObservation {
     let wasKilled = placement.end == nil && record.cannotStart != true && placement.lacksQuorum != true
     self.init(process: placement.activity == .stopped ? .absent(wasKilled: wasKilled) : .changing)
     isLost = placement.isLost
+    isInDeployment = placement.isInDeployment == true
     storedWindow = placement.restorable
   }
 }

@@ -33,7 +33,7 @@ struct FleetDriver: Sendable {
       do { try round(demands) } catch { problems.append("The placement could not be stored: \(error)") }
       // The next round repeats a failed deletion, and the agents report the problems of etcd.
       try? deleteKeys()
-      report(problems)
+      report(problems + supervisor.peers.problems)
       fleet.overload.wait(for: fleet.changed, milliseconds: 500)
     }
   }
@@ -66,6 +66,9 @@ struct FleetDriver: Sendable {
       var plan = PlacementPlan(
         catalog: catalog, view: view, replaceAfter: supervisor.options.replaceAfter,
         nonce: String(randomName().prefix(8)))
+      for region in (catalog.peers ?? [:]).keys.sorted() where supervisor.options.peers[region] == nil {
+        plan.catalog.merge(PeerRecord(), from: region)
+      }
       plan.decide()
       return plan
     }
@@ -108,7 +111,7 @@ struct FleetDriver: Sendable {
     var view: FleetView = machineView(of: catalog)
     let used = Set(fleet.reports.recent().flatMap(\.report.used))
     let running = catalog.clusters.filter { $0.placement?.activity == .running }
-    let writers = fleet.reports.recent().flatMap(\.report.hosts).filter { $0.ports?.writer != nil }
+    let writers = fleet.reports.recent().flatMap(\.report.hosts).filter { $0.ports?.holdsVolume == true }
     fleet.state.withLock { state in
       for host in writers { state.lastWriter[host.network] = platform.now }
       state.lastWriter = state.lastWriter.filter { platform.now - $0.value < .seconds(20) }
@@ -158,7 +161,17 @@ struct FleetDriver: Sendable {
         volumes: placements.count { ($1.machines + $1.leaving).contains(machine.name) }, problems: problems)
     }
     let degraded: [ClusterRecord] = countsClusters ? degradedClusters(in: catalog) : []
-    return ServiceStatus(machines: machines, degraded: degraded.map(\.identifier))
+    return ServiceStatus(
+      machines: machines, degraded: degraded.map(\.identifier), changes: countsClusters ? changes(in: catalog) : nil,
+      peerProblems: supervisor.peers.problems)
+  }
+  private func changes(in catalog: Catalog) -> [String] {
+    let stopping: [MachineReport] = fleet.reports.recent().map(\.report).filter(\.isStopping)
+    let starting: [ClusterState.Instance] = catalog.clusters.filter { $0.placement?.activity == .running }
+      .flatMap { supervisor.state(of: $0, in: catalog).instances }
+      .filter { [.starting, .rebooting, .upgrading].contains($0.status) }
+    return stopping.map { "machine \($0.machine.name) is stopping" }
+      + starting.map { "instance \($0.record.identifier) is \($0.status.rawValue)" }
   }
   private func responds(_ machine: String) -> Bool {
     (fleet.reports.all[machine]?.silence ?? platform.now - fleet.began) < FleetView.hostTimeout
@@ -186,7 +199,11 @@ struct FleetDriver: Sendable {
       for name in ["ca.key", "ca.crt"] {
         authority[name] = try? SecretFolder(fleet.directory).text(of: "\(fleet.directory)/authority/\(name)")
       }
-      let files = replica.files.filter { ["credentials", "ca.crt", "metrics-token"].contains($0.key) }
+      var files = replica.files.filter { ["credentials", "ca.crt", "metrics-token"].contains($0.key) }
+      // All members of a global cluster use the authority of its primary, so clients must trust those of the peers.
+      if let own = authority["ca.crt"], let peers = catalog.peers {
+        files["ca.crt"] = own + peers.sortedValues.compactMap(\.authority).joined()
+      }
       for (name, made) in catalog.orders().sorted(by: { $0.key < $1.key }) {
         var orders = made
         orders.files = files
@@ -253,6 +270,7 @@ struct FleetDriver: Sendable {
       return .http(await respond(data))
     case .status: return .status(status(of: supervisor.store.current))
     case .check(let limits): return .check(await ServiceCheck(supervisor, limits: limits).report())
+    case .peer(let change): return await onThread { supervisor.answer(peer: change) }
     case .setState(let name, let state):
       return await onThread {
         do { try supervisor.change { try $0.set(state, of: name) } } catch { return .refused("\(error)") }

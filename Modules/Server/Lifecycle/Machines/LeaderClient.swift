@@ -5,7 +5,7 @@ import BorealisSystem
 
 /// A command's connection to the leader of a service, through any machine that responds; all calls block.
 package final class LeaderClient: Sendable {
-  private let reports: MachineReports
+  let reports: MachineReports
 
   /// Connects, or returns nil if the directory is not that of a machine of a service.
   package init?(directory: String) throws {

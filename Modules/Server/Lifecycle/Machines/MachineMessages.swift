@@ -33,7 +33,7 @@ struct MachineOrders: Codable, Equatable, Sendable {
   }
   /// An address on which the gateway listens.
   struct Route: Codable, Equatable, Sendable {
-    let address: String
+    var address: String
     let port: UInt16
     /// The cluster's network.
     let network: String
@@ -43,12 +43,16 @@ struct MachineOrders: Codable, Equatable, Sendable {
     let prefersReaders: Bool
     let excludesWriter: Bool
     let engine: String
-    let allow: [String]?
+    var allow: [String]?
     /// Whether clients wait until the cluster has been resumed.
-    let isPaused: Bool
+    var isPaused: Bool
     /// When a client has vanished, or nil for the standard times.
     var keepalive: Keepalive?
     var balancing: Balancing?
+    /// The only hosts that may get clients, because a report may be from before a blue/green exchange of the networks.
+    var hosts: [String]?
+    /// Whether the gateway also disconnects its clients, as in a blue/green switchover; nil for no.
+    var isClosed: Bool?
   }
   /// What a gateway needs to ask the endpoint resolver that was chosen for a cluster.
   struct Balancing: Codable, Equatable, Sendable {
@@ -169,6 +173,10 @@ package struct ServiceStatus: Codable, Equatable, Sendable {
   package let machines: [MachineStatus]
   /// The identifiers of the clusters that lack a copy of their volume.
   package let degraded: [String]
+  /// The machines that are stopping and the instances that are starting, or nil if the leader runs release 0.4.0.
+  var changes: [String]?
+  /// Why the services of other Regions cannot be reached.
+  package var peerProblems: [String]?
 }
 
 enum MachineRequest: Codable, Sendable {
@@ -192,6 +200,7 @@ enum MachineRequest: Codable, Sendable {
   case http(Data)
   case status
   case check(HealthCheck)
+  case peer(MemberChange?)
   case setState(machine: String, MachineRecord.State)
 }
 
@@ -213,4 +222,5 @@ enum MachineReply: Codable, Sendable {
   case http(Data)
   case status(ServiceStatus)
   case check(ServiceCheck.Report)
+  case peer(PeerState)
 }

@@ -23,9 +23,17 @@ final class MachineReports: Sendable {
   private let received = Guarded<[String: Received]>([:])
 
   /// Reads the configuration folder that `borealis join` has written, and begins to connect to the machines; blocks.
-  init(folder: String, isListening: Bool) throws {
-    identity = try MachineIdentity(in: folder)
-    bundle = MachineIdentity.bundle(in: folder)
+  convenience init(folder: String, isListening: Bool) throws {
+    try self.init(MachineIdentity(in: folder), bundle: MachineIdentity.bundle(in: folder), isListening: isListening)
+  }
+  /// Begins to connect to the machines of the service of another Region; blocks.
+  convenience init(ofPeerAt addresses: [String], beside own: MachineReports) throws {
+    try self.init(
+      MachineIdentity(service: "", own: own.identity.own, members: []), bundle: own.bundle, isListening: false)
+    dial(addresses)
+  }
+  private init(_ identity: MachineIdentity, bundle: String, isListening: Bool) throws {
+    (self.identity, self.bundle) = (identity, bundle)
     let own = address(identity.own.address, MachineIdentity.Port.machine)
     link = try platform.openLink(service: identity.service, bundle: bundle, listening: isListening ? own : nil)
     link.listen { [weak self] peer, report in self?.receive(report, from: peer) }

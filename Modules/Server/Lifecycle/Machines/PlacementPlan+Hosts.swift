@@ -16,7 +16,7 @@ extension PlacementPlan {
       return
     case .running: break
     }
-    let writers: [ClusterPlacement.Host] = placement.hosts.filter { view.report(of: $0)?.ports?.writer != nil }
+    let writers: [ClusterPlacement.Host] = placement.hosts.filter { view.report(of: $0)?.ports?.holdsVolume == true }
     let writer: ClusterPlacement.Host? = writers.first
     if let writer {
       placement.writer = writer.instance
@@ -42,8 +42,10 @@ extension PlacementPlan {
       guard collation == nil || catalog.machine(host.machine)?.collation == collation else { return false }
       return mayStay(host, isWriter: host == writer || writer == nil, placement, candidates: candidates)
     }
-    // The writer keeps running until another instance can take over from it.
-    let hasSuccessor = staying.contains { view.report(of: $0)?.ports?.hasInstance == true }
+    // The writer keeps running until another instance can take over from it. The placeholder of a secondary cluster
+    // does not wait for that, because no reader can start while the primary is down.
+    let hasNoClients: Bool = writer?.instance == ClusterPlacement.storageInstance && catalog.isSecondaryCluster(cluster)
+    let hasSuccessor = staying.contains { view.report(of: $0)?.ports.map { $0.hasInstance || hasNoClients } == true }
     placement.hosts = placement.hosts.filter { staying.contains($0) || $0 == writer && !hasSuccessor }
     // A removed host that runs the writer passes the writer role to another host when it stops, and must not choose a
     // host that is still starting. If an instance can take over, new hosts therefore wait for the removed ones to exit.
@@ -81,7 +83,8 @@ extension PlacementPlan {
     // machine that has been up for a minute. Only the last reader of the shared machine leaves. It stays if its current
     // zone runs no more of the cluster's instances than users have requested there.
     guard placement.hosts.count(where: { $0.machine == host.machine }) > 1,
-      placement.hosts.last(where: { $0.machine == host.machine && view.report(of: $0)?.ports?.writer == nil }) == host
+      placement.hosts.last(where: { $0.machine == host.machine && view.report(of: $0)?.ports?.holdsVolume != true })
+        == host
     else { return true }
     let zones = placement.hosts.compactMap { catalog.machine($0.machine)?.zone }
     let home = cluster(of: host).map { $0.instances.count { $0.zone == machine.zone } } ?? 0

@@ -39,8 +39,10 @@ struct PlacementPlan {
       placeCopies(of: cluster, &placement, departing: departing)
       scaleReaders(of: cluster, &placement)
       placeHosts(of: cluster, &placement)
+      noteRegion(&placement)
       if placement != cluster.placement { catalog.clusters[index].placement = placement }
     }
+    catalog.followPrimaries()
     beginMaintenance()
     finishRemovals()
   }

@@ -14,7 +14,10 @@ extension StepRunner {
         from: record.startingPoint.map { try platform.commit(of: $0, for: self) },
         isCopied: record.startingPoint?.isCopied == true, driver)
       if let origin = record.startingPoint { post("DB cluster \(origin.isCopied ? "restored" : "cloned")", "creation") }
-      try update { $0.phase = .prepared }
+      try update { current in
+        current.phase = .prepared
+        if target.deployment != nil { current.placement?.isInDeployment = true }
+      }
     case .recover: try recoverVolume(driver)
     case .start: try startHosts(views)
     case .stop, .kill: try stopHosts(driver)
@@ -43,6 +46,7 @@ extension StepRunner {
     let catalog = supervisor.store.current
     guard let found, let current = catalog.cluster(id: record.id), let placement = current.placement else { return }
     var file = ClusterTarget(current, in: catalog).newFile(replication: placement.replication)
+    file.region = nil
     file.nodes = catalog.nodeAddresses(of: placement)
     file.bundle = driver.fleet.reports.bundle
     // The cluster's own directory cannot be used, because `ClusterViews` writes to it whenever the cluster is observed.
@@ -58,6 +62,7 @@ extension StepRunner {
   }
 
   private func recoverVolume(_ driver: FleetDriver) throws {
+    if try copyPrimaryAgain() { return }
     guard let found = try ClusterBackup(of: record, supervisor).lastCommit() else {
       guard record.phase != .created else {
         throw ControlError("all copies are lost, and \(record.backupLocation) has no backup that can be restored")
@@ -67,7 +72,10 @@ extension StepRunner {
         current.placement?.isLost = false
       }
     }
-    try update { $0.isRecovering = true }
+    try update { current in
+      current.isRecovering = true
+      current.replication?.sourceAddress = nil
+    }
     try createVolume(from: ArchivedCommit(found: found, cluster: record.id), isCopied: true, driver)
     try update { $0.placement?.outage = found.point.described.time ... .max }
     post(
@@ -84,6 +92,8 @@ extension StepRunner {
     _ = waitUntil(seconds: 60) {
       let (catalog, seen) = (supervisor.store.current, supervisor.observation(of: record.id))
       hasWriter = seen?.status?.instances.contains { $0.role == "writer" && $0.acceptsClients } == true
+      // A secondary cluster has no writer, and its volume may know of that role before the catalog does.
+      if seen?.status?.regions?.contains(where: { $0.isPrimary && !$0.isLocal }) == true { hasWriter = true }
       guard let current = catalog.cluster(id: record.id), current.placement?.activity == .running else { return true }
       if current.placement?.lacksQuorum == true { return true }
       return hasWriter || supervisor.isStopped || target.shouldRun && !ClusterTarget(current, in: catalog).shouldRun

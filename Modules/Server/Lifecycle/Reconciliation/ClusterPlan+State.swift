@@ -6,7 +6,7 @@ extension ClusterPlan {
   var state: ClusterState {
     let record = target.record
     var state = ClusterState(status: clusterStatus)
-    state.isApplyingParameters = seen.status != nil && !parameterChanges.isEmpty
+    state.isApplyingParameters = seen.status != nil && settingChanges[.parameters] != nil
     let writer = target.isSecondary ? nil : target.writer(in: seen.file)
     state.instances = record.instances.map { instance in
       let found = seen.instance(instance.id)
@@ -20,7 +20,6 @@ extension ClusterPlan {
     state.restorableTimes = restorableTimes
     state.dataBytes = seen.status?.dataBytes
     state.proxy = seen.file?.proxy == target.proxy ? seen.status?.proxy : nil
-    state.followingRegions = (seen.status?.regions ?? []).filter { $0.state == "following" }.map(\.name)
     return state
   }
 
@@ -56,6 +55,7 @@ extension ClusterPlan {
       case .reboot: continue
       }
     }
+    let hasOtherSettings: Bool = settingChanges[.settings] != nil
     let changes = [(record.pendingPassword != nil, ClusterStep.Subject.masterUser), (hasOtherSettings, .settings)]
     if changes.contains(where: { $0.0 && seen.failing.contains($0.1) }) { return .failed }
     // The cluster is not available until it knows its new DNS names, because its certificates must include them.

@@ -7,7 +7,7 @@ import BorealisClusterDirectory
 enum ClusterStep: Equatable, Sendable {
   /// The part of a cluster that a step changes; failures and retry delays are tracked for each subject.
   enum Subject: Hashable, Sendable {
-    case directory, start, stop, masterUser, parameters, settings, key, proxy, command, deployment
+    case directory, start, stop, masterUser, parameters, settings, key, proxy, command, deployment, regions
     case instance(String)
     case endpoint(String)
     case snapshot(String)
@@ -20,12 +20,12 @@ enum ClusterStep: Equatable, Sendable {
   /// Deletes the cluster's directory, and removes the cluster from the catalog.
   case destroy
   case setUpDatabase, setPassword
-  case setParameters([String: String?])
-  case setSettings
+  case set(Subject, [String: String])
+  /// Removes a Region that is no longer a member from the volume's list of Regions.
+  case forgetRegion(String)
   /// Tells the cluster the identifiers of its instances, the DNS names of its endpoints, and its storage limit.
   case setNames
   case rotateKey
-  case setProxy
   /// Records the running engine version in the catalog, after a backtrack or a restore has undone a major upgrade.
   case recordVersion(String)
   case addInstance(InstanceRecord)
@@ -53,9 +53,9 @@ enum ClusterStep: Equatable, Sendable {
     case .start: .start
     case .stop, .kill: .stop
     case .setUpDatabase, .setPassword: .masterUser
-    case .setParameters: .parameters
-    case .setSettings, .setNames, .recordVersion: .settings
-    case .setProxy: .proxy
+    case .set(let subject, _): subject
+    case .forgetRegion: .regions
+    case .setNames, .recordVersion: .settings
     case .rotateKey: .key
     case .addInstance(let instance), .modifyInstance(let instance, _): .instance(instance.id)
     case .removeInstance(let id), .confirmInstance(let id), .forgetInstance(let id): .instance(id)
@@ -144,6 +144,14 @@ struct ClusterPlan {
       return (isReady ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
     }
     let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
+    let changes: [ClusterStep.Subject: [String: String]] = settingChanges
+    // Behind gateways, a blue/green switch causes no restart, so the parameter that makes the standby read-only has to
+    // change first.
+    if needsProcess, record.placement != nil, hasToLeaveDeployment, let values = changes[.parameters],
+      !seen.failing.contains(.parameters)
+    {
+      return [.set(.parameters, values)]
+    }
     // After a blue/green switch, leaving the deployment makes the cluster writable. The switch also gives it the
     // production addresses, which take effect at a restart. It must leave before that restart, because clients of those
     // addresses expect to write.
@@ -154,12 +162,15 @@ struct ClusterPlan {
     steps += deploymentSteps
     if record.pendingPassword != nil { steps.append(.setPassword) }
     steps += snapshots
-    let parameters = parameterChanges
-    if !parameters.isEmpty { steps.append(.setParameters(parameters)) }
-    if hasOtherSettings { steps.append(.setSettings) }
+    for subject: ClusterStep.Subject in [.parameters, .settings, .proxy] {
+      if let values = changes[subject] { steps.append(.set(subject, values)) }
+    }
     if hasOtherNames, record.placement == nil { steps.append(.setNames) }
     if let key = target.key, let file = seen.file, file.key != key { steps.append(.rotateKey) }
-    if let file = seen.file, file.proxy != target.proxy { steps.append(.setProxy) }
+    if record.placement != nil, seen.localRegion?.state == "writing" {
+      let gone = (status.regions ?? []).filter { $0.state == "silent" && !target.regions.contains($0.name) }
+      steps += gone.map { .forgetRegion($0.name) }
+    }
     if record.commands.isEmpty, target.deployment == nil, let known = record.majorVersion,
       let running = seen.engineVersion,
       !running.hasPrefix("\(known).")
@@ -217,17 +228,11 @@ struct ClusterPlan {
   /// Whether the target differs in a setting that the process reads only when it starts.
   var needsRestart: Bool {
     guard let status = seen.status else { return false }
-    return seen.network?.port != record.port || seen.network?.prefix != record.network
+    return seen.network?.port != record.port || seen.network?.prefix != record.network && record.placement == nil
       || seen.network?.isClosed != target.network.isClosed
       || record.replication != nil && status.regions == nil
   }
   var hasToLeaveDeployment: Bool { seen.isInDeployment && target.deployment?.isReplicating != true }
-  var hasOtherSettings: Bool {
-    guard let file = seen.file else { return false }
-    return file.readerScaling != target.readerScaling && record.placement == nil
-      || file.backupDays ?? 1 != record.backupRetentionDays
-      || file.storageTier ?? "standard" != target.storageTier || hasOtherAccess
-  }
   var hasOtherNames: Bool {
     let wanted = target.network
     return seen.network.map {
@@ -235,15 +240,15 @@ struct ClusterPlan {
         || $0.proxyIdlePercent != wanted.proxyIdlePercent
     } ?? false
   }
-  var hasOtherAccess: Bool {
-    seen.file.map { $0.allow != target.allow || $0.iamCredentials != target.iamCredentials } ?? false
-  }
-  /// The parameters that differ from the target, with nil for those that are to be reset.
-  var parameterChanges: [String: String?] {
-    guard let wanted = target.parameters, let file = seen.file, case let found = file.parameters ?? [:], found != wanted
-    else { return [:] }
-    let names = Set(wanted.keys).union(found.keys).filter { wanted[$0] != found[$0] }
-    return Dictionary(uniqueKeysWithValues: names.map { ($0, wanted[$0]) })
+  /// The JSON of the settings that differ from the target, in groups of which one can fail without blocking another.
+  var settingChanges: [ClusterStep.Subject: [String: String]] {
+    guard let file = seen.file, case let wanted = target.settingsApplied(to: file), wanted != file else { return [:] }
+    let values: [String: String] = wanted.values
+    return wanted.changedNames(from: file).reduce(into: [:]) { changes, name in
+      let subject: ClusterStep.Subject =
+        name.hasPrefix("parameters.") ? .parameters : name == "proxy" ? .proxy : .settings
+      changes[subject, default: [:]][name] = values[name] ?? "null"
+    }
   }
   func isModified(_ instance: InstanceRecord) -> Bool {
     seen.instance(instance.id).map { $0.size != target.size(of: instance) || $0.tier != instance.promotionTier }

@@ -23,6 +23,8 @@ struct ClusterTarget: Equatable, Sendable {
   let isReplicating: Bool
   /// Whether the cluster is paused with all its processes ended, which happens only in a service on several machines.
   let isPaused: Bool
+  /// The Regions of the members of the cluster's global cluster.
+  let regions: [String]
   private let storageLimit: UInt64?
   /// The machines and the hosts, if the service has several machines.
   private let service: ManagedNetwork.Service?
@@ -38,12 +40,7 @@ struct ClusterTarget: Equatable, Sendable {
     // connection stays within this machine, so its source address equals its destination, which is blue's writer
     // address.
     let standby = deployment?.blue == record.id ? [record.writerAddress + "/32"] : []
-    service = catalog.storedMachines.map { machines in
-      .init(
-        machines: machines.filter { $0.state != .removed }.map(\.address),
-        hosts: record.placement?.hosts.map(\.name) ?? [],
-        checksCollations: machines.allSatisfy { $0.state == .removed || $0.collation != nil } ? true : nil)
-    }
+    service = catalog.service(for: record)
     // On several machines, the gateways enforce the security groups, so `allow` is empty. A host then admits only the
     // service's machines, which need no entry.
     allow = service == nil ? catalog.allowedNetworks(of: record).map { $0 + standby } : []
@@ -57,7 +54,13 @@ struct ClusterTarget: Equatable, Sendable {
     let names = EndpointNames(in: record.region, of: catalog).map { names in
       (names.all(of: record) + proxies.flatMap(names.all)).map(\.name)
     }
-    dnsNames = service == nil ? names : (names ?? []) + proxies.flatMap { [$0.address, $0.readerAddress] }
+    // Behind gateways, green takes over the endpoints of blue without a restart, so its certificates name them already.
+    let blue: String? = service != nil && deployment?.green == record.id ? deployment?.blue : nil
+    let inherited: [String]? = blue.flatMap(catalog.cluster(id:)).map {
+      ClusterTarget($0, in: catalog).network.certificateNames
+    }
+    let addresses: [String] = proxies.flatMap { [$0.address, $0.readerAddress] }
+    dnsNames = service == nil ? names : (names ?? []) + addresses + (inherited ?? [])
     sourceKeys = record.keyName != nil && (record.origin != nil || service != nil) ? catalog.allKeys : []
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
     isReplicating = global?.members.count ?? 0 > 1 && record.failure == nil
@@ -66,6 +69,7 @@ struct ClusterTarget: Equatable, Sendable {
     // its source (`continuesSource`).
     let isCopy = record.origin != nil && record.continuesSource != true
     let defaults = !isCopy ? [:] : (try? EngineKind.named(record.engine))?.copyParameters ?? [:]
+    regions = (global?.members ?? []).compactMap { catalog.member(id: $0)?.region }
     let isSecondary = global.map { $0.members.first != record.id } ?? false
     var chosen = AuroraParameters.translated(catalog.parameters(of: record), for: record.engine)
     if record.isReadOnly == true { chosen["default_transaction_read_only"] = "on" }
@@ -80,13 +84,9 @@ struct ClusterTarget: Equatable, Sendable {
   }
   /// Whether the process has to keep running, for clients or for replication.
   var staysUp: Bool { shouldRun && !isPaused || isReplicating }
-  /// The scaler that the cluster's process runs; on several machines, the leader runs it instead.
-  var readerScaling: String? { shouldRun && service == nil ? record.readerScaling : nil }
   var isSecondary: Bool { parameters == nil }
   /// The cluster's name in `cluster.json`.
   var name: String { record.databaseID }
-  var storageTier: String { record.isIOOptimized ? "io-optimized" : "standard" }
-
   var network: ManagedNetwork {
     let hosts = record.instances.map { ($0.id, $0.host) } + record.endpoints.map { ($0.id, $0.host) }
     var network = ManagedNetwork(prefix: record.network, port: record.port, hosts: Dictionary(hosts) { one, _ in one })
@@ -98,7 +98,7 @@ struct ClusterTarget: Equatable, Sendable {
     network.dnsNames = dnsNames
     return network
   }
-  /// The Region settings of `cluster.json`; the Regions of a service always connect through the loopback interface.
+  /// The Region settings of `cluster.json`; on one machine, the Regions connect through the loopback interface.
   var region: ClusterFile.Region? {
     func address(_ host: String) -> String {
       "127.\(host.split(separator: ".").dropFirst().prefix(2).joined(separator: ".")).250:7500"
@@ -137,7 +137,6 @@ struct ClusterTarget: Equatable, Sendable {
     file.storage = record.storage
     // Each attempt to create a volume gets a place of its own, because an earlier one may have left data behind.
     file.backend = record.plugins?.backend(ofVolume: record.placement?.volume ?? "\(record.id)-\(randomName())")
-    file.otherSettings["balancing"] = record.plugins?.balancing.map { StoredJSON.encode($0) }
     return applied(to: file)
   }
   /// Returns the `cluster.json` for the next start.
@@ -165,12 +164,25 @@ struct ClusterTarget: Equatable, Sendable {
       !record.endpoints.contains { $0.id == known.name }
         || !Set(file.instances.map(\.identifier)).isSuperset(of: known.only ?? known.allExcept ?? [])
     }
-    (file.backupTo, file.backupDays) = (record.backupLocation, record.backupRetentionDays)
-    (file.storageTier, file.readerScaling) = (storageTier, readerScaling)
-    if let parameters { file.parameters = parameters.isEmpty ? nil : parameters }
-    file.region = old.region ?? region
+    (file.backupTo, file.region) = (record.backupLocation, old.region ?? region)
     file.setKey(key ?? old.key, reading: sourceKeys)
+    return settingsApplied(to: file)
+  }
+  /// Returns a file with the settings that can change while the cluster runs.
+  func settingsApplied(to old: ClusterFile) -> ClusterFile {
+    var file: ClusterFile = old
+    (file.backupDays, file.storageTier) = (
+      record.backupRetentionDays, record.isIOOptimized ? "io-optimized" : "standard"
+    )
     (file.allow, file.iamCredentials, file.proxy) = (allow, iamCredentials, proxy)
+    // On several machines, the leader runs the reader scaler.
+    if service == nil { file.readerScaling = shouldRun ? record.readerScaling : nil }
+    if let parameters { file.parameters = parameters.isEmpty ? nil : parameters }
+    // Each value was checked with its tag, so only a setting that this program no longer declares is skipped.
+    for (name, json) in record.taggedSettings ?? [:] {
+      try? ClusterSetting.named(name).setJSON(json == "null" ? nil : json, &file)
+    }
+    if let name = record.balancing { file[stored: "balancing"] = name }
     return file
   }
   /// Returns the instance that is the writer at the next start.
@@ -179,6 +191,31 @@ struct ClusterTarget: Equatable, Sendable {
       record.placement?.writer ?? file?.instances.first { $0.role == .writer }?.identifier, instances
     )
     return (wanted.first { $0.id == last } ?? wanted.first)?.id
+  }
+}
+
+extension Catalog {
+  /// Returns what a cluster's hosts know about a service on several machines, or nil in any other service.
+  fileprivate func service(for record: ClusterRecord) -> ManagedNetwork.Service? {
+    guard storedMachines != nil else { return nil }
+    var service = ManagedNetwork.Service(
+      machines: machines.filter { $0.state != .removed }.map(\.address),
+      hosts: record.placement?.hosts.map(\.name) ?? [],
+      checksCollations: areMachinesUpgraded ? true : nil)
+    if let replication = record.replication {
+      let others: [String] = (globalCluster(of: record)?.members ?? []).filter { $0 != record.id }
+      service.global = ManagedNetwork.Global(
+        database: replication.databaseID,
+        peers: others.flatMap { member(id: $0)?.placement?.hosts ?? [] }.compactMap(\.regionAddress),
+        isCopy: replication.sourceAddress != nil, isSecondary: isSecondaryCluster(record))
+    }
+    if record.placement?.isInDeployment == true {
+      let ready: BlueGreenRecord? = deployment(of: record).flatMap {
+        [.following, .switching].contains($0.phase) ? $0 : nil
+      }
+      service.blueGreen = ready.map { $0.blue == record.id ? .publishing : .subscribing } ?? .changing
+    }
+    return service
   }
 }
 

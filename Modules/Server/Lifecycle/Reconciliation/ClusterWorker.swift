@@ -19,6 +19,7 @@ final class ClusterWorker: Sendable {
     var failures: [ClusterStep.Subject: Failures] = [:]
     var failedSince: [String: ContinuousClock.Instant] = [:]
     var lastEvent: UInt64
+    var network: String
     var hasReportedUnreadableFile: Bool = false
     /// Whether a machine has reported a change of the cluster's hosts.
     var isOutdated = false
@@ -32,7 +33,7 @@ final class ClusterWorker: Sendable {
   ]
 
   /// The cluster's network, which identifies it in the machines' reports.
-  let network: String
+  var network: String { state.withLock { $0.network } }
   private let id: String
   private let supervisor: Supervisor
   private let process: ClusterProcess
@@ -43,9 +44,8 @@ final class ClusterWorker: Sendable {
 
   init(_ record: ClusterRecord, _ supervisor: Supervisor) {
     (id, self.supervisor) = (record.id, supervisor)
-    network = record.network
     process = ClusterProcess(directory: supervisor.layout.directory(of: record.id))
-    state = Guarded(State(lastEvent: supervisor.log.lastTime(of: record)))
+    state = Guarded(State(lastEvent: supervisor.log.lastTime(of: record), network: record.network))
   }
 
   /// The latest observation, or nil before the first one.
@@ -72,6 +72,7 @@ final class ClusterWorker: Sendable {
   func run() {
     var last: (target: ClusterTarget, dependencies: ClusterDependencies, until: ContinuousClock.Instant)?
     while !supervisor.isStopped, case let catalog = supervisor.store.current, let record = catalog.cluster(id: id) {
+      state.withLock { $0.network = record.network }
       let target = ClusterTarget(record, in: catalog)
       let dependencies = ClusterDependencies(of: record, in: catalog, observation: supervisor.observation)
       if let last, last.target == target, last.dependencies == dependencies, platform.now < last.until,
@@ -213,6 +214,7 @@ extension ClusterStep.Subject {
     case .parameters: "The change of the parameters"
     case .settings: "The modification of the cluster"
     case .deployment: "A step of the blue/green deployment"
+    case .regions: "The removal of a former member of the global cluster"
     case .command: "An operation"
     case .instance(let id): "The change of instance \(id)"
     case .endpoint(let id): "The change of endpoint \(id)"

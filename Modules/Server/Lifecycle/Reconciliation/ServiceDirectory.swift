@@ -29,7 +29,7 @@ final class ServiceDirectory: Sendable {
   init(_ given: String, _ options: LifecycleService.Options) throws(LifecycleError) {
     do {
       let absolute = URL(fileURLWithPath: given).standardizedFileURL.path
-      try Self.check(absolute, options)
+      try Self.check(absolute, options, isLeader: options.machine != nil)
       pool = try Self.pool(options.addresses, for: absolute, machine: options.machine)
       backups =
         try options.backupDestination.map {
@@ -44,7 +44,7 @@ final class ServiceDirectory: Sendable {
   }
   deinit { unlock() }
 
-  static func check(_ path: String, _ options: LifecycleService.Options) throws(ControlError) {
+  static func check(_ path: String, _ options: LifecycleService.Options, isLeader: Bool = false) throws(ControlError) {
     // The longest resource ID has 25 characters, and the path of a Unix socket has at most 107 bytes.
     let longest = 107 - ClusterDirectory.socketPath(in: "/clusters/").utf8.count - 25
     guard path.utf8.count <= longest else {
@@ -54,7 +54,8 @@ final class ServiceDirectory: Sendable {
       throw ControlError("\(path) is the directory of a single cluster; specify another directory for the service")
     }
     let policy = try PluginRegistry.policy(options.replication)
-    try PluginChoice.check(options)
+    try PluginChoice.check(options, opensSink: !isLeader)
+    try checkPeers(options)
     if let pool = options.storage {
       guard !pool.contains("/") else { throw ControlError("specify only a pool as the storage, as in rados:POOL") }
       let address = try StorageAddress(pool + "/service")
@@ -87,6 +88,22 @@ final class ServiceDirectory: Sendable {
       throw ControlError("\(options.program) is not a program; set the option `program` to the path of borealis")
     }
   }
+  private static func checkPeers(_ options: LifecycleService.Options) throws(ControlError) {
+    guard !options.peers.isEmpty else { return }
+    guard let folder = options.machine else {
+      throw ControlError("--peer needs a service of several machines (--machine)")
+    }
+    var taken: Set<String> = Set(try MachineIdentity(in: folder).members.map(\.address))
+    for (region, hosts) in options.peers.sorted(by: { $0.key < $1.key }) {
+      guard IdentifierRules.problem(of: region) == nil, !hosts.isEmpty,
+        hosts.allSatisfy({ (try? TCPAddress(address($0, 1)))?.host == $0 && taken.insert($0).inserted })
+      else {
+        throw ControlError(
+          "--peer \(region) is invalid; specify a Region and the addresses of its own service's machines, without ports"
+        )
+      }
+    }
+  }
   /// Creates the folders and the certificate authority, unless they exist.
   ///
   /// `files` has the contents of files to restore, by relative path. If it includes an authority, no new one is
@@ -102,7 +119,7 @@ final class ServiceDirectory: Sendable {
       try Files.write(stored, to: "\(path)/\(name)", mode: 0o600)
     }
     let made = try ServerCertificates.makeAuthority(in: path + "/authority", cluster: "service")
-    if let text = Files.text(of: made), text != Files.text(of: authority) {
+    if let text = Files.text(of: made), Files.text(of: authority)?.hasPrefix(text) != true {
       try Files.write(text, to: authority, mode: 0o644)
     }
   }

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisClusterDirectory
 import BorealisService
 import BorealisSystem
 
@@ -17,16 +18,35 @@ extension StepRunner {
 
   func steps(of deployment: BlueGreenRecord) -> ManagedBlueGreen {
     let layout = supervisor.layout
-    return ManagedBlueGreen(blue: layout.directory(of: deployment.blue), green: layout.directory(of: deployment.green))
+    let machines: ManagedBlueGreen.Machines? = supervisor.driver.map { driver in
+      .init(authority: layout.authority, digests: deployment.digests ?? []) { isClosed in
+        try supervisor.change { $0.update(deployment: deployment.id) { $0.isClosed = isClosed ? true : nil } }
+        if isClosed { try awaitOrders(driver) }
+      }
+    }
+    return ManagedBlueGreen(
+      blue: layout.directory(of: deployment.blue), green: layout.directory(of: deployment.green), on: machines)
+  }
+  private func awaitOrders(_ driver: FleetDriver) throws(ControlError) {
+    guard !waitUntil(seconds: 10, { driver.areOrdersInEffect }) else { return }
+    throw ControlError("a machine does not carry out its orders; `borealis machine list` shows its problems")
+  }
+  func leaveDeployment() throws {
+    try ManagedBlueGreen.leave(directory, authority: record.placement == nil ? nil : supervisor.layout.authority)
+    try update { $0.placement?.isInDeployment = nil }
   }
 
   func advance(_ deployment: BlueGreenRecord) throws {
     switch deployment.phase {
     case .publishing:
-      try steps(of: deployment).publish(upgradingTo: deployment.upgrade.flatMap { Self.major(of: $0.version) })
+      // A host that does not know of the deployment would remove the publications when it becomes the writer.
+      try update { $0.placement?.isInDeployment = true }
+      if let driver = supervisor.driver { try awaitOrders(driver) }
+      let digest: String = try steps(of: deployment).publish(
+        upgradingTo: deployment.upgrade.flatMap { Self.major(of: $0.version) })
       try supervisor.change { catalog in
         catalog.update(cluster: deployment.green) { $0.origin?.point = .time(SystemClock.wallClock) }
-        catalog.update(deployment: deployment.id) { $0.phase = .copying }
+        catalog.update(deployment: deployment.id) { ($0.phase, $0.digests) = (.copying, [digest]) }
       }
     case .copying: try follow(deployment)
     case .switching: try switchOver(deployment)
@@ -60,8 +80,9 @@ extension StepRunner {
     }
     guard let blue = supervisor.store.current.cluster(id: deployment.blue) else { return }
     awaitChanges()
-    try steps(of: deployment).follow(
-      EngineAddress(host: blue.writerAddress, port: blue.port), after: position,
+    let host: String = blue.placement == nil ? blue.writerAddress : blue.address(ofHost: ManagedNetwork.publisherHost)
+    let digest: String = try steps(of: deployment).follow(
+      EngineAddress(host: host, port: blue.port), after: position,
       version: Self.major(of: deployment.upgrade?.version ?? record.engineVersion) ?? 0)
     try supervisor.change { catalog in
       if let change = deployment.upgrade, var green = catalog.cluster(id: record.id) {
@@ -69,7 +90,9 @@ extension StepRunner {
         try green.setGroups(of: change, in: catalog, checkingCurrent: true)
         _ = try catalog.store(green)
       }
-      catalog.update(deployment: deployment.id) { $0.phase = .following }
+      catalog.update(deployment: deployment.id) {
+        ($0.phase, $0.digests) = (.following, $0.digests.map { $0 + [digest] })
+      }
     }
     post("The cluster follows \(blue.identifier) in the blue/green deployment \(deployment.name)", "notification")
   }
@@ -77,7 +100,7 @@ extension StepRunner {
   /// Switches production to green, or returns the deployment to the phase `following` after a failure.
   ///
   /// The switch becomes final when the exchange of the roles is stored in the catalog. That exchange gives blue's
-  /// addresses to green, so both clusters then restart at their new addresses.
+  /// addresses to green, so both clusters then restart at their new addresses, unless gateways route to them.
   private func switchOver(_ deployment: BlueGreenRecord) throws {
     let steps = steps(of: deployment)
     // An interrupted attempt may have left blue refusing clients.

@@ -23,6 +23,9 @@ extension StepRunner {
         let region = record.region
         try process.send(.global(allowsDataLoss ? .failover(to: region, allowsLoss: true) : .switchover(to: region)))
       }
+      // On several machines, the order of the members follows what the hosts report.
+      guard record.placement == nil || waitUntil(seconds: 30, { !supervisor.store.current.isSecondaryCluster(record) })
+      else { throw ControlError("its hosts have not confirmed that it is the primary") }
       post("The DB cluster has become the primary of its global cluster", "failover")
     case .detach: try detach()
     }
@@ -122,7 +125,7 @@ extension StepRunner {
     if let regions, regions.count > 1 {
       if let primary { try awaitCommits(of: primary) }
       try process.send(.global(.detach(record.region)))
-    } else if let primary {
+    } else if let primary, supervisor.views == nil {
       // This cluster is not running, has not received the database yet, or no longer lists another Region, so it is not
       // asked to detach itself. The primary may still list this cluster's Region, and is asked instead. An error is
       // ignored, because the removal must also succeed if the primary is down or does not know the Region.
@@ -139,16 +142,20 @@ extension StepRunner {
   }
   /// Waits until this secondary cluster has all that its primary has committed so far, unless the primary is down.
   private func awaitCommits(of primary: ClusterRecord) throws {
-    let (began, source) = (ContinuousClock.now, ClusterProcess(directory: supervisor.layout.directory(of: primary.id)))
-    while !supervisor.isStopped, process.exists, .now - began < .seconds(600) {
+    // On several machines, the primary may belong to another service, so the lag is taken from its last heartbeat.
+    let isRemote: Bool = record.placement != nil
+    let source: ClusterProcess =
+      isRemote ? process : ClusterProcess(directory: supervisor.layout.directory(of: primary.id))
+    let (began, age): (ContinuousClock.Instant, Double) = (.now, isRemote ? 4000 : 500)
+    while !supervisor.isStopped, isRemote || process.exists, .now - began < .seconds(600) {
       // If the replication lag is shorter than the time since this wait began, all commits from before the wait have
-      // arrived. The reported lag may have been measured up to 500 ms ago, so 500 ms are subtracted from the time
-      // waited.
-      let waited = (ContinuousClock.now - began) / .milliseconds(1) - 500
-      if case .running(let status) = source.observe() {
-        let own = status.regions?.first { $0.name == record.region && $0.state == "following" }
+      // arrived. The reported lag may have been measured up to `age` milliseconds ago.
+      let waited = (ContinuousClock.now - began) / .milliseconds(1) - age
+      let regions: [ClusterStatus.Region] = ClusterObservation(process: source.observe()).status?.regions ?? []
+      if regions.contains(where: { $0.name == primary.region && $0.state != "silent" }) {
+        let own = regions.first { $0.name == record.region && $0.state == "following" }
         if let lag = own?.lagMilliseconds, lag < waited { return }
-      } else if supervisor.observation(of: primary.id)?.isDown == true {
+      } else if primary.failure != nil || supervisor.observation(of: primary.id)?.isDown == true {
         return post("The primary cluster is down, so this cluster may lack its last commits", "failure")
       }
       ThreadSignal().wait(milliseconds: 100)

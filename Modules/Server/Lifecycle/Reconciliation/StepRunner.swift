@@ -25,22 +25,15 @@ struct StepRunner {
     case .kill: try process.kill()
     case .destroy: try destroy()
     case .setUpDatabase, .setPassword: try setUpMasterUser()
-    case .setParameters(let changes): try process.perform(ParameterReport.operation(changing: changes))
+    case .set(_, let values): try set(values)
+    case .forgetRegion(let name): try process.send(.global(.detach(name)))
     case .setNames:
       try target.network.save(in: directory)
       // Clusters of earlier releases do not support this operation. A failure can be ignored, because the operation
       // only makes the cluster read the saved file sooner.
       _ = try? process.perform(ManagedOperation.names)
     case .rotateKey: try process.perform(SecurityOperation.rotateKey(to: target.key))
-    case .setProxy: try process.perform(ProxyOperation.set(target.proxy, isChecked: false))
     case .recordVersion(let version): try update { $0.engineVersion = version }
-    case .setSettings where plan.hasOtherAccess:
-      try process.perform(SecurityOperation.access(allow: target.allow, iamCredentials: target.iamCredentials))
-    case .setSettings:
-      try process.perform(
-        ManagedOperation.settings(
-          readerScaling: target.readerScaling, backupDays: record.backupRetentionDays,
-          isIOOptimized: record.isIOOptimized))
     case .addInstance(let instance):
       try target.network.save(in: directory)
       try process.send(
@@ -68,9 +61,18 @@ struct StepRunner {
     case .forgetEndpoint(let id): try update { $0.endpoints.removeAll { $0.id == id } }
     case .snapshot(let id): try takeSnapshot(id)
     case .advance(let deployment): try advance(deployment)
-    case .leaveDeployment: try ManagedBlueGreen.leave(directory)
+    case .leaveDeployment: try leaveDeployment()
     case .perform(let command): try perform(command)
     case .abandon(let command): try finish(command, failure: "the cluster is not running")
+    }
+  }
+
+  private func set(_ values: [String: String]) throws {
+    do { try process.perform(ManagedOperation.set(values)) } catch let error as ManagementError {
+      guard error.reason == .unsupportedOperation, let file = plan.seen.file.map(target.settingsApplied),
+        let former = ManagedOperation.formerOperation(setting: values.keys.sorted(), to: file)
+      else { throw error }
+      try process.perform(former)
     }
   }
 

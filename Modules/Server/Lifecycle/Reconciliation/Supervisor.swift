@@ -25,6 +25,7 @@ final class Supervisor: Sendable {
   let views: ClusterViews?
   var driver: FleetDriver? { store.fleet.map { FleetDriver(fleet: $0, supervisor: self) } }
   let backups = BackupMonitor()
+  let peers: PeerServices
   private let state = Guarded(State())
   private let maintenance = platform.makeSignal()
 
@@ -36,6 +37,9 @@ final class Supervisor: Sendable {
     let layout: ServiceDirectory = try ServiceDirectory(directory, options)
     let store: CatalogStore = try CatalogStore(layout, options, fleet)
     audit = try layout.openAudit(options, store)
+    do { peers = try PeerServices(options.peers, beside: fleet?.reports) } catch {
+      throw LifecycleError(.unavailable, nil, "\(error)")
+    }
     isOpen = true
     (self.layout, self.options, self.store, log) = (layout, options, store, EventLog(in: layout.path))
     views = fleet.map { ClusterViews($0, store) }
@@ -59,6 +63,7 @@ final class Supervisor: Sendable {
     catalogChanged()
     if let driver { run { driver.run() } } else { serveChecks() }
     run { [self] in maintainCatalogBackup() }
+    for region in peers.regions { run { [self] in peers.follow(region, for: self) } }
     let workers = state.withLock { Array($0.workers.values) }
     _ = waitUntil(seconds: 5) { workers.allSatisfy { $0.observation != nil } }
   }
@@ -170,6 +175,7 @@ final class Supervisor: Sendable {
   }
   func observation(of id: String) -> ClusterObservation? {
     if let worker = state.withLock({ $0.workers[id] }) { return worker.observation }
+    if let region = store.current.peer(owning: id) { return peers.observation(of: id, in: region) }
     return views == nil ? nil : store.current.cluster(id: id).map(ClusterObservation.init(withoutProcess:))
   }
   /// Returns what a running cluster last reported about its backup.

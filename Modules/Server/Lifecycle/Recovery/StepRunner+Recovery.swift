@@ -23,16 +23,7 @@ extension StepRunner {
     }
     try process.endOrphan()
     if !isUnfinished { try process.remove(directory) }
-    let catalog = supervisor.store.current
-    if let primary = catalog.primary(of: record) {
-      try process.remove(directory)
-      try update { current in
-        (current.phase, current.isRecovering) = (.new, nil)
-        current.replication?.sourceAddress = primary.writerAddress
-      }
-      return post("The cluster's directory was lost, so the cluster copies its primary again", "recovery")
-    }
-    try checkNoSecondaryHasData(in: catalog)
+    if try copyPrimaryAgain() { return }
     if let found = try ClusterBackup(of: record, supervisor).lastCommit() { return try restore(found) }
     guard record.phase != .created else {
       throw ControlError(
@@ -65,9 +56,25 @@ extension StepRunner {
     try storage.remove()
   }
 
+  /// Lets a lost secondary cluster begin again as a copy of its primary, or returns false if the backup is needed.
+  func copyPrimaryAgain() throws -> Bool {
+    let catalog: Catalog = supervisor.store.current
+    guard let primary = catalog.primary(of: record) else {
+      try checkNoSecondaryHasData(in: catalog)
+      return false
+    }
+    if record.placement == nil { try process.remove(directory) }
+    try update { current in
+      (current.phase, current.isRecovering) = (.new, nil)
+      current.replication?.sourceAddress = primary.writerAddress
+      current.placement?.isLost = false
+    }
+    post("The cluster's directory was lost, so the cluster copies its primary again", "recovery")
+    return true
+  }
   /// Throws if a secondary cluster still has its data, because a failover to it usually loses less than a restore.
   private func checkNoSecondaryHasData(in catalog: Catalog) throws(ControlError) {
-    let members = catalog.globalCluster(of: record)?.members.compactMap(catalog.cluster(id:)) ?? []
+    let members = catalog.globalCluster(of: record)?.members.compactMap(catalog.member(id:)) ?? []
     guard let other = members.first(where: { $0.phase != .new && !supervisor.layout.hasLostDirectory($0) }) else {
       return
     }

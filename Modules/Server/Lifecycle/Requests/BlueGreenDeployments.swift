@@ -147,6 +147,7 @@ extension LifecycleService {
     (green.backupRetentionDays, green.backtrackWindowSeconds) = (blue.backupRetentionDays, blue.backtrackWindowSeconds)
     (green.isIOOptimized, green.serverless, green.annotations) = (blue.isIOOptimized, blue.serverless, blue.annotations)
     (green.parameterGroup, green.isReadOnly, green.continuesSource) = (blue.parameterGroup, true, true)
+    green.taggedSettings = blue.taggedSettings
     green.origin = blue.backup.origin(at: .time(green.created), isCopied: true)
     let writer = state(of: blue).instances.first(where: \.isWriter)?.record.id
     var ids: [String: String] = [:]

@@ -85,7 +85,7 @@ public struct ClusterSettings: Sendable {
     cluster.isIOOptimized = isIOOptimized ?? cluster.isIOOptimized
     cluster.hasDeletionProtection = hasDeletionProtection ?? cluster.hasDeletionProtection
     cluster.annotations.tags = tags ?? cluster.annotations.tags
-    try cluster.checkStorageLimit()
+    try cluster.applyTags()
     try Catalog.check(cluster.backupRetentionDays, in: 1...35, as: "The backup retention period in days")
     try Catalog.check(
       cluster.backtrackWindowSeconds, in: 0...min(3, cluster.backupRetentionDays) * 86_400,

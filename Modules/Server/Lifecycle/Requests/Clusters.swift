@@ -29,6 +29,7 @@ extension LifecycleService {
     if let masterUsername { try Catalog.check(masterUsername: masterUsername, engine: installed.engine) }
     if let password { try Catalog.check(password: password, engine: installed.engine) }
     if let databaseName { try Catalog.check(databaseName: databaseName, engine: installed.engine) }
+    if globalCluster != nil { try require(.globalDatabase, engine: installed.engine) }
     let cluster = try await submit { [self] catalog in
       var cluster = try newCluster(
         identifier, in: region, engine: installed.engine, version: version,
@@ -177,12 +178,17 @@ extension LifecycleService {
     like model: ClusterRecord? = nil, catalog: Catalog
   ) throws(LifecycleError) -> ClusterRecord {
     let identifier = try catalog.unusedClusterIdentifier(identifier, in: region)
+    guard options.peers[region] == nil else {
+      throw LifecycleError(
+        .invalidValue, .cluster, "\(region) has a service of its own (--peer). Create the cluster there.")
+    }
     let quota = options.machine == nil ? 250 : 2000
     guard catalog.clusters.count < quota else {
       throw LifecycleError(.quotaExceeded, .cluster, "A service can have \(quota) clusters. Delete one first.")
     }
     let id = Catalog.newID(for: identifier)
     let plugins: PluginChoice? = if let model { model.plugins } else { .of(identifier, in: options.plugins) }
+    if plugins != nil { try require(.plugins, engine: engine) }
     return ClusterRecord(
       id: id, region: region, identifier: identifier, created: Catalog.requestTime, engine: engine,
       engineVersion: version, network: try allocateNetwork(port: port, in: catalog), port: port,

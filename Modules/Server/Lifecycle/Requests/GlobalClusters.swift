@@ -1,4 +1,5 @@
 import Borealis
+import BorealisSystem
 
 /// A switchover or failover of a global cluster that has not finished.
 public struct PendingPromotion: Equatable, Sendable {
@@ -18,12 +19,12 @@ extension Catalog {
     globalClusters.first { $0.members.contains(cluster.id) }
   }
   /// Returns the primary of a secondary cluster, and nil for any other cluster.
-  func primary(of cluster: ClusterRecord) -> ClusterRecord? {
-    globalCluster(of: cluster)?.members.first.flatMap { $0 == cluster.id ? nil : self.cluster(id: $0) }
+  package func primary(of cluster: ClusterRecord) -> ClusterRecord? {
+    globalCluster(of: cluster)?.members.first.flatMap { $0 == cluster.id ? nil : member(id: $0) }
   }
   /// Returns the switchover or failover that is in progress in a global cluster.
   public func promotion(in global: GlobalClusterRecord) -> PendingPromotion? {
-    for member in global.members.compactMap(cluster(id:)) {
+    for member in global.members.compactMap(member(id:)) {
       for case .promote(let allowsDataLoss) in member.commands {
         return PendingPromotion(cluster: member.id, allowsDataLoss: allowsDataLoss)
       }
@@ -38,7 +39,7 @@ extension Catalog {
   {
     let index = try index(ofGlobalCluster: identifier)
     let global = globalClusters[index]
-    let members = global.members.compactMap(self.cluster(id:))
+    let members = global.members.compactMap(member(id:))
     func refusal(_ reason: String) -> LifecycleError {
       LifecycleError(
         .invalidCombination, .globalCluster,
@@ -72,9 +73,18 @@ extension Catalog {
       update(cluster: primary.id) { $0.replication = $0.replication ?? RegionReplication(databaseID: databaseID) }
       cluster.replication = RegionReplication(databaseID: databaseID, sourceAddress: primary.writerAddress)
       (cluster.masterUsername, cluster.databaseName) = (primary.masterUsername, primary.databaseName)
-      (cluster.pendingPassword, cluster.keyName) = (nil, cluster.keyName ?? primary.keyName)
-    } else if cluster.phase == .new, cluster.origin == nil {
-      cluster.databaseName = cluster.databaseName ?? global.databaseName
+      cluster.pendingPassword = nil
+      if cluster.keyName == nil, let name = primary.keyName {
+        guard let keys else { throw refusal("its primary is encrypted; start this Region's service with --key") }
+        cluster.keyName = keys[name] == nil ? LifecycleService.Options.defaultKey : name
+      }
+    } else {
+      _ = try self.index(ofOwnGlobalCluster: identifier)
+      // A term of an earlier global cluster cannot be compared with those of this one.
+      update(cluster: cluster.id) { $0.placement?.primary = nil }
+      if cluster.phase == .new, cluster.origin == nil {
+        cluster.databaseName = cluster.databaseName ?? global.databaseName
+      }
     }
     globalClusters[index].members.append(cluster.id)
   }
@@ -98,18 +108,14 @@ extension Catalog {
       .invalidState, .globalCluster,
       "Global cluster \(global.identifier) is changing its primary; wait until it is available.")
   }
-  fileprivate func member(_ identifier: String, in region: String, of global: GlobalClusterRecord)
-    throws(LifecycleError) -> ClusterRecord
-  {
-    let cluster = try cluster(identifier, in: region)
-    guard global.members.contains(cluster.id) else {
-      // The words "is not found in global cluster" must not change, because Terraform's AWS provider matches them.
-      throw LifecycleError(
-        .invalidValue, .cluster,
-        "Cluster \(identifier) of \(region) is not found in global cluster \(global.identifier)."
-      )
-    }
-    return cluster
+  /// Returns the index of a global cluster whose settings this service owns.
+  func index(ofOwnGlobalCluster identifier: String) throws(LifecycleError) -> Int {
+    let index: Int = try index(ofGlobalCluster: identifier)
+    guard let home = globalClusters[index].home else { return index }
+    throw LifecycleError(
+      .invalidCombination, .globalCluster,
+      "Global cluster \(identifier) was created in \(home). Change it, delete it or give it a first member in that Region."
+    )
   }
 }
 
@@ -173,7 +179,7 @@ extension LifecycleService {
     _ identifier: String, newIdentifier: String? = nil, hasDeletionProtection: Bool? = nil, engineVersion: String? = nil
   ) async throws -> GlobalClusterRecord {
     try await change { catalog in
-      let index = try catalog.index(ofGlobalCluster: identifier)
+      let index = try catalog.index(ofOwnGlobalCluster: identifier)
       var global = catalog.globalClusters[index]
       if let newIdentifier, newIdentifier.lowercased() != global.identifier {
         global.identifier = try catalog.freeGlobalIdentifier(newIdentifier)
@@ -193,7 +199,7 @@ extension LifecycleService {
   @discardableResult
   public func deleteGlobalCluster(_ identifier: String) async throws -> GlobalClusterRecord {
     try await change { catalog in
-      let index = try catalog.index(ofGlobalCluster: identifier)
+      let index = try catalog.index(ofOwnGlobalCluster: identifier)
       guard !catalog.globalClusters[index].hasDeletionProtection else {
         throw LifecycleError(
           .invalidCombination, .globalCluster,
@@ -212,24 +218,8 @@ extension LifecycleService {
   public func removeCluster(_ cluster: String, in region: String, fromGlobalCluster identifier: String) async throws
     -> GlobalClusterRecord
   {
-    try await change { catalog in
-      let index = try catalog.index(ofGlobalCluster: identifier)
-      let global = catalog.globalClusters[index]
-      let member = try catalog.member(cluster, in: region, of: global)
-      try catalog.checkNoPromotion(in: global)
-      if global.members.count == 1 {
-        catalog.globalClusters[index].members = []
-      } else if global.members.first == member.id {
-        throw LifecycleError(
-          .invalidState, .cluster,
-          "Cluster \(cluster) is the primary of global cluster \(identifier); remove the secondary clusters first.")
-      } else if !member.commands.contains(.detach) {
-        catalog.update(cluster: member.id) { $0.commands.append(.detach) }
-      }
-      return catalog.globalClusters[index]
-    }
+    try await request(MemberChange(kind: .removal, global: identifier, cluster: cluster, region: region))
   }
-
   /// Begins to make a secondary cluster the primary.
   ///
   /// A switchover needs the current primary and loses no commit. With `allowsDataLoss`, the secondary takes over with
@@ -238,24 +228,25 @@ extension LifecycleService {
   public func promoteCluster(
     _ cluster: String, in region: String, ofGlobalCluster identifier: String, allowsDataLoss: Bool = false
   ) async throws -> GlobalClusterRecord {
-    try await change { [self] catalog in
-      let global = try catalog.globalCluster(identifier)
-      let target = try catalog.member(cluster, in: region, of: global)
-      try catalog.checkNoPromotion(in: global)
-      guard global.members.first != target.id, !target.commands.contains(.detach) else {
-        throw LifecycleError(
-          .invalidState, .cluster, "Cluster \(cluster) is not a secondary of \(identifier); choose a secondary cluster."
-        )
-      }
-      let primary = allowsDataLoss ? nil : global.members.first.flatMap(catalog.cluster(id:))
-      for needed in [target, primary].compactMap(\.self)
-      where !state(of: needed).instances.contains(where: { $0.status == .available }) {
-        throw LifecycleError(
-          .invalidState, .cluster,
-          "Cluster \(needed.identifier) of \(needed.region) has no available instance; add one or wait for it.")
-      }
-      catalog.update(cluster: target.id) { $0.commands.append(.promote(allowsDataLoss: allowsDataLoss)) }
-      return global
+    let kind: MemberChange.Kind = allowsDataLoss ? .failover : .switchover
+    return try await request(MemberChange(kind: kind, global: identifier, cluster: cluster, region: region))
+  }
+  private func request(_ wanted: MemberChange) async throws -> GlobalClusterRecord {
+    let (peer, global): (String?, GlobalClusterRecord) = try await change { [supervisor] catalog in
+      (try supervisor.apply(wanted, to: &catalog), try catalog.globalCluster(wanted.global))
+    }
+    guard let peer else { return global }
+    try await onThread(throwing: { [supervisor] in
+      try supervisor.peers.synchronize(with: peer, after: wanted, for: supervisor)
+    })
+    return try catalog.globalCluster(wanted.global)
+  }
+
+  /// Returns whether both a secondary cluster and its primary have recently reported that it applies the primary's log.
+  package func isFollowing(_ secondary: ClusterRecord, _ primary: ClusterRecord) -> Bool {
+    [primary, secondary].allSatisfy { member in
+      let regions: [ClusterStatus.Region] = supervisor.observation(of: member.id)?.status?.regions ?? []
+      return regions.contains { $0.name == secondary.region && $0.state == "following" }
     }
   }
 }

@@ -80,7 +80,9 @@ extension Catalog {
     return proxy
   }
   private func check(_ cluster: ClusterRecord, isTargetFor proxy: ProxyRecord) throws(LifecycleError) {
-    do { try Feature.proxy.check(engine: cluster.engine, from: .api) } catch {
+    do {
+      try Feature.proxy.check(engine: cluster.engine, storedMachines == nil ? .machine : .service, from: .api)
+    } catch {
       throw LifecycleError(.invalidValue, .cluster, "The cluster cannot be the target of a proxy: \(error).")
     }
     if let other = proxies.first(where: { $0.cluster == cluster.id && $0.id != proxy.id }) {

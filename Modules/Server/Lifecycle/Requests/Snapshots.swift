@@ -91,6 +91,11 @@ extension LifecycleService {
       throw cluster.stateError("is leaving its global cluster. Wait until it is available.")
     }
     let backupOwner = catalog.primary(of: cluster) ?? cluster
+    guard catalog.cluster(id: backupOwner.id) != nil else {
+      throw cluster.stateError(
+        "may lack the latest commits of its primary, which another service runs. Use \(backupOwner.identifier) in "
+          + "\(backupOwner.region), or restore this cluster to a point in time.")
+    }
     try backupOwner.checkHasNotFailed()
     guard backupOwner.isRecovering != true, !supervisor.layout.hasLostDirectory(backupOwner) else {
       throw backupOwner.stateError(

@@ -13,7 +13,10 @@ extension Catalog {
       return try body(&parameterGroups[index].annotations)
     case .globalCluster:
       let index = try index(ofGlobalCluster: name)
-      return try body(&globalClusters[index].annotations)
+      let before: Annotations = globalClusters[index].annotations
+      let value: Value = try body(&globalClusters[index].annotations)
+      if globalClusters[index].annotations != before { _ = try self.index(ofOwnGlobalCluster: name) }
+      return value
     case .snapshot:
       if let index = snapshots.firstIndex(where: { $0.region == region && $0.identifier == name }) {
         return try body(&snapshots[index].annotations)
@@ -22,7 +25,7 @@ extension Catalog {
       for (index, cluster) in clusters.enumerated() where cluster.region == region {
         if resource == .cluster, cluster.identifier == name {
           let value = try body(&clusters[index].annotations)
-          try clusters[index].checkStorageLimit()
+          try clusters[index].applyTags()
           return value
         }
         if resource == .instance, let position = cluster.instances.firstIndex(where: { $0.identifier == name }) {
@@ -44,7 +47,16 @@ extension ClusterRecord {
   /// The limit in bytes that the cluster's tag sets.
   var storageLimit: UInt64? { annotations.tags[Self.storageLimitTag].flatMap { SizeParser.bytes($0) } }
 
-  func checkStorageLimit() throws(LifecycleError) {
+  /// The name of the endpoint resolver, if one was chosen.
+  var balancing: String? {
+    taggedSettings?["balancing"].flatMap { $0 == "null" ? nil : String($0.dropFirst().dropLast()) }
+      ?? plugins?.balancing
+  }
+  /// Checks the tags that have a meaning, and updates `taggedSettings`.
+  mutating func applyTags() throws(LifecycleError) {
+    let values: [String: String] = try TaggedSettings.values(in: annotations.tags, engine: engine)
+    let all: [String: String] = (taggedSettings ?? [:]).mapValues { _ in "null" }.merging(values) { $1 }
+    taggedSettings = all.isEmpty ? nil : all
     guard annotations.tags[Self.storageLimitTag] != nil, storageLimit == nil else { return }
     throw LifecycleError(.invalidValue, .cluster, "The tag \(Self.storageLimitTag) must be a size such as 100GiB.")
   }

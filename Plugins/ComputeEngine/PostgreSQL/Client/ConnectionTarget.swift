@@ -67,6 +67,8 @@ package struct ConnectionTarget: Hashable, Sendable {
       ("options", "-c datestyle=ISO -c bytea_output=hex -c extra_float_digits=1\(ownOptions)"),
       ("keepalives_idle", "10"), ("keepalives_interval", "2"), ("keepalives_count", "3"),
     ]
+    // Keepalives do not notice a lost machine while a statement is unacknowledged.
+    if application == OwnConnection.role.rawValue { all.append(("tcp_user_timeout", "16000")) }
     switch security {
     case .plain: all.append(("sslmode", "disable"))
     case .verified(let authority):

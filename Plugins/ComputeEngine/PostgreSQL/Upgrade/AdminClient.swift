@@ -18,12 +18,16 @@ package final class AdminClient {
   private let target: ConnectionTarget
   private var sessions: [String: PQSession] = [:]
 
-  package init(_ engine: PostgreSQLEngine, cluster: String, at address: EngineAddress) throws(ServerError) {
+  package convenience init(_ engine: PostgreSQLEngine, cluster: String, at address: EngineAddress) throws(ServerError) {
+    self.init(
+      at: address, password: try engine.directories.clusterPassword(of: cluster),
+      authority: engine.certificateAuthority(of: cluster))
+  }
+  /// Creates a client for a server whose secrets are on another machine; `authority` is the path of its CA certificate.
+  package init(at address: EngineAddress, password: String, authority: String?) {
     target = ConnectionTarget(
-      host: address.host, port: address.port, user: ClusterRole.name,
-      password: try engine.directories.clusterPassword(of: cluster),
-      security: engine.certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
-      application: OwnConnection.role.rawValue)
+      host: address.host, port: address.port, user: ClusterRole.name, password: password,
+      security: authority.map { .verified(authority: $0) } ?? .plain, application: OwnConnection.role.rawValue)
   }
   init(_ target: ConnectionTarget) { self.target = target }
   /// Returns a client of the same server that has its own sessions.

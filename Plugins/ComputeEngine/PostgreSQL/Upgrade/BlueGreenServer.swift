@@ -261,10 +261,10 @@ package struct BlueGreenServer {
     return true
   }
   /// Copies this server's role passwords to `standby`, including previous passwords that a rotation has left valid.
-  package func copyPasswords(to standby: BlueGreenServer) throws(SQLError) {
+  package func copyPasswords(to standby: BlueGreenServer, except role: String = "") throws(SQLError) {
     let query = """
       SELECT format('ALTER ROLE %I PASSWORD %L VALID UNTIL %L', rolname, rolpassword, coalesce(rolvaliduntil, 'infinity'))
-      FROM pg_authid WHERE rolname !~ '^(pg|borealis)_' AND rolname <> '\(ClusterRole.name)'
+      FROM pg_authid WHERE rolname !~ '^(pg|borealis)_' AND rolname NOT IN ('\(ClusterRole.name)', \(AdminClient.literal(role)))
       """
     let known = Set(try standby.client.texts(query))
     for statement in try client.texts(query) where !known.contains(statement) { try standby.client.run(statement) }

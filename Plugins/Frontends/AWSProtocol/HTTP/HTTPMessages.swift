@@ -54,6 +54,8 @@
     /// Whether the forwarding process has already verified and used up the web console's one-time login link in this
     /// request.
     package var hasRedeemedLink = false
+    /// Whether the request comes from the service of another Region, and so must not be forwarded again; nil for no.
+    package var isFromPeer: Bool?
 
     package init(_ request: HTTPRequest) {
       line = [request.head.method.rawValue, request.head.uri, request.client]

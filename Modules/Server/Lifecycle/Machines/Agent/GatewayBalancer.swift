@@ -63,7 +63,7 @@
       var all: [Candidate] = []
       for report in machines {
         for host in report.hosts where host.network == route.network {
-          guard let open = host.ports else { continue }
+          guard let open = host.ports, route.hosts?.contains(host.name) != false else { continue }
           // A host's endpoints can lead to any instance. The host that runs the wanted instance is preferred, which
           // saves a hop. The members of a custom endpoint rank equally.
           let isBest: Bool =

@@ -74,7 +74,11 @@
       reports.link.serve { [self] peer, request in
         answer(request, of: peer)
       } forUsers: { [self] request in
-        let isUrgent: Bool = if case .check = request { true } else { false }
+        let isUrgent: Bool =
+          switch request {
+          case .check, .peer: true
+          default: false
+          }
         do throws(LifecycleError) { return try await forward(request, isUrgent: isUrgent) } catch {
           return .refused(error.description)
         }
@@ -207,7 +211,7 @@
       case .sample(let host): return try hosts.sample(host)
       case .files(let host, let known): return try hosts.files(of: host, besides: known)
       case .resetEtcd(let founders): etcd.reset(founders: founders)
-      case .orders, .http, .status, .setState, .check: break
+      case .orders, .http, .status, .setState, .check, .peer: break
       }
       return .done
     }

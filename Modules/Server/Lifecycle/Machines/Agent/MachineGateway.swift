@@ -70,6 +70,7 @@
         table.routes = routes ?? table.routes
         return table
       }
+      if routes != nil { gateway.disconnect { $0.server != nil && known.routes[$0.listener]?.isClosed == true } }
       guard routes != nil || !known.problems.isEmpty else { return [] }
       var problems = gateway.listen(on: Set(known.routes.keys)).prefix(3).map {
         "the gateway \($0); the network of --addresses must be local to this machine, and its ports free"

@@ -142,9 +142,12 @@
       let (process, directory) = (process(order.name), process(order.name).directory)
       try platform.writing { try ClusterDirectory.prepare(directory) }
       try process.whileAbsent {
-        // Only `isBegun`, which marks an incomplete first start, is kept from the old `cluster.json`. If that file is
-        // missing or damaged, this start counts as the first one.
-        file.isBegun = (try? ClusterFile.load(from: directory)).map(\.isBegun) ?? true
+        // `isBegun` marks an incomplete first start. If the old `cluster.json` is missing or damaged, this start counts
+        // as the first one.
+        let old: ClusterFile? = try? ClusterFile.load(from: directory)
+        file.isBegun = old.map(\.isBegun) ?? true
+        // The parameters of a secondary cluster come from its primary, to which their removal would spread as an edit.
+        if network.service?.global?.isSecondary == true { file.parameters = old?.parameters }
         file.bundle = machines.bundle
         for path in [HostPorts.path(in: directory), BackupState.path(in: directory)] { unlink(path) }
         try ServiceDirectory.install(for: file, in: directory, keepsPassword: order.keepsPassword) { name in
