@@ -4,7 +4,7 @@ import BorealisMachines
 import BorealisSystem
 import Foundation
 
-/// The key in etcd that lets only one machine of a cluster go down at a time.
+/// The key in etcd that lets only one machine of a cluster or a service go down at a time.
 ///
 /// It is not enough for a machine to check the cluster's status before it goes down, because two machines that check at
 /// the same moment both see a healthy cluster. An operator's *reservation* for maintenance holds the lock for a limited
@@ -29,9 +29,9 @@ package struct MaintenanceLock {
   /// Returns nil if the directory does not belong to a host of a multi-host cluster.
   package init?(_ file: ClusterFile, in directory: String) throws(ControlError) {
     guard let store = try file.hostOptions(in: directory)?.failover?.store else { return nil }
-    self.store = store
-    key = "/borealis/\(file.identifier)/maintenance"
+    self.init(store, key: "/borealis/\(file.identifier)/maintenance")
   }
+  package init(_ store: any ClusterStore, key: String) { (self.store, self.key) = (store, key) }
 
   /// Returns the machine that holds the lock, or nil if it is free.
   package func holder() throws(ControlError) -> Holder? { try update { $0 } }

@@ -15,23 +15,25 @@ extension RollingUpgrade {
   /// It holds the *generation* after that switchover, a number that increases with every change of the primary.
   private var switchbackPath: String { directory + "/upgrade.generation" }
 
-  func upgradeRegion() throws(ControlError) -> String {
+  func upgradeRegion(_ file: ClusterFile) throws(ControlError) -> String {
+    func observe() throws(ControlError) -> MaintenanceCheck { try MaintenanceCheck(observing: directory) }
     let name = file.region?.name ?? ""
     guard try !services.outdated().isEmpty || Files.exists(switchbackPath) else {
-      try wait(until: "this Region responded") { _ in [] }
+      try wait(until: "this Region responded", observe) { _ in [] }
       return "Region \(name) already runs release \(target)."
     }
-    try wait(until: "this Region could be stopped") { check throws(ControlError) in
-      try services.outdated().isEmpty ? [] : prepare(check, name)
+    try wait(until: "this Region could be stopped", observe) { check throws(ControlError) in
+      try services.outdated().isEmpty ? [] : prepare(check, name, file)
     }
     try restart()
-    try wait(until: "this Region had caught up") { check throws(ControlError) in try resume(check, name) }
+    try wait(until: "this Region had caught up", observe) { check throws(ControlError) in try resume(check, name) }
     Files.removeAll(switchbackPath)
     return "Region \(name) runs release \(target) and has caught up."
   }
 
   /// Makes this Region a secondary that may stop, or returns why it may not stop yet.
-  private func prepare(_ check: MaintenanceCheck, _ name: String) throws(ControlError) -> [String] {
+  private func prepare(_ check: MaintenanceCheck, _ name: String, _ file: ClusterFile) throws(ControlError) -> [String]
+  {
     let obstacles = check.obstacles(toStoppingRegion: name)
     guard obstacles.isEmpty, let global = check.global else { return obstacles }
     let isPrimary = global.primary == name

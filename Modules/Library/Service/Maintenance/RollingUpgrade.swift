@@ -12,15 +12,19 @@ import Foundation
 /// state, so a run that was interrupted continues when it is repeated. All calls block.
 package struct RollingUpgrade {
   let directory: String
-  let file: ClusterFile
   let services: SystemdServices
   /// The installed release, which is older than the running one in a rollback.
   let target: String
   private let waiting: ProgressWait
 
   /// Upgrades or rolls back this machine, and returns a summary with the next step.
-  package static func run(in directory: String, file: ClusterFile, timeout: Duration) throws(ControlError) -> String {
-    guard file.host != nil || file.region != nil else {
+  ///
+  /// `group` is nil for a Region that runs in one process.
+  package static func run(in directory: String, of group: MachineGroup?, timeout: Duration) throws(ControlError)
+    -> String
+  {
+    let file: ClusterFile? = try ClusterFile.load(from: directory)
+    guard group != nil || file?.region != nil else {
       throw ControlError(
         "\(directory) is neither a host of a multi-host cluster nor a Region, so no other machine can take over; "
           + "restart the cluster to upgrade it")
@@ -31,35 +35,35 @@ package struct RollingUpgrade {
     guard flock(exclusion, LOCK_EX | LOCK_NB) == 0 else {
       throw ControlError("another `borealis upgrade` is running for \(directory)")
     }
-    let services = SystemdServices(isHost: file.host != nil, directory: directory)
-    if case .held(let process) = ClusterLease.state(of: directory), process > 0,
-      try services.process(of: services.units[0]) != process
-    {
+    let services = SystemdServices(group?.units ?? ["borealis"], directory: directory)
+    let main: Int32? = try services.process(of: services.units[0])
+    let holder: Int32 = if case .held(let process) = ClusterLease.state(of: directory) { process } else { 0 }
+    if file == nil ? main == nil : holder > 0 && holder != main {
       throw ControlError(
         "\(directory) is not run by \(services.units[0]); restart its processes yourself, when `borealis maintenance` "
           + "allows it")
     }
     try services.reload()
     let upgrade = RollingUpgrade(
-      directory: directory, file: file, services: services, target: try services.installedRelease(),
+      directory: directory, services: services, target: try services.installedRelease(),
       waiting: ProgressWait(timeout: timeout))
-    guard let lock = try MaintenanceLock(file, in: directory) else { return try upgrade.upgradeRegion() }
-    return try upgrade.upgradeMachine(lock)
+    if let group { return try upgrade.upgradeMachine(of: group) }
+    return try upgrade.upgradeRegion(ClusterFile.existing(in: directory))
   }
 
   // MARK: Steps
 
-  /// Waits until the cluster responds and `obstacles` returns no more reasons to wait.
+  /// Waits until `observe` succeeds and `obstacles` returns no more reasons to wait.
   @discardableResult
-  func wait(until goal: String, _ obstacles: (MaintenanceCheck) throws(ControlError) -> [String]) throws(ControlError)
-    -> MaintenanceCheck
-  {
-    var last: MaintenanceCheck?
+  func wait<Seen>(
+    until goal: String, _ observe: () throws(ControlError) -> Seen, _ obstacles: (Seen) throws(ControlError) -> [String]
+  ) throws(ControlError) -> Seen {
+    var last: Seen?
     let remaining = try waiting.until { () throws(ControlError) in
       do throws(ControlError) {
-        let check = try MaintenanceCheck(observing: directory)
-        last = check
-        return try obstacles(check)
+        let seen: Seen = try observe()
+        last = seen
+        return try obstacles(seen)
       } catch { return [error.description] }
     }
     guard remaining.isEmpty, let last else { throw timeout(goal, remaining) }
@@ -89,36 +93,30 @@ package struct RollingUpgrade {
     }
   }
 
-  // MARK: A machine of a multi-host cluster
+  // MARK: A machine of a multi-host cluster or of a service
 
-  private func upgradeMachine(_ lock: MaintenanceLock) throws(ControlError) -> String {
-    let first = try wait(until: "this machine's host responded") { check throws(ControlError) in
-      _ = try check.machine(nil)
-      return []
-    }
-    if target == FormatLevel.firstRelease, let level = first.status.formatLevel, level > FormatLevel.first {
+  private func upgradeMachine(of group: MachineGroup) throws(ControlError) -> String {
+    func observe() throws(ControlError) -> MachineGroup.Condition { try group.observe(nil) }
+    let lock: MaintenanceLock = group.lock
+    let first = try wait(until: "this machine's host responded", observe) { _ in [] }
+    if target == FormatLevel.firstRelease, let level = first.status?.formatLevel, level > FormatLevel.first {
       throw ControlError(
         "release \(target) is installed, but the cluster runs at format level \(level); install a later release again")
     }
-    let own = MaintenanceLock.Holder(machine: try first.machine(nil).name, until: nil)
+    let own = MaintenanceLock.Holder(machine: first.machine, until: nil)
     var holdsLock = false
-    try wait(until: "this machine could be stopped") { check throws(ControlError) in
+    try wait(until: "this machine could be stopped", observe) { check throws(ControlError) in
       holdsLock = try lock.holder() == own
       if try services.outdated().isEmpty { return [] }
-      let obstacles = try prepare(check, own, lock, keepsLock: holdsLock)
+      let obstacles = try prepare(check, own, group, keepsLock: holdsLock)
       holdsLock = holdsLock || obstacles.isEmpty
       return obstacles
     }
     guard holdsLock else { return "Machine \(own.machine) already runs release \(target)." + advice(first.status) }
     try restart()
-    let last = try wait(until: "this machine had caught up") { check throws(ControlError) in
-      // This machine has caught up once the cluster could again tolerate stopping any one machine.
-      var obstacles = check.outages(besides: nil) + check.startingInstances
-      for machine in check.status.fleet?.machines ?? [] where obstacles.isEmpty {
-        obstacles = check.obstacles(toStopping: machine)
-      }
-      if obstacles.isEmpty { try lock.release(of: own.machine) }
-      return obstacles
+    let last = try wait(until: "this machine had caught up", observe) { check throws(ControlError) in
+      if check.shortfalls.isEmpty { try lock.release(of: own.machine) }
+      return check.shortfalls
     }
     return "Machine \(own.machine) runs release \(target) and has caught up." + advice(last.status)
   }
@@ -127,39 +125,37 @@ package struct RollingUpgrade {
   /// If this machine must wait, a lock that this call has taken is released, because the wait may be for another
   /// machine that needs the lock. `keepsLock` means that the lock was already held before the call, and must stay held.
   private func prepare(
-    _ check: MaintenanceCheck, _ own: MaintenanceLock.Holder, _ lock: MaintenanceLock, keepsLock: Bool
+    _ check: MachineGroup.Condition, _ own: MaintenanceLock.Holder, _ group: MachineGroup, keepsLock: Bool
   ) throws(ControlError) -> [String] {
-    func obstacles(_ check: MaintenanceCheck) throws(ControlError) -> [String] {
-      let machine = try check.machine(nil)
-      return check.outages(besides: machine) + check.obstacles(toStopping: machine)
-    }
+    func obstacles(_ check: MachineGroup.Condition) -> [String] { check.outages + check.obstacles }
+    let lock: MaintenanceLock = group.lock
     if let holder = try lock.holder(), holder.machine != own.machine { return [holder.description] }
-    var found = try obstacles(check)
+    var found = obstacles(check)
     guard found.isEmpty else { return found }
     if let holder = try lock.take(own), holder != own { return [holder.description] }
     do throws(ControlError) {
       // Observe again, because another machine may have been restarted after `check` was made and before the lock was
       // taken.
-      var current = try MaintenanceCheck(observing: directory)
-      if try obstacles(current).isEmpty, current.runsWriter(try current.machine(nil)) {
+      var current = try group.observe(nil)
+      if obstacles(current).isEmpty, current.runsWriter {
         printToStderr("moving the writer to another machine")
         try request(.failover(to: nil))
         // The failover itself causes obstacles for a moment. Releasing the lock because of them would let another
         // machine take it and move the writer back here, so wait for them to end. The loop needs no sleep, because each
         // observation takes at least one second.
         for _ in 0..<10 {
-          current = try MaintenanceCheck(observing: directory)
-          if try obstacles(current).isEmpty { break }
+          current = try group.observe(nil)
+          if obstacles(current).isEmpty { break }
         }
       }
-      found = try obstacles(current)
-      if found.isEmpty, current.runsWriter(try current.machine(nil)) { found = ["the writer runs on this machine"] }
+      found = obstacles(current)
+      if found.isEmpty, current.runsWriter { found = ["the writer runs on this machine"] }
     } catch { found = [error.description] }
     if !found.isEmpty, !keepsLock { try lock.release(of: own.machine) }
     return found
   }
-  private func advice(_ status: ClusterStatus) -> String {
-    guard let processes = status.processes else { return "" }
+  private func advice(_ status: ClusterStatus?) -> String {
+    guard let status, let processes = status.processes else { return "" }
     let others = processes.filter { $0.release != target }.map(\.title)
     guard others.isEmpty else { return " These processes run another release: \(others.joined(separator: ", "))." }
     guard (status.formatLevel ?? FormatLevel.first) < processes.map(\.highestFormatLevel).min() ?? 0 else { return "" }

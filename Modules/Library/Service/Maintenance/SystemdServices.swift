@@ -2,18 +2,16 @@ import BorealisClusterDirectory
 import BorealisSystem
 import Foundation
 
-/// The Debian package's services that run one cluster on this machine.
+/// The Debian package's services that run one cluster or one service on this machine.
 ///
 /// The etcd member is not among them, because its program belongs to another package. All calls block.
 struct SystemdServices {
   /// The units, beginning with the one that runs the cluster directory.
   let units: [String]
 
-  init(isHost: Bool, directory: String) {
+  init(_ templates: [String], directory: String) {
     let name = URL(fileURLWithPath: directory).standardizedFileURL.lastPathComponent
-    units = (isHost ? ["borealis-host", "borealis-node", "borealis-control"] : ["borealis"]).map {
-      "\($0)@\(name).service"
-    }
+    units = templates.map { "\($0)@\(name).service" }
   }
 
   /// Returns the unit's main process, or nil if it has none.

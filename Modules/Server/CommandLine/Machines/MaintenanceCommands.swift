@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisLifecycle
 import BorealisParsing
 import BorealisService
 import BorealisSystem
@@ -21,7 +22,7 @@ struct MaintenanceCommand: ParsableCommand {
         borealis maintenance /var/lib/borealis/orders
         borealis maintenance /var/lib/borealis/orders --wait 1h --reserve 5m && systemctl reboot
       """)
-  @Argument(help: "The directory of a running host or Region.") var directory: String
+  @Argument(help: "The directory of a running service, host or Region.") var directory: String
   @Option(help: ArgumentHelp("Ask for another machine, by its name or address.", valueName: "name"))
   var machine: String?
   @Option(help: ArgumentHelp("Wait up to this long until the machine may be taken down.", valueName: "duration"))
@@ -43,17 +44,15 @@ struct MaintenanceCommand: ParsableCommand {
     var (verdict, isKnown) = ("", false)
     let obstacles: [String]
     do throws(ControlError) {
-      let file = try clusterFile(in: directory)
-      let lock = try MaintenanceLock(file, in: directory)
-      guard lock != nil || reservation == nil && !release && machine == nil else {
-        throw ControlError("--machine, --reserve and --release need a host of a multi-host cluster")
+      let group: MachineGroup? = try machineGroup(in: directory)
+      guard group != nil || reservation == nil && !release && machine == nil else {
+        throw ControlError("--machine, --reserve and --release need a host of a multi-host cluster, or a service")
       }
-      if release, let lock { return try end(lock) }
+      if release, let group { return try end(group) }
       obstacles = try waiting.until { () throws(ControlError) in
         do throws(ControlError) {
-          let check = try MaintenanceCheck(observing: directory)
-          let found: Answer
-          if let lock { found = try ask(check, lock, reservation) } else { found = ask(check) }
+          let found: Answer =
+            if let group { try ask(group, reservation) } else { ask(try MaintenanceCheck(observing: directory)) }
           (verdict, isKnown) = (found.verdict, true)
           return found.obstacles
         } catch {
@@ -72,34 +71,34 @@ struct MaintenanceCommand: ParsableCommand {
   }
 
   private typealias Answer = (verdict: String, obstacles: [String])
-  /// Decides whether a machine of a multi-host cluster may be taken down.
+  /// Decides whether a machine of a multi-host cluster or a service may be taken down.
   ///
   /// With a `reservation`, it also takes the maintenance lock, which lets only one machine go down at a time.
-  private func ask(_ check: MaintenanceCheck, _ lock: MaintenanceLock, _ reservation: Duration?) throws(ControlError)
+  private func ask(_ group: MachineGroup, _ reservation: Duration?) throws(ControlError)
     -> Answer
   {
-    let machine = try check.machine(machine)
-    var obstacles = check.obstacles(toStopping: machine)
+    let (check, lock): (MachineGroup.Condition, MaintenanceLock) = (try group.observe(machine), group.lock)
+    var obstacles = check.obstacles
     guard obstacles.isEmpty else { return ("", obstacles) }
-    var (holder, verdict) = (try lock.holder(), "Machine \(machine.name) may be taken down.")
+    var (holder, verdict) = (try lock.holder(), "Machine \(check.machine) may be taken down.")
     if let reservation {
       let wanted = MaintenanceLock.Holder(
-        machine: machine.name, until: SystemClock.wallClock + min(reservation, .days(365)).wholeMilliseconds * 1_000_000
+        machine: check.machine,
+        until: SystemClock.wallClock + min(reservation, .days(365)).wholeMilliseconds * 1_000_000
       )
       holder = try lock.take(wanted)
       // Check again, because another machine may have gone down after `check` was made and before the lock was taken.
       if holder == wanted {
-        let current = try MaintenanceCheck(observing: directory)
-        obstacles = current.obstacles(toStopping: try current.machine(machine.address))
-        if !obstacles.isEmpty { try lock.release(of: machine.name) }
+        obstacles = try group.observe(machine).obstacles
+        if !obstacles.isEmpty { try lock.release(of: check.machine) }
       }
       verdict += holder?.until.map { " It is reserved until \(utc($0))." } ?? ""
     }
-    if let holder, holder.machine != machine.name { obstacles.append(holder.description) }
-    if check.runsWriter(machine) {
+    if let holder, holder.machine != check.machine { obstacles.append(holder.description) }
+    if check.runsWriter {
       verdict += " It runs the writer, which moves to another machine when its host is stopped."
     }
-    if check.runsLastReader(machine) {
+    if check.runsLastReader {
       verdict += " It runs the only available reader, so all reads will go to the writer meanwhile."
     }
     return (verdict, obstacles)
@@ -115,12 +114,12 @@ struct MaintenanceCommand: ParsableCommand {
       check.obstacles(toStoppingRegion: global.region)
     )
   }
-  private func end(_ lock: MaintenanceLock) throws(ControlError) {
+  private func end(_ group: MachineGroup) throws(ControlError) {
     var name = machine ?? ""
     // A name that matches the lock's holder is used as it is. Looking it up among the cluster's machines would fail if
     // the holder has left the cluster.
-    if try lock.holder()?.machine != name { name = try MaintenanceCheck(observing: directory).machine(machine).name }
-    let remaining = try lock.release(of: name)
+    if try group.lock.holder()?.machine != name { name = try group.observe(machine).machine }
+    let remaining = try group.lock.release(of: name)
     print("Machine \(name) does not hold the maintenance lock" + (remaining.map { ", but \($0)." } ?? " any more."))
   }
 }
@@ -130,7 +129,7 @@ struct UpgradeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "upgrade", abstract: "Upgrade Borealis without downtime, or PostgreSQL to another major version.",
     discussion: """
-      To upgrade Borealis in a multi-host cluster or a global database, install the new package, which restarts \
+      To upgrade Borealis in a service, a multi-host cluster or a global database, install the new package, which restarts \
       nothing, and run `borealis upgrade DIRECTORY` on every machine. You can roll back until you run `borealis \
       upgrade finish DIRECTORY`.
 
@@ -154,7 +153,7 @@ struct UpgradeCommand: ParsableCommand {
         the database in place. The cluster accepts no connections meanwhile, and the clients of its proxy wait. A \
         backtrack to the snapshot undoes the upgrade.
         """)
-    @Argument(help: "The directory of this machine's host or Region.") var directory: String
+    @Argument(help: "The directory of this machine's service, host or Region.") var directory: String
     @Option(help: ArgumentHelp("The maximum total time to wait. Default: 1h.", valueName: "duration"))
     var timeout: String?
     @Option(help: ArgumentHelp("Upgrade PostgreSQL to this major version.", valueName: "version"))
@@ -168,7 +167,7 @@ struct UpgradeCommand: ParsableCommand {
     func run() throws {
       if let engineVersion { return try upgradeEngine(to: engineVersion) }
       let timeout = try span(timeout, "timeout") ?? .seconds(3600)
-      print(printable(try RollingUpgrade.run(in: directory, file: try clusterFile(in: directory), timeout: timeout)))
+      print(printable(try RollingUpgrade.run(in: directory, of: machineGroup(in: directory), timeout: timeout)))
     }
     private func upgradeEngine(to version: Int) throws {
       let file = try clusterFile(in: directory)
@@ -194,10 +193,21 @@ struct UpgradeCommand: ParsableCommand {
       discussion: "The command is refused while a machine is unreachable or a process runs an older release.")
     @Argument(help: "The directory of any running host.") var directory: String
 
-    func run() throws { print(try RollingUpgrade.finish(in: directory, file: try clusterFile(in: directory))) }
+    func run() throws {
+      guard try MachineDisk.load(from: directory) == nil else {
+        throw ControlError("the upgrade of a service needs no such step, because its clusters keep their format level")
+      }
+      print(try RollingUpgrade.finish(in: directory, file: try clusterFile(in: directory)))
+    }
   }
 }
 
+private func machineGroup(in directory: String) throws(ControlError) -> MachineGroup? {
+  do {
+    return try LeaderClient(directory: directory)?.machineGroup()
+      ?? MachineGroup(clusterFile(in: directory), in: directory)
+  } catch { throw ControlError("\(error)") }
+}
 private func clusterFile(in directory: String) throws(ControlError) -> ClusterFile {
   guard let file = try ClusterFile.load(from: directory) else {
     throw ControlError("\(directory) holds no cluster that this user can read; check the path")
