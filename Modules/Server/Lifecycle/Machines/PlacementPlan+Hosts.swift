@@ -23,7 +23,10 @@ extension PlacementPlan {
       placement.isNew = false
     }
     if wanted.isEmpty {
-      wanted = [(writer?.instance ?? placement.hosts.first?.instance ?? ClusterPlacement.storageInstance, "a")]
+      // A deleted instance can stay until its cluster stops, but a member of a global cluster does not stop.
+      let keepsRunning: Bool = catalog.globalCluster(of: cluster)?.members.count ?? 0 > 1
+      let last: String? = keepsRunning ? nil : writer?.instance ?? placement.hosts.first?.instance
+      wanted = [(last ?? ClusterPlacement.storageInstance, "a")]
     }
     noteCollation(writer: writer, &placement)
     let collation = requiredCollation(of: cluster, placement, hasWriter: writer != nil)
@@ -42,10 +45,8 @@ extension PlacementPlan {
       guard collation == nil || catalog.machine(host.machine)?.collation == collation else { return false }
       return mayStay(host, isWriter: host == writer || writer == nil, placement, candidates: candidates)
     }
-    // The writer keeps running until another instance can take over from it. The placeholder of a secondary cluster
-    // does not wait for that, because no reader can start while the primary is down.
-    let hasNoClients: Bool = writer?.instance == ClusterPlacement.storageInstance && catalog.isSecondaryCluster(cluster)
-    let hasSuccessor = staying.contains { view.report(of: $0)?.ports.map { $0.hasInstance || hasNoClients } == true }
+    // The writer keeps running until another instance can take over from it.
+    let hasSuccessor = staying.contains { canTakeOver($0, from: writer, of: cluster) }
     placement.hosts = placement.hosts.filter { staying.contains($0) || $0 == writer && !hasSuccessor }
     // A removed host that runs the writer passes the writer role to another host when it stops, and must not choose a
     // host that is still starting. If an instance can take over, new hosts therefore wait for the removed ones to exit.
@@ -60,6 +61,17 @@ extension PlacementPlan {
       guard cluster.instances.contains(where: { $0.id == instance.id && $0.hasBeenAvailable }) else { continue }
       post("Instance \(instance.id) moves to machine \(machine.name)", "availability", of: cluster)
     }
+  }
+  /// Returns whether a host is ready to replace the one that has the volume open.
+  ///
+  /// The placeholder never accepts clients. In a secondary cluster, it also does not wait for its successor's reader,
+  /// which cannot start while the primary is down.
+  private func canTakeOver(
+    _ host: ClusterPlacement.Host, from writer: ClusterPlacement.Host?, of cluster: ClusterRecord
+  ) -> Bool {
+    guard let ports = view.report(of: host)?.ports else { return false }
+    return ports.hasInstance || host.instance == ClusterPlacement.storageInstance && cluster.replication != nil
+      || writer?.instance == ClusterPlacement.storageInstance && catalog.isSecondaryCluster(cluster)
   }
   private func hasFormerHost(_ cluster: ClusterRecord, besides hosts: [ClusterPlacement.Host]) -> Bool {
     view.machines.keys.filter { !view.hasFailed($0) }.flatMap { view.report(of: $0)?.hosts ?? [] }.contains { found in
