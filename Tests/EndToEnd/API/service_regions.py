@@ -7,6 +7,7 @@ BOREALIS_MEBIBYTES sets the size of a table that the PostgreSQL database has fro
 import contextlib
 import os
 import shutil
+import subprocess
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -114,7 +115,7 @@ def lose_service(lost: Site, other: Site) -> Login:
     wait_until("the failover is accepted", is_accepted, 1)
     other.await_members(other, lost, state="pending-resync")
     login = other.login("orders")
-    login.sql("INSERT INTO ledger VALUES (1)")
+    login.sql("INSERT INTO ledger SELECT min(n) - 1 FROM ledger")
     print(f"{other.region} commits {time.monotonic() - began:.0f} s after the loss of four machines", flush=True)
     ledger.verify(login)
     wait_until("the loss is reported", lambda: f"{lost.region} does not respond" in other.listing(), 1)
@@ -157,6 +158,9 @@ def postgresql(sites: tuple[Site, Site]) -> None:
         switch(west, west, north, running)
         equal(second.sql("SHOW work_mem", north.verified()), "8MB")
         switch(west, north, west, running)
+        for site in sites:
+            check = site.machines["a"].command(site.binary, "check", site.directory, "--min-free", "1GB")
+            wait_until(f"{site.region} is healthy", lambda check=check: not subprocess.call(check), 5)
 
     with ledgers(lose_service(west, north)) as running:
         for machine in west.machines.values():
@@ -179,13 +183,19 @@ def postgresql(sites: tuple[Site, Site]) -> None:
 
 
 def mysql(sites: tuple[Site, Site]) -> None:
-    """The primary's service is lost for good."""
+    """The primary's service is rebuilt from its backup, and later lost for good."""
     west, north = sites
     west.rds.create_global_cluster(**WORLD, Engine=MYSQL)
-    with ledgers(west.create("orders", MYSQL, **WORLD)) as running:
+    with ledgers(west.create("orders", MYSQL, **WORLD)):
         north.create("orders", MYSQL, **SECONDARY)
         north.await_members(west, north)
-        switch(north, west, north, running)
+    with ledgers(lose_service(west, north)) as running:
+        for machine in west.machines.values():
+            machine.lose(with_disk=True)
+            machine.boot()
+        west.log_in()
+        west.await_members(north, west)
+        west.wait("orders")
         switch(north, north, west, running)
     with ledgers(lose_service(west, north)) as running:
         north.options = north.options[:-2]

@@ -63,7 +63,7 @@ final class ClusterViews: Sendable {
     guard let record = catalog.cluster(id: id), let placement = record.placement, !placement.isLost else { return }
     let directory = directory(of: id)
     var file = ClusterTarget(record, in: catalog).newFile(replication: placement.replication)
-    (file.isBegun, file.region) = (nil, nil)
+    file.isBegun = nil
     try withView(of: id) { view in
       if view.file != file { try platform.writing { try file.save(in: directory) } }
       view.file = file
