@@ -35,7 +35,7 @@ extension Catalog {
   /// Replaces what this catalog has copied from the peer of a Region; an empty record stands for a former peer.
   mutating func merge(_ peer: PeerRecord, from region: String) {
     var stored = PeerRecord(
-      clusters: peer.clusters.filter { $0.region == region && cluster(id: $0.id) == nil },
+      clusters: peer.clusters.filter { cluster(id: $0.id) == nil },
       authority: peer.authority ?? peers?[region]?.authority)
     for var global in peer.globalClusters where global.home == nil {
       guard !globalClusters.contains(where: { $0.id != global.id && $0.identifier == global.identifier }) else {
