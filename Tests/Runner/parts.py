@@ -304,6 +304,7 @@ PARTS = [
     combinations("combinations", CI, 140, '--seed "$SEED" --operations 30 --length 10 --shorten 0'),
     combinations("combinations-regressions", LONG, 600, "--regressions"),
     combinations("combinations-service", LONG, 300, f"{ON_A_SERVICE} --operations 20"),
+    combinations("combinations-supported", SOAK, 1800, "--supported"),
     combinations("combinations-service-long", SOAK, 1500, f"{ON_A_SERVICE} --operations 100"),
     combinations("combinations-long", SOAK, 4500, '--seed "$SEED" --operations 3000 --length 40 --jobs 3'),
 
@@ -330,6 +331,10 @@ PARTS = [
     Part("service-faults", LONG, 240, 1800, aws("partial_faults.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
     Part("service-operations", LONG, 330, 1800, aws("service_operations.py"), alone=True, needs=("aws", "etcd"),
+         needs_root=True),
+    Part("service-regions", LONG, 400, 2400, aws("service_regions.py"), alone=True, needs=(*AWS_MYSQL, "etcd"),
+         needs_root=True),
+    Part("service-changes", LONG, 330, 1800, aws("service_changes.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
     Part("service-plugins", LONG, 150, 1200, aws("service_plugins.py").replace("$BOREALIS", "$BUILD/CustomCommand"),
          alone=True, needs=("aws", "etcd"), needs_root=True, builds=("CustomCommand",)),

@@ -92,7 +92,8 @@ class API(Deployment):
             DBClusterParameterGroupName=self.group_name(),
             StorageEncrypted=self.is_encrypted,
             EnableIAMDatabaseAuthentication=self.has_tokens,
-            **{"EngineVersion": self.version} if self.version else {},
+            # An early minor version leaves room for patches.
+            **{"EngineVersion": self.version + ".1" * self.has_features} if self.version else {},
         )
         for _ in range(2):
             self.add_instance(self.production)

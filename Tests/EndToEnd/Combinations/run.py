@@ -21,6 +21,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import supported
+
 HERE = Path(__file__).resolve().parent
 # PostgreSQL has the most operations, and so the most sequences.
 ENGINES = ("postgresql", "sqlite", "postgresql", "mariadb", "postgresql", "sqlite", "mysql")
@@ -120,6 +122,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--keep-going", action="store_true", help="start further sequences after a failure")
     parser.add_argument("--replay", action="append", metavar="SEQUENCE", help="run this sequence; can be repeated")
     parser.add_argument("--regressions", nargs="?", const="", metavar="TEXT", help="replay regressions.txt, or a part")
+    parser.add_argument("--supported", nargs="?", const="", metavar="TEXT", help="run every supported feature")
     parser.add_argument("--verbose", action="store_true", help="print every step")
     return parser.parse_args()
 
@@ -134,6 +137,9 @@ def main() -> None:
         lines = (HERE / "regressions.txt").read_text().splitlines()
         replays += [line for line in lines if line and line[0] != "#" and options.regressions in line]
         replays or sys.exit(f"No sequence of regressions.txt contains '{options.regressions}'.")
+    if options.supported is not None:
+        replays += [line for line in supported.sequences() if options.supported in line.split()[0]]
+        replays or sys.exit(f"No setup contains '{options.supported}'.")
     outcomes: list[Outcome] = []
     lock, seeds, planned = threading.Lock(), itertools.count(options.seed), [0]
 
@@ -159,6 +165,8 @@ def main() -> None:
             # Only a refusal can be the reason why a step of a given sequence does not apply.
             if outcome.skipped and not outcome.refusals and not outcome.rule:
                 outcome.rule, outcome.details = "every step applies", f"These steps do not apply: {outcome.skipped}"
+            if options.supported is not None and outcome.refusals and not outcome.rule:
+                outcome.rule, outcome.details = "a supported feature is not refused", "--verbose shows the refusal."
             outcomes.append(outcome)
             counts = f"{len(outcome.steps)} operations, {outcome.refusals} refused, {time.monotonic() - began:.0f} s"
             if not outcome.rule:

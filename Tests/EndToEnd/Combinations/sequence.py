@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from deployment import Deployment, Operation  # isort: skip
 import api_deployments  # noqa: F401
 import api_operations  # noqa: F401
+import api_settings  # noqa: F401
 import cluster_commands  # noqa: F401
 import damage_commands  # noqa: F401
 import history_commands  # noqa: F401

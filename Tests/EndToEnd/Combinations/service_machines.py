@@ -14,12 +14,11 @@ from history import require
 from rds_api import API, NETWORK, OPERATIONS, Cluster
 from sessions import read_state
 
-from api_operations import await_restorable, is_snapshot  # isort: skip
+from api_operations import REGIONS, await_restorable, is_snapshot  # isort: skip
 from fleet import family, send  # isort: skip
 
 NAMES = "abc"
-# Such a service refuses global clusters and blue/green deployments.
-SERVICE_OPERATIONS = {name: one for name, one in OPERATIONS.items() if one.topic not in ("regions", "blue-green")}
+SERVICE_OPERATIONS = dict(OPERATIONS)
 operation = registering(SERVICE_OPERATIONS)
 
 
@@ -55,9 +54,10 @@ class Machines(API):
         keys = profiles["default"]
         self.service.key, self.service.secret = keys["aws_access_key_id"], keys["aws_secret_access_key"]
         self.trust_service()
-        group = "default"
-        if CLIENT_ADDRESS not in str(self.rds("describe_db_security_groups", DBSecurityGroupName=group)):
-            self.rds("authorize_db_security_group_ingress", DBSecurityGroupName=group, CIDRIP=f"{CLIENT_ADDRESS}/32")
+        group = {"DBSecurityGroupName": "default"}
+        for region in REGIONS:
+            if CLIENT_ADDRESS not in str(self.rds("describe_db_security_groups", region, **group)):
+                self.rds("authorize_db_security_group_ingress", region, **group, CIDRIP=f"{CLIENT_ADDRESS}/32")
 
     # The machines.
 
@@ -176,6 +176,7 @@ def partition(d: Machines, number: int) -> None:
 def restart_machine(d: Machines, number: int) -> None:
     name = pick(NAMES, number)
     d.route(avoiding=name)
+    d.tool("maintenance", d.service.directory, "--machine", name, "--wait", "2min")
     d.stop(name, signal.SIGTERM)
     d.keep_clients_writing()
     d.serve(name)

@@ -12,6 +12,7 @@ from typing import Any
 from botocore import xform_name
 from history import ANY, Epoch, Point, Violation, Write, differences
 from run import shortened
+from supported import IN_SETUP, STEPS, UNCOMBINED, features
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
@@ -69,6 +70,9 @@ class CompletenessTests(unittest.TestCase):
         self.assertGreater(len(self.commands), 60)
         unknown = [name for name in self.commands if not (is_used(name) or {name, name.split()[0]} & exempt)]
         self.assertEqual(unknown, [])
+
+    def test_the_driver_knows_every_feature(self) -> None:
+        self.assertEqual(features(), STEPS.keys() | IN_SETUP | UNCOMBINED)
 
     def test_the_driver_injects_every_fault(self) -> None:
         faults = next(one for one in self.commands["chaos"]["arguments"] if one["valueName"] == "fault")["allValues"]
