@@ -116,17 +116,27 @@
     private static let parameters: [String: @Sendable (String) -> (String, AWSValue)?] = [
       "backupDays": { Int64($0 == "default" ? "1" : $0).map { ("BackupRetentionPeriod", .integer($0)) } },
       "storageTier": { ("StorageType", $0 == "io-optimized" ? "aurora-iopt1" : "aurora") },
+      "iamCredentials": { text in
+        ["true": true, "false": false, "default": false][text].map { ("EnableIAMDatabaseAuthentication", .bool($0)) }
+      },
     ]
-    /// The settings that belong to the cluster itself; the others come from resources such as its parameter group.
-    static var changeableSettings: [String] { parameters.keys.sorted() + TaggedSettings.all.map(\.name) }
+    /// The settings that the console changes; the others come from resources such as security groups and proxies.
+    static var changeableSettings: [String] {
+      parameters.keys.sorted() + ["parameters"] + TaggedSettings.all.map(\.name)
+    }
 
     private func change(_ name: String, to text: String, of cluster: ClusterRecord) throws -> ConsoleStep {
       if let parameter = Self.parameters[name] {
-        guard let member = parameter(text) else { throw ControlError("Enter a number of days.") }
+        guard let member = parameter(text) else {
+          throw ControlError(name == "backupDays" ? "Enter a number of days." : "Enter true or false.")
+        }
         let members: Members = [
           ("DBClusterIdentifier", .string(cluster.identifier)), member, ("ApplyImmediately", true),
         ]
         return rds("ModifyDBCluster", members, region: cluster.region)
+      }
+      if name.hasPrefix("parameters.") {
+        return try change(parameter: String(name.dropFirst(11)), to: text, of: cluster)
       }
       let key: AWSValue = .string(TaggedSettings.prefix + name)
       let resource: Members = [
@@ -137,6 +147,16 @@
       }
       return rds(
         "AddTagsToResource", resource + [("Tags", [["Key": key, "Value": .string(text)]])], region: cluster.region)
+    }
+
+    private func change(parameter name: String, to text: String, of cluster: ClusterRecord) throws -> ConsoleStep {
+      guard let group = cluster.parameterGroup,
+        service.catalog.clusters.count(where: { $0.region == cluster.region && $0.parameterGroup == group }) == 1
+      else { throw ControlError("The cluster shares its parameter group. Give it one of its own first.") }
+      var parameter: AWSValue = ["ParameterName": .string(name), "ApplyMethod": "pending-reboot"]
+      if text != "default" { parameter["ParameterValue"] = .string(text) }
+      let members: Members = [("DBClusterParameterGroupName", .string(group)), ("Parameters", [parameter])]
+      return rds((text == "default" ? "Reset" : "Modify") + "DBClusterParameterGroup", members, region: cluster.region)
     }
 
     private func copy(of source: ClusterRecord, _ request: ConsoleRequest, isClone: Bool, region: String) throws

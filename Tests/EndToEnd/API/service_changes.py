@@ -21,13 +21,17 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "Upgrade"))
 from commands import SYSTEMCTL, ends
 
 
-def blue_green(fleet: Fleet) -> None:
+def logical_group(fleet: Fleet) -> Description:
     group = {"DBClusterParameterGroupName": "logical"}
     family = fleet.rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"][0]["DBParameterGroupFamily"]
     fleet.rds.create_db_cluster_parameter_group(**group, DBParameterGroupFamily=family, Description="-")
     logical = {"ParameterName": "rds.logical_replication", "ParameterValue": "1", "ApplyMethod": "pending-reboot"}
     fleet.rds.modify_db_cluster_parameter_group(**group, Parameters=[logical])
-    login = fleet.create("orders", instances=2, StorageEncrypted=True, **group)
+    return group
+
+
+def blue_green(fleet: Fleet) -> None:
+    login = fleet.create("orders", instances=2, StorageEncrypted=True, **logical_group(fleet))
     checksum = load(login)
 
     def reach(status: str) -> Description:
@@ -93,7 +97,7 @@ def blue_green(fleet: Fleet) -> None:
 
 def settings(fleet: Fleet) -> None:
     """The console changes each setting that it offers, on all hosts."""
-    fleet.create("orders", instances=2)
+    login = fleet.create("orders", instances=2, **logical_group(fleet))
     link = fleet.machines[fleet.front].borealis("console", fleet.directory, "--no-browser")
     session = console(fleet, "login", code=link.strip().split("#code=")[1])["token"]
     cluster = fleet.cluster("orders")
@@ -107,12 +111,17 @@ def settings(fleet: Fleet) -> None:
     values = {"backupDays": 9, "storageTier": "io-optimized", "balancing": "zone-aware", "maxReaderLag": 3}
     values |= {"backupInterval": 2, "auditDays": 30}
     own = {"cluster": cluster["DbClusterResourceId"]}
-    equal(set(console(fleet, "settings", session, **own)["managed"]), set(values))
+    equal(set(console(fleet, "settings", session, **own)["managed"]), {*values, "parameters", "iamCredentials"})
     for name, value in values.items():
         console(fleet, "action", session, **own, action="set", name=name, value=str(value))
         await_stored(name, value)
     console(fleet, "action", session, **own, action="set", name="maxReaderLag", value="default")
     await_stored("maxReaderLag", None)
+    console(fleet, "action", session, **own, action="set", name="iamCredentials", value="true")
+    await_stored("iamCredentials", "../../credentials")
+    for value, shown in (("7000", "7s"), ("default", "0")):
+        console(fleet, "action", session, **own, action="set", name="parameters.lock_timeout", value=value)
+        login.sees("SHOW lock_timeout", shown)
     resource = {"ResourceName": cluster["DBClusterArn"]}
     for name, value in (("auditDays", "0"), ("backupTo", "none"), ("balancing", "absent")):
         tags = [{"Key": f"borealis:setting:{name}", "Value": value}]
