@@ -41,7 +41,9 @@ package struct ManagedBlueGreen {
   package static func isJoined(_ directory: String) -> Bool { BlueGreen.Record.exists(in: directory) }
   /// Removes the replication, the DDL guard and the read-only default from a running cluster.
   package static func leave(_ directory: String, authority: String?) throws {
-    try BlueGreenServer.removeRemains(BlueGreen.Side(directory, isManaged: true, authority: authority).server.client)
+    let side = try BlueGreen.Side(directory, isManaged: true, authority: authority)
+    // An interrupted call may have removed everything but the read-only default.
+    if try !BlueGreenServer.removeRemains(side.server.client) { try side.server.setReadOnly(false) }
     BlueGreen.Record.remove(in: directory)
   }
 
