@@ -87,7 +87,7 @@ extension Catalog {
         address: address, port: port ?? cluster.port, network: cluster.network, targets: targets,
         prefersReaders: isReader, excludesWriter: excludesWriter, engine: cluster.engine, allow: allow,
         isPaused: isPaused, keepalive: keepalive == .standard ? nil : keepalive,
-        balancing: isReader || targets.count > 1 ? balancing : nil)
+        balancing: isReader || targets.count > 1 ? balancing : nil, cluster: cluster.id)
     }
     let hosts = cluster.instanceIdentifiers.map(\.host)
     // A target is the last byte of an address in the cluster network: 1 is the writer endpoint, and 2 is the reader

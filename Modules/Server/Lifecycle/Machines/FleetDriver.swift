@@ -193,7 +193,7 @@ struct FleetDriver: Sendable {
     guard let replica = fleet.state.withLock({ $0.replica }) else { return }
     let catalog = supervisor.store.current
     let version = "\(replica.version) \(catalog.revision ?? 0)"
-    if fleet.state.withLock({ exchange(&$0.orderedVersion, with: version) }) != version {
+    if fleet.state.withLock({ $0.orderedVersion }) != version {
       var authority: [String: String] = [:]
       // A read error is ignored here, because a host that lacks these files reports that it cannot start.
       for name in ["ca.key", "ca.crt"] {
@@ -212,6 +212,8 @@ struct FleetDriver: Sendable {
       }
     }
     fleet.state.withLock { state in
+      // The version follows the orders, so that `areOrdersInEffect` never takes the previous ones for them.
+      state.orderedVersion = version
       for name in state.orders.keys.sorted() where state.senders[name] == nil {
         let signal = platform.makeSignal()
         state.senders[name] = (signal, [])

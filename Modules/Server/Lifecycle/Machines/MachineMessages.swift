@@ -49,6 +49,8 @@ struct MachineOrders: Codable, Equatable, Sendable {
     /// When a client has vanished, or nil for the standard times.
     var keepalive: Keepalive?
     var balancing: Balancing?
+    /// The cluster's resource ID, which changes for an address in a blue/green switchover.
+    var cluster: String?
     /// The only hosts that may get clients, because a report may be from before a blue/green exchange of the networks.
     var hosts: [String]?
     /// Whether the gateway also disconnects its clients, as in a blue/green switchover; nil for no.

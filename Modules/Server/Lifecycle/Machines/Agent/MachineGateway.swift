@@ -57,6 +57,7 @@
         Dictionary($0.routes.map { (EngineAddress(host: $0.address, port: $0.port), $0) }) { $1 }
       }
       let servers: [EngineAddress] = gateway.clients.compactMap(\.server)
+      let former: [EngineAddress: MachineOrders.Route] = table.withLock { $0.routes }
       let known = table.withLock { table in
         for (name, ranges) in found {
           table.resolved[name] =
@@ -70,7 +71,12 @@
         table.routes = routes ?? table.routes
         return table
       }
-      if routes != nil { gateway.disconnect { $0.server != nil && known.routes[$0.listener]?.isClosed == true } }
+      gateway.disconnect { client in
+        guard client.server != nil, let new = routes?[client.listener] else { return false }
+        // This machine may have missed the orders that closed the route before it went to another cluster.
+        return new.isClosed == true
+          || Set([former[client.listener]?.cluster, new.cluster].compactMap(\.self)).count > 1
+      }
       guard routes != nil || !known.problems.isEmpty else { return [] }
       var problems = gateway.listen(on: Set(known.routes.keys)).prefix(3).map {
         "the gateway \($0); the network of --addresses must be local to this machine, and its ports free"
