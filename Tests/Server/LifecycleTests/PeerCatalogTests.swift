@@ -30,7 +30,7 @@ import Testing
     catalogs[region]?.clusters.append(cluster)
   }
   private mutating func copy(_ from: String, to: String) {
-    if from != to, let shared = catalogs[from]?.shared { catalogs[to]?.merge(shared, from: from) }
+    if from != to, let shared = catalogs[from]?.shared { catalogs[to]?.merge(shared, from: from, winsTies: to < from) }
   }
   private mutating func exchange() { for to in Self.regions { for from in Self.regions { copy(from, to: to) } } }
   private mutating func report(_ primary: String, generation: UInt32, nonce: UInt64 = 0, in region: String) {
@@ -73,6 +73,35 @@ import Testing
     catalogs["north"]?.merge(PeerRecord(), from: "west")
     #expect(members(in: "north") == ["north", "south"])
     #expect(catalogs["north"]?.globalClusters[0].home == nil)
+  }
+
+  @Test mutating func aGlobalClusterEndsWithOneHome() {
+    let west = catalogs.removeValue(forKey: "west")
+    for region in ["north", "south"] { catalogs[region]?.merge(PeerRecord(), from: "west") }
+    exchange()
+    #expect(catalogs.filter { $1.globalClusters[0].home == nil }.map(\.key) == ["north"])
+    catalogs["west"] = west
+    exchange()
+    #expect(catalogs.filter { $1.globalClusters[0].home == nil }.map(\.key) == ["west"])
+  }
+
+  @Test mutating func aDelayedFailoverIsOutdated() throws {
+    var cluster = try #require(catalogs["north"]?.clusters[0])
+    cluster.replication = RegionReplication(databaseID: "west", failoverFrom: "west", failoverExpires: 10)
+    #expect([10, 11].map { catalogs["north"]?.isFailoverOutdated(of: cluster, now: $0) } == [false, true])
+    report("south", generation: 2, in: "north")
+    #expect(catalogs["north"]?.isFailoverOutdated(of: cluster, now: 10) == true)
+  }
+
+  @Test func aMemberThatCannotRunBlocksNothing() throws {
+    let catalog = try #require(catalogs["north"])
+    func first(_ command: ClusterCommand, _ process: ClusterObservation.Process) -> ClusterStep? {
+      var cluster = catalog.clusters[0]
+      (cluster.phase, cluster.cannotStart, cluster.commands) = (.created, true, [command])
+      return ClusterPlan(target: ClusterTarget(cluster, in: catalog), seen: .init(process: process)).steps.first
+    }
+    #expect(first(.promote(allowsDataLoss: false), .unresponsive) == .abandon(.promote(allowsDataLoss: false)))
+    #expect(first(.detach, .absent(wasKilled: false)) == .perform(.detach))
   }
 
   @Test mutating func removalsAndTheDeletionSpread() {

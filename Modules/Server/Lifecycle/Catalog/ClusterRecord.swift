@@ -251,4 +251,7 @@ struct RegionReplication: Codable, Equatable, Sendable {
   var databaseID: String
   /// The writer address of the cluster from which this cluster got its data, or nil for the database's first cluster.
   var sourceAddress: String?
+  /// The resource ID of the primary that the last requested failover is to replace, and when that request expires.
+  var failoverFrom: String?
+  var failoverExpires: UInt64?
 }

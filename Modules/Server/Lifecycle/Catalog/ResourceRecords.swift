@@ -92,8 +92,10 @@ public struct GlobalClusterRecord: Codable, Equatable, Sendable {
   public internal(set) var hasDeletionProtection = false
   /// The resource IDs of the clusters, the primary first; `Catalog.clusters` lacks those of other services.
   public internal(set) var members: [String] = []
-  /// The Region of the service that has created the global cluster, or nil for this service.
+  /// The Region of the service that owns the settings, initially the creator, or nil for this service.
   var home: String?
+  /// Whether `home` has taken over from a service that no longer lists the global cluster; nil for no.
+  var isAdopted: Bool?
   /// The tags of the global cluster.
   public package(set) var annotations = Annotations()
 }

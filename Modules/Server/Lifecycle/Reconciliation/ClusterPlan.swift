@@ -88,7 +88,11 @@ struct ClusterPlan {
   }
 
   private func isPossible(_ command: ClusterCommand) -> Bool {
-    if case .promote = command { return target.staysUp }
+    if case .promote = command {
+      // A pending promotion blocks the whole global cluster. On several machines it can always be abandoned, because
+      // the catalog learns from the volumes whether it has happened.
+      return target.staysUp && (record.placement == nil || !seen.isDown && !seen.isLost && record.phase == .created)
+    }
     return target.shouldRun || command == .detach
   }
   /// Whether the cluster's next command removes it from its global cluster.
@@ -114,6 +118,10 @@ struct ClusterPlan {
 
   private var stepsWithoutProcess: [ClusterStep] {
     var steps: [ClusterStep] = []
+    // Agents repeat a failing start themselves, so on several machines only the catalog records it.
+    if isLeaving, let placement = record.placement, record.cannotStart == true || placement.lacksQuorum == true {
+      return [.perform(.detach)]
+    }
     let isStartFailing = seen.failing.contains(.start) || seen.failing.contains(.directory)
     if needsRecovery {
       steps.append(.recover)

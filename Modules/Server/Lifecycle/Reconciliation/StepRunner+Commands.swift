@@ -20,6 +20,10 @@ extension StepRunner {
     case .upgrade(let version): return try finish(command, failure: try upgrade(to: version))
     case .promote(let allowsDataLoss):
       if plan.seen.localRegion?.isPrimary != true {
+        if allowsDataLoss, supervisor.store.current.isFailoverOutdated(of: record, now: platform.wallClock) {
+          return try finish(
+            command, failure: "it is over two minutes old, or the primary has changed. Request it again")
+        }
         let region = record.region
         try process.send(.global(allowsDataLoss ? .failover(to: region, allowsLoss: true) : .switchover(to: region)))
       }

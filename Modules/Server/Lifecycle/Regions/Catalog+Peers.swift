@@ -33,7 +33,9 @@ extension Catalog {
   }
 
   /// Replaces what this catalog has copied from the peer of a Region; an empty record stands for a former peer.
-  mutating func merge(_ peer: PeerRecord, from region: String) {
+  ///
+  /// Of two services that have both adopted a global cluster, the one with `winsTies` remains its home.
+  mutating func merge(_ peer: PeerRecord, from region: String, winsTies: Bool = false) {
     var stored = PeerRecord(
       clusters: peer.clusters.filter { cluster(id: $0.id) == nil },
       authority: peer.authority ?? peers?[region]?.authority)
@@ -44,7 +46,8 @@ extension Catalog {
       let index: Int? = globalClusters.firstIndex { $0.id == global.id }
       (global.home, global.members) = (region, index.map { globalClusters[$0].members } ?? [])
       if let index {
-        if globalClusters[index].home != nil { globalClusters[index] = global }
+        let yields: Bool = globalClusters[index].isAdopted == true && (global.isAdopted == nil || !winsTies)
+        if globalClusters[index].home != nil || yields { globalClusters[index] = global }
       } else {
         globalClusters.append(global)
       }
@@ -55,7 +58,7 @@ extension Catalog {
       let hasOwnMember: Bool = known.members.contains { cluster(id: $0) != nil }
       if known.home == region, theirs == nil {
         guard hasOwnMember else { return nil }
-        global.home = nil
+        (global.home, global.isAdopted) = (nil, true)
       }
       var listed: [String] = (theirs?.members ?? []).filter(stored.clusters.map(\.id).contains)
       // A primary that has disappeared stays listed as failed, because no secondary accepts writes until a failover.
@@ -74,6 +77,13 @@ extension Catalog {
     followPrimaries()
   }
 
+  /// Returns whether a failover could discard commits that its requester did not expect.
+  ///
+  /// A service may be down for a long time before it carries a request out, while another Region accepts writes.
+  func isFailoverOutdated(of cluster: ClusterRecord, now: UInt64) -> Bool {
+    guard let expires = cluster.replication?.failoverExpires else { return false }
+    return now > expires || primary(of: cluster)?.id != cluster.replication?.failoverFrom
+  }
   /// Makes the primary that the volumes name the first member of each global cluster, and lets it replicate.
   mutating func followPrimaries() {
     for (index, global) in globalClusters.enumerated() where global.members.count > 1 {

@@ -35,7 +35,12 @@ extension Supervisor {
       for needed in [member] + members.prefix(change.kind == .failover ? 0 : 1) {
         try checkHasInstance(needed, mayBeStarting: change.kind == .failover, in: catalog)
       }
-      catalog.update(cluster: member.id) { $0.commands.append(.promote(allowsDataLoss: change.kind == .failover)) }
+      catalog.update(cluster: member.id) { target in
+        target.commands.append(.promote(allowsDataLoss: change.kind == .failover))
+        guard change.kind == .failover, target.placement != nil else { return }
+        target.replication?.failoverFrom = global.members.first
+        target.replication?.failoverExpires = platform.wallClock + 120_000_000_000
+      }
     } else if members.count == 1 {
       if peer == nil { catalog.globalClusters[index].members = [] }
     } else if isPrimary {

@@ -73,7 +73,8 @@ final class PeerServices: Sendable {
     try link.order.withLock { _ in
       do {
         guard case .peer(let state) = try ask(region, .peer(change)) else { throw Self.unreachable(region) }
-        try supervisor.changeIfNeeded { $0.merge(state.record, from: region) }
+        let winsTies: Bool = supervisor.ownAuthority ?? "" < state.record.authority ?? ""
+        try supervisor.changeIfNeeded { $0.merge(state.record, from: region, winsTies: winsTies) }
         contacts.withLock { $0[region] = Contact(state: state) }
       } catch {
         if change == nil { contacts.withLock { $0[region]?.problem = "\(error)" } }
@@ -102,6 +103,7 @@ final class PeerServices: Sendable {
 }
 
 extension Supervisor {
+  fileprivate var ownAuthority: String? { Files.text(of: layout.path + "/authority/ca.crt") }
   /// Changes the catalog, without waking any worker if `body` has no effect.
   func changeIfNeeded(_ body: (inout Catalog) -> Void) throws {
     let before: Catalog = store.current
@@ -113,7 +115,7 @@ extension Supervisor {
   func answer(peer requested: MemberChange?) -> MachineReply {
     do { if let requested { try change { try apply(requested, to: &$0) } } } catch { return .refused("\(error)") }
     var state = PeerState(record: store.current.shared)
-    state.record.authority = Files.text(of: layout.path + "/authority/ca.crt")
+    state.record.authority = ownAuthority
     for cluster in state.record.clusters {
       let seen: ClusterObservation? = observation(of: cluster.id)
       state.statuses[cluster.id] = seen?.status

@@ -114,7 +114,7 @@ extension Catalog {
     guard let home = globalClusters[index].home else { return index }
     throw LifecycleError(
       .invalidCombination, .globalCluster,
-      "Global cluster \(identifier) was created in \(home). Change it, delete it or give it a first member in that Region."
+      "Global cluster \(identifier) belongs to \(home). Change it, delete it or give it a first member in that Region."
     )
   }
 }
