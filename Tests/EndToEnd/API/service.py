@@ -22,7 +22,7 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-TIMEOUT = 300  # seconds
+TIMEOUT = 300 + int(os.environ.get("BOREALIS_MEBIBYTES", "0"))  # seconds; a large table adds to every copy
 REGION = "eu-west-1"
 POSTGRESQL, MYSQL = "aurora-postgresql", "aurora-mysql"
 USER, PASSWORD, DATABASE = "master", "first-Password-1", "shop"

@@ -79,7 +79,7 @@ def two_services(binary: str) -> Iterator[tuple[Site, Site]]:
 
 def load(login: Login) -> str:
     rows = int(os.environ.get("BOREALIS_MEBIBYTES", "5")) * 1024
-    filler = "(SELECT string_agg(md5(n || '.' || i), '') FROM generate_series(1, 30) i)"
+    filler = "repeat(md5(n::text), 30)"
     login.sql("CREATE TABLE bulk (n int PRIMARY KEY, filler text)")
     login.sql(f"INSERT INTO bulk SELECT n, {filler} FROM generate_series(1, {rows}) n")
     return login.sql(CHECKSUM)
