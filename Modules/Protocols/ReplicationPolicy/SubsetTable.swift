@@ -81,8 +81,8 @@ extension QuorumRule {
   /// Returns the combined rule of P18 §4.1, whose write quorums satisfy both rules and whose read quorums satisfy
   /// either.
   ///
-  /// If `other` is a group's new rule, its read quorums can miss records until the new members are hydrated. During a
-  /// transition, Borealis therefore uses only the read quorums of the old rule.
+  /// If `other` is a group's new rule, its read quorums can miss records until the new members are hydrated. Borealis
+  /// therefore does not use this function for a change of members, during which it reads with the old rule alone.
   public func joined(with other: QuorumRule) -> QuorumRule {
     QuorumRule(write: write + other.write, read: read + other.read)
   }

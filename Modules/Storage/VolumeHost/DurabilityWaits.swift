@@ -27,8 +27,7 @@ final class DurabilityWaits: Sendable {
   }
   /// Calls `body` once: with nil when a commit is stored and has passed the gate, or with the error that ends the wait.
   ///
-  /// Deallocating `volume` closes it and fails the wait. This call retains it only if there is a gate, and only until
-  /// the commit is stored.
+  /// Deallocating `volume` closes it and fails the wait, so the caller must keep it alive until `body` is called.
   func call(
     _ body: @escaping @Sendable (VolumeError?) -> Void, for lsn: LSN, retaining volume: Volume,
     _ begin: (WaiterID) throws(VolumeError) -> Bool

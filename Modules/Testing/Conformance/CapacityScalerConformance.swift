@@ -47,8 +47,9 @@ struct LoadGenerator {
 
   /// Calls `body` for every quarter of an hour of an overloaded week, and then of an idle week.
   ///
-  /// The cluster's last instance has `role`, and the capacity that `body` has last returned. A reader is accompanied by
-  /// a writer of the largest size. The last argument of `body` describes the situation.
+  /// `body` receives the load of the scaled instance, the load of its cluster, the time, and a description of the
+  /// situation. The instance has `role`, and the capacity that the previous call of `body` has returned. If it is a
+  /// reader, its cluster also has a writer of the largest size.
   static func forTwoWeeks(
     from initial: InstanceCapacity, role: InstanceRole,
     _ body: (InstanceLoad, ClusterLoad, Instant, String) throws -> InstanceCapacity

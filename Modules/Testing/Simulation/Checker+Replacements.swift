@@ -3,9 +3,10 @@ import BorealisReplicationPolicy
 import BorealisVolume
 import BorealisWire
 
-/// I18: the writer replaces a running member only while no other member of its group is down.
+/// Checks that the writer replaces a running member only while no other member of its group is down.
 ///
-/// It compares the writer's decisions with the true state of the nodes, once the writer has had time to detect it.
+/// This is invariant I18 of Modules/Storage/Protocol.md. The checker compares the writer's decisions with the true
+/// state of each node, once that state is old enough for the writer to have noticed.
 struct ReplacementChecker {
   /// Whether each node is reachable, and since when that has been so, indexed by node ID.
   private var nodes: [(isUp: Bool, since: Instant)] = []

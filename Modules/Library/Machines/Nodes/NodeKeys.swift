@@ -4,7 +4,7 @@ import BorealisSystem
 
 /// Applies key rotations to one machine's storage nodes; all calls block.
 ///
-/// The roster of an encrypted volume also lists the user's keys, of which the last is the current one.
+/// The roster of an encrypted volume names each key that the cluster has had (`VolumeKey`), the current one last.
 final class NodeKeys: Sendable {
   typealias Resolver = @Sendable (_ name: String) -> (any KeyProvider)?
   private struct State: Sendable {

@@ -67,9 +67,10 @@ enum RegionRequest: Sendable, Codable {
   case secrets
   /// A request that the receiver must perform without forwarding it.
   case carryOut(GlobalRequest)
-  /// Offers the primary the caller's superuser password, because the primary's password file is outdated.
+  /// Offers the primary the superuser password in the caller's password file.
   ///
-  /// The primary stores the password only if its writer accepts it.
+  /// An operator may have changed the password with SQL, and updated only the caller's file. The primary stores the
+  /// password only if it can log in to its writer with it.
   case password(String)
   /// Sends the caller's cluster definition, or an empty text to only read the receiver's.
   ///

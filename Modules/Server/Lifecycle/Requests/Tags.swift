@@ -47,12 +47,14 @@ extension ClusterRecord {
   /// The limit in bytes that the cluster's tag sets.
   var storageLimit: UInt64? { annotations.tags[Self.storageLimitTag].flatMap { SizeParser.bytes($0) } }
 
-  /// The name of the endpoint resolver, if one was chosen.
+  /// The name of the load-balancing policy of the endpoints (an `EndpointResolver`), if one was chosen.
   var balancing: String? {
     taggedSettings?["balancing"].flatMap { $0 == "null" ? nil : String($0.dropFirst().dropLast()) }
       ?? plugins?.balancing
   }
-  /// Checks the tags that have a meaning, and updates `taggedSettings`.
+  /// Validates the tags that set the storage limit or a setting, and stores those settings in `taggedSettings`.
+  ///
+  /// A setting whose tag was removed stays there as `null`, so that the running cluster is told to reset it.
   mutating func applyTags() throws(LifecycleError) {
     let values: [String: String] = try TaggedSettings.values(in: annotations.tags, engine: engine)
     let all: [String: String] = (taggedSettings ?? [:]).mapValues { _ in "null" }.merging(values) { $1 }
