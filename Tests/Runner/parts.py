@@ -505,6 +505,9 @@ PARTS = [
     Part("fresh-hosts", LONG, 600, 3600,
          'Tests/EndToEnd/Package/three-hosts.sh "$PACKAGE"',
          needs=("package", "hosts"), needs_root=True),
+    Part("fresh-service", LONG, 600, 3600,
+         'env PATH="$PWD/.build-aws/bin:$PATH" Tests/EndToEnd/Package/three-hosts.sh "$PACKAGE" service',
+         alone=True, needs=("aws", "package", "hosts"), needs_root=True),
     Part("maintenance-soak", LONG, 900, 7200,
          'old=$(Tests/EndToEnd/Upgrade/build-release.sh 335734a); '
          'Tests/EndToEnd/Soak/soak.py "$BOREALIS" --released "$old"', alone=True,

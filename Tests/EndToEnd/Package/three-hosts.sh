@@ -46,7 +46,8 @@ boot() {
   (
     for group in "${groups[@]}"; do mkdir -p "$group/$1" && echo $BASHPID >"$group/$1/cgroup.procs"; done
     SYSTEMD_NSPAWN_LOCK=0 exec systemd-nspawn --quiet --boot --register=no --keep-unit --console=passive --link-journal=no \
-      --resolv-conf=off --directory "$work/$1" --machine "$1" --network-namespace-path "/run/netns/$1" --bind /dev/fuse
+      --resolv-conf=off --directory "$work/$1" --machine "$1" --network-namespace-path "/run/netns/$1" --bind /dev/fuse \
+      --bind "$work/shared:/srv"
   ) >>"$work/$1.log" 2>&1 &
   booted[$1]=$!
   await "$1 has booted" on "$1" systemctl is-active multi-user.target
@@ -60,7 +61,7 @@ ended() {
 end() {
   local code=$?
   for host in "${!booted[@]}"; do
-    [ $code = 0 ] || on "$host" journalctl --no-pager -n 12 -u borealis-host@orders -u borealis-node@orders || true
+    [ $code = 0 ] || on "$host" journalctl --no-pager -n 12 -u borealis-host@orders -u borealis-node@orders -u borealis-serve@rds || true
     power_off "$host" || true
   done
   rmdir "${groups[@]}" || true
@@ -70,6 +71,7 @@ end() {
 }
 trap end EXIT
 
+mkdir "$work/shared"
 mount -t tmpfs none /run
 ip link add hub type bridge
 ip link set hub up
@@ -89,6 +91,10 @@ done
 for host in db1 db2 db3; do
   on $host DEBIAN_FRONTEND=noninteractive apt-get install -y -q /root/borealis.deb etcd-server >"$work/said" 2>&1 || fail "$(tail "$work/said")"
 done
+if [ "$engine" = service ]; then
+  . "$(dirname "$0")/service-hosts.sh"
+  exit
+fi
 on db1 borealis certs /root/keys --name orders --engine "$engine" a=db1 b=db2 c=db3 >/dev/null
 for machine in a=db1 b=db2 c=db3; do
   cp "$work/db1/root/keys/${machine%=*}.pem" "$work/${machine#*=}/root/own.pem"
