@@ -426,7 +426,8 @@ PARTS = [
     # The manual, and the tests themselves.
     Part("manual", PRODUCT, 30, 900,
          'Tests/Documentation/messages.py; Tests/Documentation/references.py --build "$BUILD"; '
-         'Tests/Documentation/tutorials.py "$BUILD"', reads_manual=True),
+         'Documentation/Tools/performance_chart.py --check; Tests/Documentation/tutorials.py "$BUILD"',
+         reads_manual=True),
     Part("tutorial-mysql", LONG, 60, 1800,
          'PATH="/opt/mysql-8.4/bin:$PATH" Tests/Documentation/tutorials.py "$BUILD" --only mysql',
          needs=("mysql",), needs_root=True, reads_manual=True),
