@@ -103,7 +103,13 @@ def read_everything(watch: Any) -> list[Any]:
 
 
 def postgresql(service: Service) -> None:
-    count_commits(service, service.create("shop", POSTGRESQL, instances=2))
+    # An automatic ANALYZE would count as a commit.
+    group = {"DBClusterParameterGroupName": "no-autovacuum"}
+    family = service.rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"][0]["DBParameterGroupFamily"]
+    service.rds.create_db_cluster_parameter_group(**group, DBParameterGroupFamily=family, Description="-")
+    value = {"ParameterName": "autovacuum", "ParameterValue": "off", "ApplyMethod": "immediate"}
+    service.rds.modify_db_cluster_parameter_group(**group, Parameters=[value])
+    count_commits(service, service.create("shop", POSTGRESQL, instances=2, **group))
     # The history of a stopped cluster can be read, and does not change between the requests.
     service.rds.stop_db_cluster(DBClusterIdentifier="shop")
     service.wait("shop", "stopped")
