@@ -10,6 +10,8 @@ struct PeerState: Codable, Sendable {
   /// The status of each running member by its resource ID, and the IDs of the members that are down.
   var statuses: [String: ClusterStatus] = [:]
   var down: [String] = []
+  /// The CA certificates of the services whose state this one has recently copied, by which they recognize themselves.
+  var followed: [String] = []
 }
 
 /// The leader's connections to the services of other Regions, from which it copies global clusters; all calls block.
@@ -19,6 +21,8 @@ final class PeerServices: Sendable {
   private struct Contact: Sendable {
     var state: PeerState?
     var time: ContinuousClock.Instant = platform.now
+    /// When the peer last confirmed that it copies this service's state too.
+    var lastMutual: ContinuousClock.Instant = platform.now
     var problem: String?
     var isSilent: Bool { platform.now - time > .seconds(15) }
   }
@@ -34,7 +38,17 @@ final class PeerServices: Sendable {
   }
 
   var regions: [String] { links.keys.sorted() }
-  var problems: [String] { contacts.withLock { $0.sortedValues }.filter(\.isSilent).compactMap(\.problem) }
+  var problems: [String] {
+    contacts.withLock { $0.sorted { $0.key < $1.key } }.compactMap { region, contact in
+      if contact.isSilent { return contact.problem }
+      guard contact.time - contact.lastMutual > .seconds(15) else { return nil }
+      return "The service of \(region) does not contact this one, so their global clusters cannot change. Give its "
+        + "machines a --peer for this service, and check that they can reach it."
+    }
+  }
+  fileprivate var followed: [String] {
+    contacts.withLock { $0.sortedValues }.filter { !$0.isSilent }.compactMap(\.state?.record.authority)
+  }
 
   /// Returns what a peer has recently reported about one of its clusters.
   func observation(of id: String, in region: String) -> ClusterObservation {
@@ -73,9 +87,16 @@ final class PeerServices: Sendable {
     try link.order.withLock { _ in
       do {
         guard case .peer(let state) = try ask(region, .peer(change)) else { throw Self.unreachable(region) }
-        let winsTies: Bool = supervisor.ownAuthority ?? "" < state.record.authority ?? ""
+        let own: String = supervisor.ownAuthority ?? ""
+        let winsTies: Bool = own < state.record.authority ?? ""
         try supervisor.changeIfNeeded { $0.merge(state.record, from: region, winsTies: winsTies) }
-        contacts.withLock { $0[region] = Contact(state: state) }
+        contacts.withLock { contacts in
+          var contact = Contact(state: state)
+          if let last = contacts[region], !last.isSilent, !state.followed.contains(own) {
+            contact.lastMutual = last.lastMutual
+          }
+          contacts[region] = contact
+        }
       } catch {
         if change == nil { contacts.withLock { $0[region]?.problem = "\(error)" } }
         throw error
@@ -114,7 +135,7 @@ extension Supervisor {
   /// Answers the request of a peer.
   func answer(peer requested: MemberChange?) -> MachineReply {
     do { if let requested { try change { try apply(requested, to: &$0) } } } catch { return .refused("\(error)") }
-    var state = PeerState(record: store.current.shared)
+    var state = PeerState(record: store.current.shared, followed: peers.followed)
     state.record.authority = ownAuthority
     for cluster in state.record.clusters {
       let seen: ClusterObservation? = observation(of: cluster.id)
