@@ -5,7 +5,10 @@ BOREALIS_MEBIBYTES sets the size of a table that the PostgreSQL database has fro
 """
 
 import contextlib
+import itertools
 import os
+import re
+import shlex
 import shutil
 import subprocess
 import time
@@ -13,9 +16,21 @@ from collections.abc import Iterator
 from typing import Any
 
 from botocore.exceptions import ClientError
-from machine_fleet import Fleet, Ledger, isolate, ledgers
+from machine_fleet import Fleet, Ledger, isolate, ledgers, run
 from machines import report, settle
-from service import MYSQL, REGION, Description, Login, equal, expect, refused, run_chosen, wait_until
+from service import (
+    DATABASE,
+    MYSQL,
+    POSTGRESQL,
+    REGION,
+    Description,
+    Login,
+    equal,
+    expect,
+    refused,
+    run_chosen,
+    wait_until,
+)
 
 WORLD = {"GlobalClusterIdentifier": "world"}
 SECONDARY = {"MasterUsername": None, "MasterUserPassword": None, "DatabaseName": None, **WORLD}
@@ -91,6 +106,15 @@ def switch(asked: Site, old: Site, new: Site, running: list[Ledger]) -> None:
         site.await_members(new, old)
         site.wait("orders")
     report(f"{new.region} has taken over", running)
+
+
+def restart(site: Site, options: tuple[str, ...]) -> None:
+    site.options = options
+    for machine in site.machines.values():
+        settle(site)
+        site.route(avoiding=machine.name)
+        machine.stop()
+        machine.start()
 
 
 def lose_service(lost: Site, other: Site) -> Login:
@@ -198,18 +222,55 @@ def mysql(sites: tuple[Site, Site]) -> None:
         west.wait("orders")
         switch(north, north, west, running)
     with ledgers(lose_service(west, north)) as running:
-        north.options = north.options[:-2]
-        for machine in north.machines.values():
-            settle(north)
-            north.route(avoiding=machine.name)
-            machine.stop()
-            machine.start()
+        restart(north, north.options[:-2])
         north.await_members(north)
         north.rds.modify_global_cluster(**WORLD, DeletionProtection=True)
         settle(north)
         report("the lost service is forgotten", running)
 
 
+def partition(sites: tuple[Site, Site]) -> None:
+    """Both sides of a partition accept writes after a failover, and the former primary preserves its own."""
+    west, north = sites
+
+    def change_routes(action: str) -> None:
+        for own, other in (sites, sites[::-1]):
+            for machine, address in itertools.product(own.machines.values(), other.addresses.values()):
+                run(*machine.command("ip", "route", action, address, "via", "10.77.0.253"))
+
+    options, complaint = north.options, f"{north.region} does not contact this one"
+    restart(north, options[:-2])
+    wait_until("the missing --peer is reported", lambda: complaint in west.listing(), 1)
+    restart(north, options)
+    wait_until("the services follow each other", lambda: north.region not in (west.listing() or north.region), 1)
+    settle(north)
+
+    west.rds.create_global_cluster(**WORLD, Engine=POSTGRESQL)
+    first = west.create("orders", **WORLD)
+    first.sql("CREATE TABLE t AS SELECT 'shared' AS v")
+    second = north.create("orders", **SECONDARY)
+    north.await_members(west, north)
+    rows = "SELECT string_agg(v, ',' ORDER BY v) FROM t"
+    north.login("orders", "ReaderEndpoint").sees(rows, "shared")
+    change_routes("add")
+    first.sql("INSERT INTO t VALUES ('west')")
+    north.await_members(west, north, state="pending-resync")
+    north.rds.failover_global_cluster(**WORLD, TargetDbClusterIdentifier=north.arn, AllowDataLoss=True)
+    north.await_members(north, west, state="pending-resync")
+    second.sql("INSERT INTO t VALUES ('north')")
+    change_routes("delete")
+    for site in sites:
+        site.await_members(north, west)
+        site.login("orders", "ReaderEndpoint").sees(rows, "north,shared")
+
+    (note,) = west.work.glob("?/s/*/*/diverged-*.txt")
+    command = shlex.split(re.findall("`borealis (at .*?)`", note.read_text())[0])
+    shown = west.machines[note.relative_to(west.work).parts[0]].borealis(*command, "--database", DATABASE, rows)
+    expect("shared,west" in shown, f"the snapshot of the former primary shows {shown}")
+    events = west.rds.describe_events()["Events"]
+    expect(any("diverged-" in event["Message"] for event in events), f"no event names the snapshot: {events}")
+
+
 if __name__ == "__main__":
     isolate()
-    run_chosen(postgresql, mysql, setup=two_services)
+    run_chosen(postgresql, mysql, partition, setup=two_services)
