@@ -27,6 +27,7 @@ READABLE = [
     r"[^/]+/(usage\.json|load[^/]*)",  # Counters for the cost estimate and for scaling.
     r"pg/postgresql/demo/user-id",  # The user that the servers run as.
     r"pg/postgresql/demo/[^/]+/address",  # A server's port.
+    r"pg/postgresql/demo/[^/]+/\d+/server/borealis_access\.so",  # A copy of the package's library.
     r"pg/postgresql/demo/(secrets/ca\.crt|[^/]+/certificates/(ca\.crt|server\.crt|server\.csr|serial))",
 ]
 
