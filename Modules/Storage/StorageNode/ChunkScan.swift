@@ -55,8 +55,10 @@ struct ChunkScan {
     self.identity = identity
   }
 
-  /// Reads up to `count` bytes at `offset` of the chunk, and returns their range in `buffer`.
-  private mutating func window(_ offset: Int, _ count: Int) throws(StorageBackendError) -> Range<Int> {
+  /// Calls `body` with up to `count` bytes at `offset` of the chunk; the next call may replace them in `buffer`.
+  private mutating func withBytes<Value>(
+    _ offset: Int, _ count: Int, _ body: (UnsafeRawBufferPointer) -> Value
+  ) throws(StorageBackendError) -> Value {
     let end = min(size, offset + count)
     if offset < bufferStart || end > bufferStart + buffer.count {
       bufferStart = offset
@@ -64,15 +66,18 @@ struct ChunkScan {
       try backend.append(
         .log, at: base + UInt64(offset), count: min(size - offset, max(count, 256 << 10)), to: &buffer)
     }
-    return (offset - bufferStart)..<(end - bufferStart)
+    let range: Range<Int> = (offset - bufferStart)..<(end - bufferStart)
+    return buffer.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
+  }
+  private mutating func withRecords<Value>(
+    _ offset: Int, _ block: FlushBlock, _ body: (UnsafeRawBufferPointer) -> Value
+  ) throws(StorageBackendError) -> Value {
+    try withBytes(offset + FlushBlock.headerSize, Int(block.recordBytes), body)
   }
 
   private mutating func header(at offset: Int) throws(StorageBackendError) -> (FlushBlock, UInt32)? {
-    let range = try window(offset, FlushBlock.headerSize)
     let identity = identity
-    let found = buffer.withUnsafeBytes {
-      try? FlushBlock.decode(UnsafeRawBufferPointer(rebasing: $0[range]), identity: identity)
-    }
+    let found = try withBytes(offset, FlushBlock.headerSize) { try? FlushBlock.decode($0, identity: identity) }
     guard let found, Int(found.0.offset) == offset, Int(found.0.recordBytes) <= size - offset - FlushBlock.headerSize
     else { return nil }
     return found
@@ -94,9 +99,7 @@ struct ChunkScan {
         offset += 512
         continue
       }
-      let range = try window(offset + FlushBlock.headerSize, Int(block.recordBytes))
-      let isGood = buffer.withUnsafeBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[range])) == checksum }
-      guard isGood else {
+      guard try withRecords(offset, block, { CRC32C.checksum($0) }) == checksum else {
         suspects.append((offset, block))
         invalidFrom = invalidFrom ?? offset
         offset += block.size
@@ -105,13 +108,13 @@ struct ChunkScan {
       if let start = invalidFrom {
         result.damaged.append(start..<offset)
         for suspect in suspects {
-          try salvage(suspect.offset, suspect.block, isStrict: true, visit)
+          try salvage(suspect.offset, suspect.block, visit)
           result.written += Int(suspect.block.recordCount)
         }
         suspects.removeAll()
         invalidFrom = nil
       }
-      forEachRecord(range, at: offset + FlushBlock.headerSize, verifying: false, visit)
+      try forEachRecord(offset, block, visit)
       accept(block, offset, &result)
       offset += block.size
     }
@@ -121,13 +124,13 @@ struct ChunkScan {
         // The last block is torn, but its valid header proves that the blocks before it were durable.
         result.damaged.append(start..<last.offset)
         for suspect in suspects {
-          try salvage(suspect.offset, suspect.block, isStrict: true, visit)
+          try salvage(suspect.offset, suspect.block, visit)
           result.written += Int(suspect.block.recordCount)
         }
         (result.used, result.flushes) = (last.offset, last.block.number)
       }
       if bug == .tornTailAccepted {
-        try salvage(last.offset, last.block, isStrict: false, visit)
+        try forEachRecord(last.offset, last.block, visit)
         accept(last.block, last.offset, &result)
       }
     }
@@ -153,35 +156,30 @@ struct ChunkScan {
     result.knownVDL = max(result.knownVDL, block.knownVDL)
   }
 
-  private func forEachRecord(
-    _ range: Range<Int>, at offset: Int, verifying: Bool, _ visit: (RecordHeader, UInt64) -> Void
-  ) {
-    buffer.withUnsafeBytes { raw in
-      let part = UnsafeRawBufferPointer(rebasing: raw[range])
+  /// Visits the records of a block without verifying their checksums.
+  private mutating func forEachRecord(
+    _ offset: Int, _ block: FlushBlock, _ visit: (RecordHeader, UInt64) -> Void
+  ) throws(StorageBackendError) {
+    let start: UInt64 = base + UInt64(offset + FlushBlock.headerSize)
+    try withRecords(offset, block) { part in
       var at = 0
-      while at < part.count, let header = try? RecordHeader.decode(part, at: at, verifying: verifying) {
-        visit(header, base + UInt64(offset + at))
+      while at < part.count, let header = try? RecordHeader.decode(part, at: at, verifying: false) {
+        visit(header, start + UInt64(at))
         at += header.encodedSize
       }
     }
   }
 
-  /// Visits the records of a corrupt block: those with a valid checksum if `isStrict`, otherwise all that decode.
+  /// Visits those records of a corrupt block that have a valid checksum.
   private mutating func salvage(
-    _ offset: Int, _ block: FlushBlock, isStrict: Bool, _ visit: (RecordHeader, UInt64) -> Void
+    _ offset: Int, _ block: FlushBlock, _ visit: (RecordHeader, UInt64) -> Void
   ) throws(StorageBackendError) {
-    let start = offset + FlushBlock.headerSize
-    let range = try window(start, Int(block.recordBytes))
-    if !isStrict {
-      forEachRecord(range, at: start, verifying: false, visit)
-      return
-    }
-    buffer.withUnsafeBytes { raw in
-      let part = UnsafeRawBufferPointer(rebasing: raw[range])
+    let start: UInt64 = base + UInt64(offset + FlushBlock.headerSize)
+    try withRecords(offset, block) { part in
       var at = 0
       while part.count - at >= RecordHeader.encodedSize {
         if let header = try? RecordHeader.decode(part, at: at) {
-          visit(header, base + UInt64(start + at))
+          visit(header, start + UInt64(at))
           at += header.encodedSize
         } else {
           // Skip the corrupt record by its length field. A corrupt length yields no false record, because the bytes at

@@ -277,10 +277,9 @@ extension LogStore {
   private func problem(with entry: RecordEntry, in bytes: [UInt8], at offset: Int) -> StoreReadError? {
     let isBugged = configuration.plantedBug == .tornTailAccepted
     let header = bytes.withUnsafeBytes { try? RecordHeader.decode($0, at: offset, verifying: !isBugged) }
-    guard let header else { return .damaged }
-    guard header.lsn == entry.lsn, header.group == entry.group, header.encodedSize == Int(entry.length) else {
-      return .gone
-    }
+    // Another intact record in this place is corruption too, for example after a misdirected write.
+    guard let header, header.lsn == entry.lsn, header.group == entry.group, header.encodedSize == Int(entry.length)
+    else { return .damaged }
     return nil
   }
 }

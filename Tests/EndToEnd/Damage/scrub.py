@@ -92,6 +92,15 @@ def restarted(workspace: Workspace, digest: str) -> None:
     lose_other_copies(workspace, digest)
 
 
+def stopped(workspace: Workspace, digest: str) -> None:
+    """The damage happens while the node is down, so its start has to skip megabytes of the log."""
+    workspace.stop("db", signal.SIGKILL)
+    zero_pages()
+    workspace.up("db")
+    contains(workspace.tool("scrub", "db", "n0"), "n0 is whole")
+    lose_other_copies(workspace, digest)
+
+
 def unrepaired(workspace: Workspace, digest: str) -> None:
     """Damage on the last full copy is critical until the others return. This takes more than a minute."""
     chaos(workspace, "kill-node", "n1", "n2")
@@ -108,7 +117,7 @@ def unrepaired(workspace: Workspace, digest: str) -> None:
 
 
 def main() -> None:
-    scenarios = {one.__name__: one for one in (requested, restarted, unrepaired)}
+    scenarios = {one.__name__: one for one in (requested, restarted, stopped, unrepaired)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.realpath)
     parser.add_argument("scenarios", nargs="*", help=f"any of {', '.join(scenarios)} (default: the first two)")

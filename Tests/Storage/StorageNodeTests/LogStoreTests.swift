@@ -232,6 +232,37 @@ private final class LogWorld {
     #expect(try world.lsns() == (3...8).map { LSN($0) })
   }
 
+  /// A scan buffers only part of a chunk, and must read again what it has passed while it skipped the damage.
+  @Test(arguments: 0..<UInt64(20)) func damageInAChunkThatExceedsTheScansBuffer(seed: UInt64) throws {
+    let world = try LogWorld(seed: seed, chunkSize: 4 << 20)
+    var blocks: [[LSN]] = []
+    while world.records.count < 6000 {
+      let first = world.records.count + 1
+      try world.write(1 + Int(world.generator.below(1500)))
+      blocks.append((first...world.records.count).map { LSN(UInt64($0)) })
+    }
+    try world.write(1)
+    let start = world.generator.below(512 << 10)
+    let zeroed = start..<(start + 1 + world.generator.below(1 << 20))
+    try world.disk.perform(.write(.log, at: start, [UInt8](repeating: 0, count: zeroed.count)))
+    try world.reopen()
+    let readable = Set(try world.readable())
+    #expect(try world.lsns().count == readable.count)
+    for block in blocks {
+      let positions = block.compactMap { world.positions[$0] }
+      let extent = (positions[0] - 64)..<(positions[block.count - 1] + 512)
+      if !extent.overlaps(zeroed) { #expect(block.count { !readable.contains($0) } == 0) }
+    }
+  }
+
+  /// A misdirected write can leave an intact record in the place of another, which must then be repaired.
+  @Test func anotherRecordInARecordsPlaceIsDamage() throws {
+    let world = try LogWorld(seed: 1)
+    try world.write(3)
+    try world.disk.perform(.write(.log, at: #require(world.positions[LSN(2)]), #require(world.records[LSN(3)])))
+    #expect(try world.readable() == [LSN(1), LSN(3)])
+  }
+
   /// Sealed chunks with a damaged index are read record by record.
   @Test func rotInSealedIndex() throws {
     let world = try LogWorld(seed: 5)
