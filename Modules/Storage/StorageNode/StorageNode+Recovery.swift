@@ -193,7 +193,11 @@ extension StorageNode {
   /// The SCL of each affected segment is recomputed from its GC point, so that it stops before the first missing
   /// record. Gossip then fetches the missing records from peers.
   mutating func handleLosses() {
+    // The retirement of a chunk raises GC points, which must not end up above a lowered SCL.
+    guard !coalescer.isRetiringChunk else { return }
     while let groups = store.log.takeLoss() {
+      // The pass would otherwise continue to its planned LSNs, and store pages that lack the lost changes.
+      coalescer.abandonPass()
       reader.reads.forgetIndexResults()
       for group in groups {
         guard let i = state.index(of: group) else { continue }

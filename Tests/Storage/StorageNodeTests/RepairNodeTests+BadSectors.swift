@@ -1,8 +1,9 @@
 import BorealisCore
 import BorealisStorageBackend
-import BorealisStorageNode
 import BorealisWire
 import Testing
+
+@testable import BorealisStorageNode
 
 // What a device cannot read is lost like what has rotted; a device that is gone is not.
 extension RepairNodeTests {
@@ -53,6 +54,45 @@ extension RepairNodeTests {
     let expected = try log.page(0, at: log.last)
     #expect(c.read(0, testPage(0), at: log.last, requiredSCL: log.last) == .page(expected.0, expected.1))
     #expect(c.nodes[0].backend.firings(of: "sector") == 1)
+  }
+
+  @Test("a coalescing pass does not skip the records that its chunk loses", arguments: 1...9, [false, true])
+  func lossDuringCoalescing(jobs: Int, isJobRunning: Bool) throws {
+    let c = try TestCluster(2)
+    c.create()
+    var log = TestLog()
+    for round in 0..<4 {
+      let from = log.last
+      for page in UInt64(0)..<150 { log.write(page, at: round, [UInt8(round + 1)]) }
+      for k in 0..<2 { c.give(.append(vdl: from, minReadPoint: .zero, log.batch(after: from)), c.header(), to: k) }
+      c.pass(milliseconds: 200)
+    }
+    c.give(.advance(vdl: log.last, minReadPoint: log.last), c.header(), to: 0)
+    let node = c.nodes[0]
+    var running: StorageJob?
+    func completeJob() {
+      guard let job = running.take() else { return }
+      node.machine.complete(job, error: node.backend.perform(job), now: c.now, into: &c.wire)
+    }
+    node.machine.tick(now: c.now, into: &c.wire)
+    for _ in 0..<jobs {
+      completeJob()
+      running = node.nextJob(.background, now: c.now) ?? node.nextJob(.log, now: c.now)
+    }
+    if !isJobRunning { completeJob() }
+
+    // The first chunk loses its first flush and its index, which then leaves the cache.
+    for start: UInt64 in [0, 52 << 10] {
+      try node.backend.perform(.write(.log, at: start, [UInt8](repeating: 0, count: 12 << 10)))
+    }
+    for k in node.machine.store.log.chunks.indices { node.machine.store.log.chunks[k].loaded = nil }
+    for page in UInt64(0)..<150 { _ = c.read(0, testPage(page), at: log.last, requiredSCL: log.last) }
+    node.machine.tick(now: c.now, into: &c.wire)
+    completeJob()
+    c.runJobs(0)
+    c.pass(milliseconds: 2000)
+    try expectAll(c, log, 0, pages: 150)
+    try c.checkChains()
   }
 
   @Test("reads that fail because the disk is gone mark nothing as damaged", arguments: [false, true])
