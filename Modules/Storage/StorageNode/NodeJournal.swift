@@ -116,7 +116,13 @@ struct NodeJournal: Sendable {
       isFinishing = true
       var new = header
       new.generation += 1
-      operations = [.sync(other), .write(other, at: 0, new.encoded()), .sync(other)]
+      // Replay takes a corrupt last frame for a torn write, so that frame must not be a part of the page table.
+      var end: [UInt8] = JournalFrame.begin()
+      JournalFrame.seal(&end, count: 0, generation: generation + 1, number: copy.frames)
+      operations = [
+        .write(other, at: copy.offset, end), .sync(other), .write(other, at: 0, new.encoded()), .sync(other),
+      ]
+      (copy.offset, copy.frames) = (copy.offset + UInt64(end.count), copy.frames + 1)
     } else {
       var frame = JournalFrame.begin()
       var count = 0

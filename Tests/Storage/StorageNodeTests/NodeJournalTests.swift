@@ -84,6 +84,27 @@ import Testing
     #expect(whole > 150)
   }
 
+  /// Damage at the end of a compacted journal must not pass as a torn write, which would drop the page table.
+  @Test func damageAfterACompactionIsDetected() throws {
+    let disk = Disk(InMemoryStorageBackend())
+    var store = try open(disk)
+    let (group, page) = (ProtectionGroupID(1), PageID(object: ObjectID(1), index: 1))
+    _ = [UInt8](repeating: 7, count: 512).withUnsafeBytes {
+      store.stagePage(group, page, lsn: LSN(1), image: $0, pins: [])
+    }
+    for round in 1...UInt32(32) where store.journal.generation == 1 {
+      _ = store.record(.volumeEpoch(VolumeEpoch(round)))
+      while let job = store.nextBackgroundJob() {
+        for operation in job { try disk.perform(operation) }
+        _ = store.endBackgroundJob(succeeded: true)
+      }
+    }
+    #expect(store.journal.generation == 2)
+    #expect(try open(disk).pages.version(group, page) == LSN(1))
+    try disk.perform(.write(.journalB, at: JournalHeader.framesStart + 512, [0, 0, 0, 0]))
+    #expect(throws: (any Error).self) { _ = try open(disk) }
+  }
+
   /// A frame whose sync failed may be durable.
   ///
   /// Until it is written over, no slot that it names may be used again.
