@@ -23,16 +23,18 @@ struct IndexRead: Sendable {
   /// The reason why the queries have no results.
   enum ReadFailure: Sendable {
     /// The index and some records are corrupt, so it is unknown which records are missing.
-    case lostRecords
+    ///
+    /// `survivors` is a hash of the positions of the intact records, which distinguishes one loss from the next.
+    case lostRecords(survivors: UInt64)
     /// The disk has failed.
     case failed(StorageBackendError)
   }
 
   let sequence: UInt64
-  /// Whether the node has already lowered its SCLs because records of this chunk are corrupt.
+  /// The `survivors` of the last loss in this chunk for which the node has lowered its SCLs, if any.
   ///
-  /// The node then no longer claims to have those records, so an index that lacks them is acceptable.
-  let isLossHandled: Bool
+  /// The node then no longer claims to have those records, so an index that lacks exactly them is acceptable.
+  let handledLoss: UInt64?
   let queries: [IndexQuery]
   private let identity: StoreIdentity
   /// The byte range of the chunk's flush blocks in the log file.
@@ -54,7 +56,7 @@ struct IndexRead: Sendable {
   /// Creates a read for the chunk at offset `base` of the log file, whose index is at offset `position`.
   init(_ chunk: LogStore.Chunk, base: UInt64, position: UInt64, identity: StoreIdentity, queries: [IndexQuery]) {
     sequence = chunk.sequence
-    isLossHandled = chunk.isLossHandled
+    handledLoss = chunk.handledLoss
     blocks = base..<(base + UInt64(chunk.used))
     flushes = chunk.flushes
     records = chunk.recordCount
@@ -89,7 +91,7 @@ struct IndexRead: Sendable {
       hasReadIndex = true
       var entries = try readEntries(backend)
       if entries == nil { entries = try rebuildEntries(backend) }
-      guard let entries else { return failure = .lostRecords }
+      guard let entries else { return }
       let whole = SealedIndex(entries)
       results = queries.map(whole.result)
       index = whole
@@ -129,7 +131,7 @@ struct IndexRead: Sendable {
     return entries
   }
 
-  /// Rebuilds the entries from the chunk's records, or returns nil if some are lost and `isLossHandled` is false.
+  /// Rebuilds the entries from the chunk's records, or sets `failure` and returns nil after a new loss.
   ///
   /// The corrupt index is not rewritten, because the chunk will eventually be retired.
   private mutating func rebuildEntries(_ backend: any StorageBackend) throws(StorageBackendError) -> [RecordEntry]? {
@@ -138,8 +140,12 @@ struct IndexRead: Sendable {
       backend, base: blocks.lowerBound, size: blocks.count, sequence: sequence, identity: identity, bug: nil
     ) { rebuilt.insert(RecordEntry($0, position: $1)) }
     let isWhole = scan.damaged.isEmpty && !scan.isTorn && scan.flushes >= flushes
-    guard isWhole || isLossHandled else { return nil }
     let entries = rebuilt.sorted()
+    let survivors: UInt64 = entries.reduce(0) { ($0 ^ $1.position) &* 0x100_0000_01B3 }
+    guard isWhole || handledLoss == survivors else {
+      failure = .lostRecords(survivors: survivors)
+      return nil
+    }
     filter = PageFilter(entries)
     isRebuilt = true
     return entries

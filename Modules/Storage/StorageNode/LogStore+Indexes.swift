@@ -70,14 +70,15 @@ extension LogStore {
   /// after the read began.
   @discardableResult mutating func take(_ read: IndexRead) -> Bool {
     guard let i = chunks.firstIndex(where: { $0.sequence == read.sequence }),
-      chunks[i].isLossHandled == read.isLossHandled
+      chunks[i].handledLoss == read.handledLoss
     else { return false }
     if read.hasReadIndex { indexesRead += 1 }
     if read.isRebuilt { rebuiltIndexes += 1 }
     if let filter = read.filter { chunks[i].filter = filter }
+    let hasLoss: Bool = losses.contains { $0.sequence == read.sequence }
     switch read.failure {
-    case .lostRecords: if !losses.contains(read.sequence) { losses.append(read.sequence) }
-    case .failed(let error): chunks[i].isUnreadable = error.code == .inputOutput && !losses.contains(read.sequence)
+    case .lostRecords(let survivors): if !hasLoss { losses.append((read.sequence, survivors)) }
+    case .failed(let error): chunks[i].isUnreadable = error.code == .inputOutput && !hasLoss
     case nil:
       guard let index = read.index else { break }
       chunks[i].loaded = index
@@ -91,9 +92,9 @@ extension LogStore {
   ///
   /// Lookups then return the chunk's remaining records, so the caller must assume that each of these groups has gaps.
   package mutating func takeLoss() -> [ProtectionGroupID]? {
-    while let sequence = losses.popLast() {
+    while let (sequence, survivors) = losses.popLast() {
       guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { continue }
-      chunks[i].isLossHandled = true
+      chunks[i].handledLoss = survivors
       // An index that was cached before the chunk became corrupt on disk would still list the lost records.
       chunks[i].loaded = nil
       return chunks[i].groups.map(\.group)

@@ -62,8 +62,8 @@ package struct LogStore: ~Copyable, Sendable {
     var filter: PageFilter?
     /// The value of `useCounter` at the last use, for LRU eviction.
     var lastUse: UInt64 = 0
-    /// Whether the chunk has lost records and the node has lowered the affected SCLs.
-    var isLossHandled = false
+    /// Identifies the last loss of records for which the node has lowered the affected SCLs; see `IndexRead`.
+    var handledLoss: UInt64?
     /// Whether I/O errors prevent reading both the index and the records.
     ///
     /// Lookups in this chunk then fail immediately, because each retry would read the whole chunk.
@@ -154,7 +154,7 @@ package struct LogStore: ~Copyable, Sendable {
   /// The sealed chunks whose changes have to be counted again, for example because a restart has lost `changes`.
   var recount = Recount()
   /// The sealed chunks with a corrupt index and corrupt records; lookups in them fail until `takeLoss` is called.
-  var losses: [UInt64] = []
+  var losses: [(sequence: UInt64, survivors: UInt64)] = []
   /// The number of corrupt indexes that were rebuilt from their records.
   package internal(set) var rebuiltIndexes = 0
   /// The number of indexes of sealed chunks that were read from the disk.

@@ -56,8 +56,7 @@ extension RepairNodeTests {
     #expect(c.nodes[0].backend.firings(of: "sector") == 1)
   }
 
-  @Test("a coalescing pass does not skip the records that its chunk loses", arguments: 1...9, [false, true])
-  func lossDuringCoalescing(jobs: Int, isJobRunning: Bool) throws {
+  private func withSealedChunk() throws -> (TestCluster, TestLog) {
     let c = try TestCluster(2)
     c.create()
     var log = TestLog()
@@ -67,6 +66,32 @@ extension RepairNodeTests {
       for k in 0..<2 { c.give(.append(vdl: from, minReadPoint: .zero, log.batch(after: from)), c.header(), to: k) }
       c.pass(milliseconds: 200)
     }
+    return (c, log)
+  }
+  /// Zeroes records and the index of the first chunk of node 0, evicts that index, and reads all pages.
+  private func loseRecords(_ c: TestCluster, _ log: TestLog, at offset: UInt64) throws {
+    let node = c.nodes[0]
+    for start in [offset, 52 << 10] {
+      try node.backend.perform(.write(.log, at: start, [UInt8](repeating: 0, count: 4 << 10)))
+    }
+    for k in node.machine.store.log.chunks.indices { node.machine.store.log.chunks[k].loaded = nil }
+    for page in UInt64(0)..<150 { _ = c.read(0, testPage(page), at: log.last, requiredSCL: log.last) }
+  }
+
+  @Test("a second loss of records in one chunk is repaired like the first")
+  func secondLossInAChunk() throws {
+    let (c, log) = try withSealedChunk()
+    for offset: UInt64 in [0, 16 << 10] {
+      try loseRecords(c, log, at: offset)
+      c.pass(milliseconds: 2000)
+      try expectAll(c, log, 0, pages: 150)
+    }
+    try c.checkChains()
+  }
+
+  @Test("a coalescing pass does not skip the records that its chunk loses", arguments: 1...9, [false, true])
+  func lossDuringCoalescing(jobs: Int, isJobRunning: Bool) throws {
+    let (c, log) = try withSealedChunk()
     c.give(.advance(vdl: log.last, minReadPoint: log.last), c.header(), to: 0)
     let node = c.nodes[0]
     var running: StorageJob?
@@ -81,12 +106,7 @@ extension RepairNodeTests {
     }
     if !isJobRunning { completeJob() }
 
-    // The first chunk loses its first flush and its index, which then leaves the cache.
-    for start: UInt64 in [0, 52 << 10] {
-      try node.backend.perform(.write(.log, at: start, [UInt8](repeating: 0, count: 12 << 10)))
-    }
-    for k in node.machine.store.log.chunks.indices { node.machine.store.log.chunks[k].loaded = nil }
-    for page in UInt64(0)..<150 { _ = c.read(0, testPage(page), at: log.last, requiredSCL: log.last) }
+    try loseRecords(c, log, at: 0)
     node.machine.tick(now: c.now, into: &c.wire)
     completeJob()
     c.runJobs(0)
