@@ -39,7 +39,9 @@ struct LostCommitsExporter: Sendable {
   var unsavedLostCommits: LostCommits? { lostCommits?.isSaved == false ? lostCommits?.header : nil }
 
   /// Whether a new truncation list has to wait, because it voids acknowledged commits that are not saved yet.
-  mutating func waitsForLostCommits(under list: TruncationList, _ state: ProtocolState) -> Bool {
+  mutating func waitsForLostCommits(under list: TruncationList, _ state: ProtocolState, _ log: borrowing LogStore)
+    -> Bool
+  {
     if let lostCommits { return !lostCommits.isSaved }
     let durable =
       state.configuration.plantedBug == .reportUnacknowledgedTail
@@ -49,7 +51,8 @@ struct LostCommitsExporter: Sendable {
     // chose. Only a VDL above that one is considered, because it must have come from a writer.
     guard keepsLostCommits, durable > state.truncation.ranges.last?.after ?? .zero,
       let range = list.ranges.first(where: { $0.contains(durable) }),
-      state.segments.contains(where: { $0.scl > range.after })
+      // Damage can have lowered an SCL below records that the node still has.
+      state.segments.contains(where: { max($0.scl, log.highestLSN(of: $0.group)) > range.after })
     else { return false }
     let header = LostCommits(
       volume: state.volume, node: state.id, after: range.after, acknowledged: state.knownVDL,

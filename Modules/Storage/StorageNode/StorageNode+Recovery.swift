@@ -87,7 +87,7 @@ extension StorageNode {
   /// `lostCommitsExporter` is saving acknowledged commits that the list voids, which can exist only if the recovery
   /// relied on a disk that was rolled back to an older copy.
   @discardableResult mutating func adopt(_ list: TruncationList) -> Bool {
-    guard !lostCommitsExporter.waitsForLostCommits(under: list, state) else { return false }
+    guard !lostCommitsExporter.waitsForLostCommits(under: list, state, store.log) else { return false }
     var isAdopted = false
     attempt(.truncation) { node in
       guard let bases = node.chainBases(under: list) else { return }

@@ -52,6 +52,19 @@ import Testing
     #expect(c.read(0, testPage(2), at: LSN(5), requiredSCL: LSN(5), epoch: 2) == .page(expected.0, expected.1))
   }
 
+  @Test func commitsAboveADamagedRecordAreSavedToo() throws {
+    let (c, log) = try node(count: 8, vdl: 8)
+    try c.nodes[0].backend.perform(.write(.log, at: 200, [0xFF]))
+    try c.nodes[0].backend.perform(.sync(.log))
+    var generator = DeterministicGenerator(seed: 1)
+    try c.nodes[0].restart(now: c.now, using: &generator)
+    c.nodes[0].machine.keepsLostCommits = true
+    #expect(c.scl(0) == 0)
+    truncate(c)
+    try #require(unsaved(c) != nil)
+    #expect(try export(c) == log.batch(after: LSN(5)).headers())
+  }
+
   @Test func anUnacknowledgedTailIsDiscardedWithoutAReport() throws {
     let (c, _) = try node(count: 8, vdl: 5)
     truncate(c)
