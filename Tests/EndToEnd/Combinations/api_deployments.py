@@ -15,9 +15,11 @@ def associate_role(d: API, number: int) -> None:
 
 
 def replicate_logically(d: API, versions: set[str]) -> None:
-    logical = {"ParameterName": "rds.logical_replication", "ParameterValue": "1", "ApplyMethod": "pending-reboot"}
+    # A restored or cloned cluster has no replication workers, unless its parameter group sets them.
+    values = {"rds.logical_replication": "1", "max_logical_replication_workers": "4"}
+    logical = [{"ParameterName": k, "ParameterValue": v, "ApplyMethod": "pending-reboot"} for k, v in values.items()]
     for group in {d.production.settings["DBClusterParameterGroup"], *map(d.group_name, versions)}:
-        d.rds("modify_db_cluster_parameter_group", DBClusterParameterGroupName=group, Parameters=[logical])
+        d.rds("modify_db_cluster_parameter_group", DBClusterParameterGroupName=group, Parameters=logical)
     d.settle()
     for name in sorted(d.production.instances):
         d.rds("reboot_db_instance", DBInstanceIdentifier=name)
