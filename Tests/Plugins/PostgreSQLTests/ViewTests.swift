@@ -142,6 +142,8 @@ extension PostgreSQLTests {
       let readerLog = Mutex<[String]>([])
       try await Self.withPair { options in
         options.overlayLimit = ByteCount(limit)
+        // On a slow machine, replay can lag so far that it would cancel every query that delays a VACUUM record.
+        options.parameters["max_standby_streaming_delay"] = "-1"
         options.onLog = { instance, line in
           if instance == "view-2" { readerLog.withLock { $0.append(line) } }
         }
