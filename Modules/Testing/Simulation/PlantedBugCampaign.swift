@@ -60,7 +60,7 @@ public enum PlantedBugCampaign {
     case .evictDirtyPage: [.i11]
     case .keepCacheAboveVDL: [.i11, .machine]
     // I9: the writer logs only the bytes that differ from its stale cached page, so the nodes build a wrong page.
-    case .keepCacheOfOlderWriter: [.i11, .i9]
+    case .keepCacheOfOlderWriter: [.i11, .i9, .i10]
     case .wakeOnVCLNotVDL: [.i1]
     case .ignoreAllocationLimit: [.i5]
     case .vdlAtNonConsistencyPoint: [.i2]
