@@ -115,6 +115,12 @@ class Comparison:
     def compare(self, client: Client, request: Request) -> bool:
         """Returns whether the client is still connected."""
         answers = [session.receive(request.batches) for session in client.sessions]
+        if not self.shares:
+            # Only the library puts the process ID of a client's login into its notifications.
+            own = {body for kind, body in answers[0] if kind == b"A"}
+            delivered = {body for kind, body in answers[1] if kind in (b"A", b"foreign")}
+            expect(own <= delivered or answers[1][-1][0] == b"closed", f"a notification is missing after {request}")
+            answers = [[reply for reply in replies if reply[0] != b"A"] for replies in answers]
         if client.script.may_pin:
             # The notifications of other clients arrive at any time.
             answers = [[reply for reply in replies if reply[0] != b"foreign"] for replies in answers]
