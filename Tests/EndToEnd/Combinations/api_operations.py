@@ -307,6 +307,18 @@ def security_group(d: API, number: int) -> None:
     d.settle()
 
 
+@operation("access", when=lambda d: not d.is_outsider_allowed)
+def revoke_at_once(d: API, number: int) -> None:
+    """Takes a permission back while the cluster is still applying it."""
+    rule = {"DBSecurityGroupName": "default", "CIDRIP": f"{OUTSIDE_ADDRESS}/32"}
+    for attempt in range(5):
+        d.rds("authorize_db_security_group_ingress", **rule)
+        time.sleep(attempt / 100)
+        d.rds("revoke_db_security_group_ingress", **rule)
+        d.settle()
+        d.check_outsider(d.targets(), is_allowed=False)
+
+
 def delete_proxy(d: API) -> None:
     if d.proxy_address:
         d.proxy_address = ""

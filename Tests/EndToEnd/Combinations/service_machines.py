@@ -12,7 +12,7 @@ from pathlib import Path
 from deployment import CLIENT_ADDRESS, COMMAND_SECONDS, pick, registering
 from history import require
 from rds_api import API, NETWORK, OPERATIONS, Cluster
-from sessions import read_state
+from sessions import Target, read_state
 
 from api_operations import REGIONS, await_restorable, is_snapshot  # isort: skip
 from fleet import family, send  # isort: skip
@@ -58,6 +58,11 @@ class Machines(API):
         for region in REGIONS:
             if CLIENT_ADDRESS not in str(self.rds("describe_db_security_groups", region, **group)):
                 self.rds("authorize_db_security_group_ingress", region, **group, CIDRIP=f"{CLIENT_ADDRESS}/32")
+
+    def check_outsider(self, targets: list[Target], is_allowed: bool) -> None:
+        # The gateways receive the rules with their next orders, for which the cluster's status does not wait.
+        check = super().check_outsider
+        self.eventually(lambda: check(targets, is_allowed))
 
     # The machines.
 

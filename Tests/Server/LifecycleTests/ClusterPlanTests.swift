@@ -71,6 +71,24 @@ struct ClusterPlanTests {
   @Test func stepsAreSafeInAnyOrder() {
     for seed in UInt64(1)...500 { #expect(Self.problems(seed: seed) { $0.steps.last } == [], "seed \(seed)") }
   }
+  @Test func aModificationThatWasTakenBackIsShownUntilItHasEnded() throws {
+    var model = ModelCluster()
+    model.record?.instances = [
+      InstanceRecord(id: "i", identifier: "i", created: 1, host: 10, instanceClass: "local.small", zone: "a")
+    ]
+    while let step = model.plan?.steps.first { model.apply(step, isInterrupted: false) }
+    let settled = try #require(model.plan)
+    func statuses(modifying subject: ClusterStep.Subject?) -> [ClusterState.Status] {
+      var seen = settled.seen
+      seen.modifying = subject
+      let state = ClusterPlan(target: settled.target, seen: seen).state
+      return [state.status] + state.instances.map(\.status)
+    }
+    #expect(statuses(modifying: nil) == [.available, .available])
+    #expect(statuses(modifying: .settings) == [.modifying, .available])
+    #expect(statuses(modifying: .parameters) == [.available, .modifying])
+    #expect(statuses(modifying: .instance("i")) == [.available, .modifying])
+  }
   @Test func aPlanThatIgnoresSnapshotsIsCaught() {
     let found = (UInt64(1)...100).flatMap { seed in
       Self.problems(seed: seed) { ClusterPlan(target: $0.target, seen: $0.seen).steps.first }

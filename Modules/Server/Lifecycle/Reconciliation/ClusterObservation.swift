@@ -33,6 +33,8 @@ struct ClusterObservation: Sendable {
   var silence: Duration = .zero
   /// The parts of the cluster for which a reconciliation step has failed several times in a row.
   var failing: Set<ClusterStep.Subject> = []
+  /// The part of the cluster that a step is modifying, and that may therefore no longer be as it was seen.
+  var modifying: ClusterStep.Subject?
 
   var status: ClusterStatus? { if case .running(let status) = process { status } else { nil } }
   var isAbsent: Bool { if case .absent = process { true } else { false } }

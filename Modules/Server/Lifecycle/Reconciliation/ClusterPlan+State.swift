@@ -6,7 +6,7 @@ extension ClusterPlan {
   var state: ClusterState {
     let record = target.record
     var state = ClusterState(status: clusterStatus)
-    state.isApplyingParameters = seen.status != nil && settingChanges[.parameters] != nil
+    state.isApplyingParameters = seen.status != nil && isApplying(.parameters)
     let writer = target.isSecondary ? nil : target.writer(in: seen.file)
     state.instances = record.instances.map { instance in
       let found = seen.instance(instance.id)
@@ -19,7 +19,7 @@ extension ClusterPlan {
     for endpoint in record.endpoints { state.endpoints[endpoint.id] = status(of: endpoint) }
     state.restorableTimes = restorableTimes
     state.dataBytes = seen.status?.dataBytes
-    state.proxy = seen.file?.proxy == target.proxy ? seen.status?.proxy : nil
+    state.proxy = seen.file?.proxy == target.proxy && seen.modifying != .proxy ? seen.status?.proxy : nil
     return state
   }
 
@@ -55,12 +55,15 @@ extension ClusterPlan {
       case .reboot: continue
       }
     }
-    let hasOtherSettings: Bool = settingChanges[.settings] != nil
+    let hasOtherSettings: Bool = isApplying(.settings)
     let changes = [(record.pendingPassword != nil, ClusterStep.Subject.masterUser), (hasOtherSettings, .settings)]
     if changes.contains(where: { $0.0 && seen.failing.contains($0.1) }) { return .failed }
     // The cluster is not available until it knows its new DNS names, because its certificates must include them.
     let lacksName = !Set(target.network.dnsNames ?? []).isSubset(of: seen.network?.dnsNames ?? [])
     return needsRestart || lacksName || hasToLeaveDeployment || changes.contains(where: \.0) ? .modifying : .available
+  }
+  private func isApplying(_ subject: ClusterStep.Subject) -> Bool {
+    seen.modifying == subject || settingChanges[subject] != nil
   }
   private var isProcessFailing: Bool {
     seen.isDown || target.record.phase != .created && seen.failing.contains(.masterUser)
@@ -74,7 +77,7 @@ extension ClusterPlan {
     if cluster.status == .upgrading { return .upgrading }
     if target.isPaused { return .available }
     guard let found = seen.instance(instance.id) else { return .starting }
-    if isModified(instance) || needsRestart { return .modifying }
+    if isModified(instance) || seen.modifying == .instance(instance.id) || needsRestart { return .modifying }
     if !found.acceptsClients || target.record.commands.contains(.reboot(instance: instance.id)) { return .rebooting }
     guard cluster.isApplyingParameters else { return .available }
     return seen.failing.contains(.parameters) ? .incompatibleParameters : .modifying
@@ -84,7 +87,9 @@ extension ClusterPlan {
     guard target.shouldRun, !target.isPaused else { return .available }
     if isProcessFailing || seen.failing.contains(.endpoint(endpoint.id)) { return .failed }
     guard let status = seen.status else { return .creating }
-    guard case .setEndpoint(_, _, let isNew)? = step(for: endpoint, status) else { return .available }
+    guard case .setEndpoint(_, _, let isNew)? = step(for: endpoint, status) else {
+      return seen.modifying == .endpoint(endpoint.id) ? .modifying : .available
+    }
     return isNew ? .creating : .modifying
   }
   /// Describes a reader that auto scaling has added.

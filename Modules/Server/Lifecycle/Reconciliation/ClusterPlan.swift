@@ -47,6 +47,13 @@ enum ClusterStep: Equatable, Sendable {
   /// Fails a queued command, such as a reboot, because the cluster is not meant to run.
   case abandon(ClusterCommand)
 
+  /// Whether the step applies values that a later request can change back before the step has ended.
+  var isModification: Bool {
+    switch self {
+    case .set, .modifyInstance, .setEndpoint: true
+    default: false
+    }
+  }
   var subject: Subject {
     switch self {
     case .prepare, .recover, .confirmRecovery, .destroy: .directory

@@ -18,6 +18,8 @@ final class ClusterWorker: Sendable {
     var seenAt = platform.now
     var failures: [ClusterStep.Subject: Failures] = [:]
     var failedSince: [String: ContinuousClock.Instant] = [:]
+    /// The subject of the last modification, from before it begins until its result has been observed.
+    var modifying: ClusterStep.Subject?
     var lastEvent: UInt64
     var network: String
     var hasReportedUnreadableFile: Bool = false
@@ -53,6 +55,7 @@ final class ClusterWorker: Sendable {
     state.withLock { state in
       var seen = state.seen
       seen?.failing = Set(state.failures.filter { $0.value.count >= Failures.limit }.keys)
+      seen?.modifying = state.modifying
       if seen?.status != nil, platform.now - state.seenAt > .seconds(60) { seen?.process = .unresponsive }
       return seen
     }
@@ -84,6 +87,7 @@ final class ClusterWorker: Sendable {
         continue
       }
       observe(record)
+      state.withLock { $0.modifying = nil }
       guard let seen = observation else { continue }
       let plan = ClusterPlan(target: target, seen: seen, dependencies: dependencies)
       last = performStep(of: plan) ? nil : (target, dependencies, platform.now + pause(after: plan))
@@ -114,6 +118,7 @@ final class ClusterWorker: Sendable {
       return steps.first { state.failures[$0.subject].map { $0.nextAttempt <= platform.now } ?? true }
     }
     guard let step else { return false }
+    guard !step.isModification || beginModification(step, of: plan) else { return true }
     let (record, runner) = (plan.target.record, StepRunner(plan: plan, supervisor: supervisor))
     // Keep observing on another thread, so that the status stays current during a long step.
     let done = platform.makeSignal()
@@ -127,6 +132,17 @@ final class ClusterWorker: Sendable {
       state.withLock { $0.failures[step.subject] = nil }
     } catch { note(error, of: step, runner) }
     return true
+  }
+  /// Makes the status show a modification, and returns whether the catalog still asks for it.
+  ///
+  /// If a user takes a change back, the target equals the last observation again. The order of these two actions
+  /// ensures that the change is then either skipped, or reported as `modifying` until it has been undone.
+  private func beginModification(_ step: ClusterStep, of plan: ClusterPlan) -> Bool {
+    state.withLock { $0.modifying = step.subject }
+    let catalog: Catalog = supervisor.store.current
+    guard let record = catalog.cluster(id: id) else { return false }
+    return ClusterPlan(target: ClusterTarget(record, in: catalog), seen: plan.seen, dependencies: plan.dependencies)
+      .steps.contains(step)
   }
   private func note(_ error: any Error, of step: ClusterStep, _ runner: StepRunner) {
     guard !supervisor.isStopped else { return }
