@@ -30,6 +30,8 @@ struct IncomingBaseline: Sendable {
   ///
   /// The reply's range of pages must then be requested again.
   var isOutdated = false
+  /// Whether the reply is not installed, because a log may still rebuild the pages that the source cannot read.
+  var isDeclined: Bool = false
 
   /// Computes `drops` and `missing`, and returns whether the reply can now be staged.
   ///

@@ -16,7 +16,9 @@ import BorealisWire
 /// transfer unchanged pages again.
 ///
 /// If the source can neither read a page nor get it from its peers, it sends only the page's LSN. The receiver stores a
-/// placeholder (`PageStore.stagePlaceholder`), and the copy continues.
+/// placeholder (`PageStore.stagePlaceholder`), and the copy continues. A placeholder replaces the receiver's older
+/// version, from which a tail member's log could rebuild the page. A receiver that can abandon its copy therefore tries
+/// that log first.
 struct PageCopier: Sendable {
   /// The replies whose pages are not durable yet, at most one for each group; only the first reply is being staged.
   private var incoming: [IncomingBaseline] = []
@@ -43,6 +45,11 @@ struct PageCopier: Sendable {
     into out: inout [Outgoing]
   ) {
     guard state.segments[i].hydration == nil else { return noteAlternative(i, source, &state) }
+    if let since = state.segments[i].prefersLogSince, state.segments[i].mayCatchUpFromTail,
+      now.nanoseconds(since: since) < StorageNodeLimits.tailLogWait
+    {
+      return
+    }
     guard store.health.logFailure == nil,
       let suited = canServe(source, i, state) ? source : nextSource(i, after: source, state)
     else { return }
@@ -241,6 +248,12 @@ struct PageCopier: Sendable {
     let (pins, listed) = (state.retention.pins, state.configuration.pagesPerReply)
     if !incoming[0].hasDrops {
       guard incoming[0].findDrops(in: store, pins: pins, listed: listed) else { return }
+      if !incoming[0].missing.isEmpty, state.segments[i].canAbandonCopy, state.segments[i].mayCatchUpFromTail,
+        state.segments[i].prefersLogSince == nil
+      {
+        (incoming[0].isDeclined, incoming[0].isDone) = (true, true)
+        return
+      }
       scheduleDrops(i, &state, &store)
     }
     incoming[0].stage(into: &store, baseline: baseline, pins: pins, &damages)
@@ -275,6 +288,11 @@ struct PageCopier: Sendable {
     guard incoming.first?.isDone == true else { return nil }
     let batch = incoming.removeFirst()
     guard let i = state.index(of: batch.group), state.segments[i].hydration != nil else { return nil }
+    if batch.isDeclined {
+      // The next gossip of a member with the missing records returns the segment to its log.
+      (state.segments[i].hydration, state.segments[i].prefersLogSince) = (nil, now)
+      return nil
+    }
     if !batch.isOutdated {
       guard let next = batch.next else { return i }
       state.segments[i].hydration?.cursor = next

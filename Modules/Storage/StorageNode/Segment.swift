@@ -106,6 +106,8 @@ struct Segment: Sendable {
   /// That requires that the segment had all pages as of its GC point, and that the copy has removed none. The copied
   /// pages are then merely newer than the others, as if they had been coalesced further.
   var canAbandonCopy = false
+  /// When a page copy was given up in favor of a tail member's log, or when that log last advanced the SCL.
+  var prefersLogSince: Instant?
   var hydration: Hydration?
   var pull: Pull?
   var pace: TransferPace

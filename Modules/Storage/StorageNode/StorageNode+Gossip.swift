@@ -177,6 +177,7 @@ extension StorageNode {
     state.segments[i].isHydrating = false
     state.segments[i].isPromoted = false
     state.segments[i].canAbandonCopy = false
+    state.segments[i].prefersLogSince = nil
     state.segments[i].gcPoint = copy.baseline
     // If a tail segment has become a full one, its log is still valid, so its SCL can already be above the baseline.
     state.segments[i].chain.reset(to: max(copy.baseline, state.segments[i].scl))
@@ -219,6 +220,9 @@ extension StorageNode {
     if state.segments[i].advancedTo != scl {
       state.segments[i].advancedTo = scl
       state.segments[i].advancedAt = now
+      if state.segments[i].prefersLogSince != nil {
+        state.segments[i].prefersLogSince = state.segments[i].peers.contains { $0.gcPoint > scl } ? now : nil
+      }
     }
     var done: [MessageHeader] = []
     state.segments[i].catchUps.removeAll { waiter in

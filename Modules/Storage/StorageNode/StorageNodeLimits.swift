@@ -94,6 +94,8 @@ enum StorageNodeLimits {
   ///
   /// It is higher, because another peer would have to send all pages again.
   static let baselineAttemptsWithoutComparison = 8
+  /// The nanoseconds without progress from a tail member's log after which a segment accepts placeholders instead.
+  static let tailLogWait: UInt64 = 10_000_000_000
   /// The maximum number of segments for which a node fetches pages at once, and likewise for serving pages.
   static let copiesMax = 4
   /// The maximum number of pages that one reply of a page copy covers, as a multiple of the number that it may send.

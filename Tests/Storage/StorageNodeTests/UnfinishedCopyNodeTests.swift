@@ -132,6 +132,23 @@ import Testing
     }
   }
 
+  @Test("a page that the source cannot read is rebuilt from the log, if one is available", arguments: [true, false])
+  func unreadablePage(hasTails: Bool) throws {
+    try beginCopy()
+    cluster.nodes[1].isDown = true
+    cluster.nodes[0].damageVersion(of: 20, using: &generator)
+    _ = cluster.read(0, testPage(20), at: log.last, requiredSCL: log.last)
+    cluster.pass(milliseconds: 1500)
+    for node in 1..<4 { cluster.nodes[node].isDown = node > 1 }
+    cluster.pass(milliseconds: 2000)
+    for node in 2..<4 { cluster.nodes[node].isDown = !hasTails }
+    cluster.pass(milliseconds: 30_000)
+    for page in 0..<UInt64(24) where hasTails || page != 20 {
+      let (lsn, image) = try log.page(page, at: log.last)
+      #expect(cluster.read(1, testPage(page), at: log.last, requiredSCL: log.last) == .page(lsn, image), "page \(page)")
+    }
+  }
+
   @Test("a promoted segment never abandons its copy, because it has no pages of its own")
   func promotionWithoutSource() throws {
     try promote()
