@@ -77,16 +77,19 @@ package struct ArchiveCollection: Sendable {
     announcements = Array(all.names(in: ArchiveName.trash))
     let stretches = all.stretches(upTo: head)
     obsolete = Set(listed.objects(of: Set(runs + stretches.flatMap { $0.steps.map(\.layer.through.run) })))
+    // A damaged base backup still provides most pages, so it is given up for space only if an intact one remains.
+    let hasUsableBase: Bool = stretches.contains { !$0.bases.isEmpty }
     switch kept {
     case .window(let start, let budget):
       obsolete.subtract(all.needed(upTo: head, since: start, budget: budget))
-      if let withUnusable, budget > 0 {
+      if let withUnusable, budget > 0 || !hasUsableBase {
         obsolete.subtract(withUnusable.needed(upTo: head, since: start, budget: budget))
       }
     case .newestBase:
-      let base = stretches.lazy.compactMap(\.bases.last).first
-      if let plan = base.flatMap({ all.plan(to: .init($0.end, run: $0.run)) }) {
-        obsolete.subtract(all.names(of: plan))
+      let map: ArchiveMap = hasUsableBase ? all : withUnusable ?? all
+      let base = map.stretches(upTo: head).lazy.compactMap(\.bases.last).first
+      if let plan = base.flatMap({ map.plan(to: .init($0.end, run: $0.run)) }) {
+        obsolete.subtract(map.names(of: plan))
       }
     case .nothing: break
     }

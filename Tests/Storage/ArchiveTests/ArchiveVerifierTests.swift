@@ -116,6 +116,19 @@ import Testing
     #expect(deleted([Self.base(35).name, Self.base(35).partName(0)]).contains(old.partName(0)) == isListRead)
   }
 
+  @Test func aFullDestinationKeepsADamagedBaseBackupIfItHasNoOther() {
+    func isDeleted(keeping kept: ArchiveCollection.Kept, damaged: [UInt64]) -> Bool {
+      ArchiveCollection(
+        of: ArchiveMap(History().sizes), upTo: Self.at(40), keeping: kept, runs: [1], inProgress: [], number: 1,
+        unusable: Set(damaged.map { Self.base($0).name })
+      ).obsolete.contains(Self.base(25).partName(0))
+    }
+    for kept in [ArchiveCollection.Kept.window(since: 0, budget: 0), .newestBase] {
+      #expect(!isDeleted(keeping: kept, damaged: [10, 25]))
+      #expect(isDeleted(keeping: kept, damaged: [25]))
+    }
+  }
+
   @Test func aDamagedBaseBackupIsKeptUntilItExpiresAndReplacesNoOther() {
     func deleted(since start: UInt64, damaged: ArchiveBase) -> Set<String> {
       var collection = ArchiveCollection(
