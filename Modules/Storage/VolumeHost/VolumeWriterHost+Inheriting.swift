@@ -68,14 +68,17 @@ extension VolumeWriterHost {
     // Discard again, because the background copy may have written pages of the object between the two steps above.
     return try discardRaw(object) ?? lsn
   }
-  private func commitLocked(of base: InheritedPageReader, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void)
-    throws(VolumeError) -> LSN
-  {
+  private func commitLocked(
+    of base: InheritedPageReader, isLast: Bool = false, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void
+  ) throws(VolumeError) -> LSN {
     try driver.backPressure.retry { () throws(VolumeError) in
       try base.commitLock.withLock { _ throws(VolumeError) in
         var transaction = MiniTransaction(pageSize: pageSize)
         try fill(&transaction)
-        return try driver.tryCommit(transaction, isAwaited: true)
+        let lsn: LSN = try driver.tryCommit(transaction, isAwaited: true)
+        // The next holder of the lock must see the end, because the ownership bits are discarded without the lock.
+        if isLast { base.end(at: lsn) }
+        return lsn
       }
     }
   }
@@ -110,8 +113,7 @@ extension VolumeWriterHost {
   }
   /// Durably ends the inheritance, which requires that the storage nodes now hold the contents of every inherited page.
   package func endInheriting(_ base: InheritedPageReader) throws(VolumeError) {
-    let lsn = try commitLocked(of: base) { base.inheritance.end(into: &$0) }
-    base.end(at: lsn)
+    let lsn = try commitLocked(of: base, isLast: true) { base.inheritance.end(into: &$0) }
     try waitUntilStored(lsn)
     // This range of objects holds the ownership bits, which are no longer needed.
     for object in objects where object > Inheritance.firstReserved && object < MirrorMark.page.object {
