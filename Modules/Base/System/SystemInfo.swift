@@ -39,6 +39,8 @@ package enum SystemInfo {
   package static func cacheableMemoryBytes() -> UInt64 {
     min(availableOnMachine() ?? 0, memoryBytes - min(memoryBytes, ControlGroup.own.pinnedMemoryBytes() ?? 0))
   }
+  /// Whether `vm.overcommit_memory` is 2, so that the kernel can refuse memory that it reports as available.
+  package static var hasStrictOvercommit: Bool { Files.text(of: "/proc/sys/vm/overcommit_memory")?.first == "2" }
   private static func availableOnMachine() -> UInt64? {
     let line = Files.text(of: "/proc/meminfo")?.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
     return line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }

@@ -108,10 +108,11 @@ struct ServerStarter: Sendable {
 
   /// Whether a writer accesses its tables and its WAL through shared memory, which `BOREALIS_SHARED_IO=off` disables.
   ///
-  /// Without the library, or with io_uring, which bypasses it, every read would be a request to the mount.
+  /// Without the library, or with io_uring, which bypasses it, every read would be a request to the mount. With strict
+  /// overcommit, the shared cache would count toward the commit limit, and reaching that limit would raise SIGBUS.
   var sharesMemory: Bool {
     getenv("BOREALIS_SHARED_IO").map { String(cString: $0) } != "off" && AccessLibrary.path != nil
-      && engine.parameters.current["io_method"]?.lowercased() != "io_uring"
+      && engine.parameters.current["io_method"]?.lowercased() != "io_uring" && !SystemInfo.hasStrictOvercommit
   }
   /// Mounts the files below `directory`, which is the local working directory of the server.
   func mount(
