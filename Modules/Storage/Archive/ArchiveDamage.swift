@@ -56,6 +56,16 @@ extension ArchiveMap {
   package var withoutIncompleteBases: ArchiveMap {
     without(allBases.filter { base in lists[base.name].map { !hasParts(of: base, $0) } ?? true }.map(\.name))
   }
+  /// The map with the parts that a repair has deleted but not rewritten, which readers find in `ArchiveName.repairs`.
+  package var withFinishedRepairs: ArchiveMap {
+    let rebuilt: ArraySlice<String> = names(in: ArchiveName.repairs + "pages/")
+    guard !rebuilt.isEmpty else { return self }
+    var all: [String: Int] = sizes
+    for name in rebuilt { all[String(name.dropFirst(ArchiveName.repairs.count))] = sizes[name] }
+    var map = ArchiveMap(all)
+    map.lists = lists
+    return map
+  }
   /// The map without the objects that are known to be damaged, and without the base backups that need them.
   package var intact: ArchiveMap { without(recordedDamage).withoutIncompleteBases }
 

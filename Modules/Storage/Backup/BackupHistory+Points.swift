@@ -97,7 +97,7 @@ struct Timeline {
       map = try await history.inventory()
     }
     listed = map
-    if needsAllParts { map = map.withoutIncompleteBases }
+    if needsAllParts { map = map.withFinishedRepairs.withoutIncompleteBases }
     let record = head == nil ? map.checkpoint : nil
     let all = map.stretches(upTo: head ?? map.head)
     let restorable = all.filter { !$0.bases.isEmpty }

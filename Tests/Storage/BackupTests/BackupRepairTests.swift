@@ -160,6 +160,7 @@ private final class RepairTrial {
       trial.sink[trial.part.replacing("/pages/", with: "/repairs/pages/")] = trial.sink[trial.part]
       trial.sink[trial.part] = nil
       try await trial.read()
+      #expect(try await trial.history.lastPoint() != nil)
       try await trial.start()
       try await trial.archiver.repair()
       #expect(trial.isPartIntact && trial.sink.names("/repairs/").isEmpty)

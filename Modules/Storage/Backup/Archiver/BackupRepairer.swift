@@ -36,12 +36,19 @@ final class BackupRepairer {
     }
   }
 
+  /// Returns the objects to repair, with those first that have waited longest, so that failing ones starve no other.
+  static func due(_ suspects: Set<String>, retries: [String: ContinuousClock.Instant], at now: ContinuousClock.Instant)
+    -> [String]
+  {
+    let repeated = retries.filter { $0.value <= now }.sorted { ($0.value, $0.key) < ($1.value, $1.key) }
+    return suspects.subtracting(retries.keys).sorted() + repeated.map(\.key)
+  }
   /// Makes the attempts that are due, for about a minute at most, so that they do not delay a base backup for long.
   func repairDue(in run: ArchiverRun) async throws(BackupError) {
     verification.requestIfDamageWasFound()
     let (suspects, begin) = (verification.suspectObjects, ContinuousClock.now)
     retries = retries.filter { suspects.contains($0.key) }
-    let due = suspects.filter { retries[$0] ?? begin <= begin }.sorted()
+    let due: [String] = Self.due(suspects, retries: retries, at: begin)
     guard !due.isEmpty else { return }
     isRepairing = true
     defer { isRepairing = false }
