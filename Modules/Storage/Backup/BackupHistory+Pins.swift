@@ -18,20 +18,23 @@ extension BackupHistory {
     _ point: ArchivedPoint, as name: String, for owner: String, expires: UInt64 = .max, _ places: KnownPlaces
   ) async throws(BackupError) {
     let pin = ArchivePin(point.position, time: point.commit.time, expires: expires, owner: owner)
-    try await place(pin, at: ArchiveName.hold(name, at: point.position), as: name, places)
+    try await place(pin, at: ArchiveName.hold(name, at: point.position)) { () throws(BackupError) in
+      try await holdSource(of: pin, as: name, places)
+    }
   }
-  /// Writes a pin as `object`, checks that its commit is restorable, and holds that commit's source under `name`.
-  private func place(_ pin: ArchivePin, at object: String, as name: String, _ places: KnownPlaces)
+  /// Checks that a pin's commit is restorable, and holds that commit's source under `name`.
+  private func holdSource(of pin: ArchivePin, as name: String, _ places: KnownPlaces) async throws(BackupError) {
+    guard let (_, origin) = try await PastPages(self, at: pin.position).origin(), try await copy(of: origin) == nil
+    else { return }
+    let point = ArchivedPoint(commit: origin.commit, run: origin.run)
+    try await places.history(of: origin, own: place).hold(point, as: name, for: pin.owner, expires: pin.expires, places)
+  }
+  /// Writes a pin as `object`, and deletes it again if `check` then throws.
+  private func place(_ pin: ArchivePin, at object: String, check: () async throws(BackupError) -> Void)
     async throws(BackupError)
   {
     try await write(object, pin.encoded)
-    do throws(BackupError) {
-      guard let (_, origin) = try await PastPages(self, at: pin.position).origin(), try await copy(of: origin) == nil
-      else { return }
-      let point = ArchivedPoint(commit: origin.commit, run: origin.run)
-      try await places.history(of: origin, own: place).hold(
-        point, as: name, for: pin.owner, expires: pin.expires, places)
-    } catch {
+    do throws(BackupError) { try await check() } catch {
       // An error of this deletion is ignored, so that the original error is reported. A pin that stays behind only
       // keeps objects from being deleted, and `borealis backups` lists that pin.
       try? await delete(object)
@@ -132,6 +135,18 @@ extension BackupHistory {
     }
     try await release(origin.hold, at: origin.position, places)
   }
+  /// Adds a longer hold if the retention period has been raised to `window` since `retire`.
+  func extendRetiredHold(of origin: VolumeOrigin, to window: Duration, _ places: KnownPlaces) async throws(BackupError)
+  {
+    let holds = try await readablePins(in: "\(ArchiveName.holds)\(origin.hold)-")
+    guard let (rest, pin) = holds.max(by: { $0.pin.expires < $1.pin.expires }),
+      let retired = UInt64(rest.prefix { $0.isNumber }), retired < pin.expires / 1_000_000,
+      case let expires = retired * 1_000_000 + window.nanoseconds, expires > pin.expires
+    else { return }
+    try await hold(
+      ArchivedPoint(commit: origin.commit, run: origin.run), as: "\(origin.hold)-\(retired)-\(expires / 1_000_000)",
+      for: pin.owner, expires: expires, places)
+  }
   /// Releases a hold that `summary()` lists.
   ///
   /// Delete the clone that depends on the hold first; otherwise that clone loses data.
@@ -169,7 +184,12 @@ extension BackupHistory {
     }
     try await refuseIfDamaged(point, places)
     let pin = ArchivePin(point.position, time: point.commit.time, owner: "snapshot \(name) of backup \(identifier)")
-    try await place(pin, at: ArchiveName.snapshots + name, as: "\(identifier)-\(name)", places)
+    // A snapshot is listed as soon as it is written, so its source is held first. An interruption then leaves at most
+    // that hold, which the next attempt takes over.
+    try await holdSource(of: pin, as: "\(identifier)-\(name)", places)
+    try await place(pin, at: ArchiveName.snapshots + name) { () throws(BackupError) in
+      _ = try await PastPages(self, at: pin.position).origin()
+    }
   }
   /// Deletes a snapshot.
   ///

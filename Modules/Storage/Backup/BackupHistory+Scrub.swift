@@ -153,6 +153,12 @@ extension BackupHistory {
         problems.append("\(name) cannot be restored: \(error)")
       }
     }
+    // Other damage could make this check fail, and has been reported already.
+    if problems.isEmpty, try await snapshotsOnDamagedSource(in: timeline.map, places) != nil,
+      let problem = try await problemOfDamagedSource(in: timeline)
+    {
+      problems.append(problem)
+    }
     let stretches = map.stretches(upTo: head)
     for (newer, older) in zip(stretches, stretches.dropFirst()) {
       // An old snapshot or hold keeps only the log up to its commit. The log after that commit is deleted when it

@@ -102,6 +102,14 @@ extension BackupHistory {
     }
     return names
   }
+  /// Describes the effect of a damaged source on the restorable window, or returns nil if no commit in it inherits.
+  func problemOfDamagedSource(in timeline: Timeline) async throws(BackupError) -> String? {
+    guard let first = try await timeline.windows().first?.from,
+      let origin = try await otherOrigin(at: timeline.commit(at: .lsn(LSN(first.lsn))).position)
+    else { return nil }
+    return "the commits from before all pages were copied from backup \(hexadecimal(origin.history, digits: 16)) "
+      + "cannot be restored, because that backup is damaged or incomplete"
+  }
   /// Describes the source backup of this history, or returns nil if no state in this history inherits from one.
   func source(in timeline: Timeline, _ places: KnownPlaces) async throws(BackupError) -> BackupSummary.Source? {
     guard let origin = try await oldestOrigin(in: timeline.map) else { return nil }

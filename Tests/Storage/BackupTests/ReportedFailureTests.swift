@@ -79,6 +79,38 @@ import Testing
     }
   }
 
+  @Test func snapshotIsNotListedWithoutItsHoldInTheSource() async throws {
+    let (place, sink) = (BackupDestination.inMemory(), FaultyBackupSink(InMemoryBackupSink()))
+    let source = try await history(1, in: place)
+    let origin = try await source.origin(at: Self.point, for: "clone", isCopied: false, KnownPlaces([place]))
+    let clone = try await history(2, in: BackupDestination("clone", sink: sink), origin: origin)
+    for fault in [FaultyBackupSink.Fault.failsBeforeStoring, .failsAfterStoring] {
+      sink.fault = fault
+      await #expect(throws: BackupError.self) {
+        try await clone.makeSnapshot("first", at: Self.point, KnownPlaces([place]))
+      }
+    }
+    #expect(try await clone.pins(in: ArchiveName.snapshots).count == 1)
+    #expect(try await source.pins(in: ArchiveName.holds).count == 2)
+  }
+
+  @Test func holdOfAFormerCloneFollowsALongerRetentionPeriod() async throws {
+    let place = BackupDestination.inMemory()
+    let (source, places) = (try await history(1, in: place), KnownPlaces([place]))
+    let origin = try await source.origin(at: Self.point, for: "clone", isCopied: false, places)
+    let start = SystemClock.wallClock - 1_000_000
+    try await source.retire(origin, after: .days(1), for: "clone", places)
+    for days in [1, 7, 7, 3] { try await source.extendRetiredHold(of: origin, to: .days(days), places) }
+    let holds = try await source.pins(in: ArchiveName.holds)
+    #expect(holds.map { ($0.pin.expires - start) / Duration.days(1).nanoseconds }.sorted() == [1, 7])
+  }
+
+  @Test func failingRepairsStarveNoOther() {
+    let now = ContinuousClock.now
+    let retries = ["a": now - .seconds(1), "b": now - .seconds(2), "c": now + .seconds(1)]
+    #expect(BackupRepairer.due(["a", "b", "c", "d"], retries: retries, at: now) == ["d", "b", "a"])
+  }
+
   @Test func snapshotIsKeptUntilItsHoldInTheSourceIsReleased() async throws {
     let sink = FaultyBackupSink(InMemoryBackupSink())
     let place = BackupDestination("source", sink: sink)

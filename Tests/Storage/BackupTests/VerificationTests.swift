@@ -181,6 +181,31 @@ private final class ManagedSink: BackupSink {
     await clone.stop()
   }
 
+  @Test func aDetachedCloneReportsThatItsEarlierCommitsHaveLostTheirSource() async throws {
+    let sink = ManagedSink()
+    let cluster = try await shop(sink) { _ in }
+    var backup = Backup()
+    backup.adjust = { ($0.collectionInterval, $0.copiesSource) = (.milliseconds(50), false) }
+    let clone = try await cluster.clone(
+      ClusterConfiguration("clone") {
+        Storage(.inMemory, replication: .single)
+        backup
+      })
+    try await clone.archive()
+    #expect(try await clone.detachFromSource())
+    try await waitUntil("the pages are copied") { await clone.status().backup?.origin == nil }
+    try await clone.archive()
+    await cluster.stop()
+    let parts = try await sink.names("/pages/")
+    sink.archived.withLock { $0 = Set(parts) }
+    try await waitUntil("the problem is shown") {
+      await clone.status().backup?.problems?.contains { $0.contains("before all pages were copied") } == true
+    }
+    sink.archived.withLock { $0 = [] }
+    try await waitUntil("the problem is gone") { await clone.status().backup?.problems == nil }
+    await clone.stop()
+  }
+
   @Test func aDestinationThatHangsIsReportedAndItsWindowWithdrawn() async throws {
     let sink = FaultyBackupSink(InMemoryBackupSink())
     let cluster = try await shop(sink) { ($0.collectionInterval, $0.callTimeout) = (.milliseconds(50), .seconds(1)) }

@@ -19,6 +19,8 @@ struct ArchiverContext: Sendable {
   ///
   /// After that time, the status shows no restorable window, because objects may have been lost unnoticed.
   let verifiedUntil: Guarded<Instant> = Guarded(.zero)
+  /// What cannot be restored because of damage in a backup from which the volume no longer inherits pages.
+  let formerSourceDamage: Guarded<(snapshots: [String], problem: String?)?> = Guarded(nil)
 
   /// Whether new log files and base backups are compressed.
   var compresses: Bool { settings.compresses && Format.layerFoot.allows(2, at: formatLevel) }

@@ -213,10 +213,12 @@ final class BackupVerification {
   private func snapshotsOnDamagedSource(of history: BackupHistory, in map: ArchiveMap) async -> [String] {
     let (places, dependency) = (settings.places, context.status.withLock { $0.dependsOn })
     guard sourceProblem != nil || context.inherited == nil && dependency != nil else { return [] }
-    // An error is ignored, because a source must not stall the verification of this backup.
+    // A source must not stall the verification of this backup, so the result of `CloneSourceCopier`, which has no time
+    // limit, is used after an error or a timeout.
+    let known: [String] = context.formerSourceDamage.withLock { $0?.snapshots ?? [] }
     return await withTimeout(milliseconds: 5000) {
-      (try? await history.snapshotsOnDamagedSource(in: map, places)) ?? []
-    } ?? []
+      do { return try await history.snapshotsOnDamagedSource(in: map, places) ?? [] } catch { return known }
+    } ?? known
   }
 
   /// Publishes the verified window, reports losses and repairs, and starts a base backup if one is needed.
@@ -280,6 +282,7 @@ final class BackupVerification {
     let damage = BackupDamage(
       objects: found.objects + inSourceCopy, times: times, pins: unrestorablePins, history: history.identifier)
     var problems = damage?.pinProblems ?? []
+    if let problem = context.formerSourceDamage.withLock({ $0?.problem }) { problems.append(problem) }
     if !inSourceCopy.isEmpty {
       problems.append(
         "the backup's copy of the clone's source is damaged, so commits that inherit pages cannot be restored")

@@ -81,6 +81,7 @@ final class CloneSourceCopier {
     guard map.stretches(upTo: map.head).contains(where: { !$0.bases.isEmpty }) else { return true }
     guard let origin = try await history.oldestOrigin(in: map) else {
       context.status.withLock { $0.dependsOn = nil }
+      context.formerSourceDamage.withLock { $0 = nil }
       try await history.deleteCopies()
       return false
     }
@@ -90,7 +91,22 @@ final class CloneSourceCopier {
     } else {
       context.status.withLock { $0.dependsOn = nil }
     }
+    try await checkFormerSource(origin, of: history, in: map)
     return true
+  }
+  /// Records what a damaged source makes unrestorable, or keeps an intact one for the current retention period.
+  private func checkFormerSource(_ origin: VolumeOrigin, of history: BackupHistory, in map: ArchiveMap)
+    async throws(BackupError)
+  {
+    guard let snapshots = try await history.snapshotsOnDamagedSource(in: map, settings.places) else {
+      context.formerSourceDamage.withLock { $0 = nil }
+      // A failure must not delay the next check, which repeats the attempt. The source may be read-only or gone.
+      try? await settings.places.history(of: origin, own: settings.place)
+        .extendRetiredHold(of: origin, to: settings.window, settings.places)
+      return
+    }
+    let problem: String? = try await history.problemOfDamagedSource(in: Timeline(history, retention: settings.window))
+    context.formerSourceDamage.withLock { $0 = (snapshots, problem) }
   }
   private func show(dependency origin: VolumeOrigin, _ address: String) {
     context.status.withLock { $0.dependsOn = "backup \(hexadecimal(origin.history, digits: 16)) in \(address)" }
