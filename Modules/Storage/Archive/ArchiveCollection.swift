@@ -77,8 +77,10 @@ package struct ArchiveCollection: Sendable {
     announcements = Array(all.names(in: ArchiveName.trash))
     let stretches = all.stretches(upTo: head)
     obsolete = Set(listed.objects(of: Set(runs + stretches.flatMap { $0.steps.map(\.layer.through.run) })))
-    // A damaged base backup still provides most pages, so it is given up for space only if an intact one remains.
-    let hasUsableBase: Bool = stretches.contains { !$0.bases.isEmpty }
+    // A damaged base backup still provides most pages, so it is given up for space only if an intact one restores
+    // the same commits. The base backup of an old snapshot does not, because the log after it has been deleted.
+    let newestEnd: ArchivePosition? = withUnusable?.endOfNewestBase(upTo: head)
+    let hasUsableBase: Bool = newestEnd.flatMap(all.plan(to:)) != nil
     switch kept {
     case .window(let start, let budget):
       obsolete.subtract(all.needed(upTo: head, since: start, budget: budget))
@@ -86,10 +88,8 @@ package struct ArchiveCollection: Sendable {
         obsolete.subtract(withUnusable.needed(upTo: head, since: start, budget: budget))
       }
     case .newestBase:
-      let map: ArchiveMap = hasUsableBase ? all : withUnusable ?? all
-      let base = map.stretches(upTo: head).lazy.compactMap(\.bases.last).first
-      if let plan = base.flatMap({ map.plan(to: .init($0.end, run: $0.run)) }) {
-        obsolete.subtract(map.names(of: plan))
+      for case let map? in [all, hasUsableBase ? nil : withUnusable] {
+        if let plan = map.endOfNewestBase(upTo: head).flatMap(map.plan(to:)) { obsolete.subtract(map.names(of: plan)) }
       }
     case .nothing: break
     }

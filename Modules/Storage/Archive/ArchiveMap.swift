@@ -175,6 +175,10 @@ extension ArchiveMap {
     }
     return needed
   }
+  /// Returns the first position that the newest base backup on the way to `head` can restore.
+  func endOfNewestBase(upTo head: ArchivePosition) -> ArchivePosition? {
+    stretches(upTo: head).lazy.compactMap(\.bases.last).first.map { ArchivePosition($0.end, run: $0.run) }
+  }
   /// Whether an object is a log file or a base backup that ends after `head`.
   package func isBeyond(_ head: ArchivePosition, _ name: String) -> Bool {
     LogLayer(name: name, size: 0)?.through.lsn ?? ArchiveBase(name: name)?.end ?? .zero > head.lsn

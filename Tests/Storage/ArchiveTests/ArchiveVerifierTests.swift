@@ -117,15 +117,16 @@ import Testing
   }
 
   @Test func aFullDestinationKeepsADamagedBaseBackupIfItHasNoOther() {
-    func isDeleted(keeping kept: ArchiveCollection.Kept, damaged: [UInt64]) -> Bool {
+    func isDeleted(keeping kept: ArchiveCollection.Kept, damaged: [UInt64], expired: [String] = []) -> Bool {
       ArchiveCollection(
-        of: ArchiveMap(History().sizes), upTo: Self.at(40), keeping: kept, runs: [1], inProgress: [], number: 1,
-        unusable: Set(damaged.map { Self.base($0).name })
+        of: ArchiveMap(History().sizes).without(expired), upTo: Self.at(40), keeping: kept, runs: [1], inProgress: [],
+        number: 1, unusable: Set(damaged.map { Self.base($0).name })
       ).obsolete.contains(Self.base(25).partName(0))
     }
     for kept in [ArchiveCollection.Kept.window(since: 0, budget: 0), .newestBase] {
       #expect(!isDeleted(keeping: kept, damaged: [10, 25]))
       #expect(isDeleted(keeping: kept, damaged: [25]))
+      #expect(!isDeleted(keeping: kept, damaged: [25], expired: [Self.log(10)]))
     }
   }
 
