@@ -11,7 +11,7 @@ from pathlib import Path
 
 from deployment import CLIENT_ADDRESS, COMMAND_SECONDS, pick, registering
 from history import require
-from rds_api import API, NETWORK, OPERATIONS, Cluster
+from rds_api import API, NETWORK, OPERATIONS, Cluster, Description
 from sessions import Target, read_state
 
 from api_operations import REGIONS, await_restorable, is_snapshot  # isort: skip
@@ -31,6 +31,7 @@ class Machines(API):
         self.network, self.front = self.fleet.network, "c"
         self.holders: dict[str, subprocess.Popen[bytes]] = {}
         self.serving: dict[str, subprocess.Popen[bytes]] = {}
+        self.has_new_rules = False
 
     def prepare_network(self) -> None:
         for name in NAMES:
@@ -59,10 +60,18 @@ class Machines(API):
             if CLIENT_ADDRESS not in str(self.rds("describe_db_security_groups", region, **group)):
                 self.rds("authorize_db_security_group_ingress", region, **group, CIDRIP=f"{CLIENT_ADDRESS}/32")
 
+    def rds(self, name: str, region: str | None = None, /, **arguments: object) -> Description:
+        self.has_new_rules |= name.endswith("_ingress") or "VpcSecurityGroupIds" in arguments
+        return super().rds(name, region, **arguments)
+
     def check_outsider(self, targets: list[Target], is_allowed: bool) -> None:
         # The gateways receive the rules with their next orders, for which the cluster's status does not wait.
         check = super().check_outsider
-        self.eventually(lambda: check(targets, is_allowed))
+        if self.has_new_rules:
+            self.eventually(lambda: check(targets, is_allowed))
+        else:
+            check(targets, is_allowed)
+        self.has_new_rules = False
 
     # The machines.
 
