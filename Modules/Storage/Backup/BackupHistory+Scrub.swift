@@ -153,11 +153,15 @@ extension BackupHistory {
         problems.append("\(name) cannot be restored: \(error)")
       }
     }
-    // Other damage could make this check fail, and has been reported already.
-    if problems.isEmpty, try await snapshotsOnDamagedSource(in: timeline.map, places) != nil,
-      let problem = try await problemOfDamagedSource(in: timeline)
-    {
-      problems.append(problem)
+    do throws(BackupError) {
+      if problems.isEmpty, try await snapshotsOnDamagedSource(in: timeline.map, places) != nil,
+        let problem = try await problemOfDamagedSource(in: timeline)
+      {
+        problems.append(problem)
+      }
+    } catch {
+      guard error.code != .sink else { throw error }
+      problems.append("the earliest commit cannot be restored: \(error)")
     }
     let stretches = map.stretches(upTo: head)
     for (newer, older) in zip(stretches, stretches.dropFirst()) {

@@ -195,12 +195,15 @@ private final class ManagedSink: BackupSink {
     #expect(try await clone.detachFromSource())
     try await waitUntil("the pages are copied") { await clone.status().backup?.origin == nil }
     try await clone.archive()
+    let source = try await cluster.backups().place
     await cluster.stop()
     let parts = try await sink.names("/pages/")
     sink.archived.withLock { $0 = Set(parts) }
     try await waitUntil("the problem is shown") {
       await clone.status().backup?.problems?.contains { $0.contains("before all pages were copied") } == true
     }
+    let problems = try await clone.backups().verify(sources: [source])
+    #expect(problems.contains { $0.contains("before all pages were copied") }, "\(problems)")
     sink.archived.withLock { $0 = [] }
     try await waitUntil("the problem is gone") { await clone.status().backup?.problems == nil }
     await clone.stop()
