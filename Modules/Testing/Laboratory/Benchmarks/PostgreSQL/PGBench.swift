@@ -177,6 +177,11 @@ struct PGBench: Sendable {
     case .transactions(let count): arguments += ["-t", "\(count)"]
     }
     let lines = try await run("pgbench", arguments + [target], limit)
+    // pgbench's duration includes connecting, which can take the whole second of a trial on a busy machine.
+    if case .seconds(1) = length, logPrefix == nil, lines.contains("number of transactions actually processed: 0") {
+      printToStderr("note: no transaction was completed within one second; repeating the run for ten seconds")
+      return try await run(workload, clients: clients, .seconds(10))
+    }
     let result = try Self.parse(lines)
     printToStderr("  \(script.split(separator: "/").last ?? ""), \(clients) clients: \(Int(result.tps)) tps")
     return result
