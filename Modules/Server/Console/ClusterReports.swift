@@ -74,7 +74,7 @@
         ["events": Array(try backend.events(of: self).filter { request.finds($0.text) }.suffix(Self.entriesMax))]
       case "api/logs": try logs(request)
       case "api/cost": try cost()
-      case "api/settings": try settings()
+      case "api/settings": try settings(backend)
       default: nil
       }
     }
@@ -129,14 +129,17 @@
     }
 
     /// The settings without the values that may hold credentials.
-    private func settings() throws -> JSON {
+    private func settings(_ backend: any ConsoleBackend) throws -> JSON {
       var file = try ClusterFile.existing(in: directory)
       for path in [\ClusterFile.parameters, \.localParameters, \.models] {
         for entry in file[keyPath: path] ?? [:] where BackupDefinition.mayHoldCredentials(entry) {
           file[keyPath: path]?[entry.key] = "(not shown)"
         }
       }
-      return ["settings": file.listing, "managed": record.map { _ in ServiceBackend.changeableSettings }]
+      guard let record, let service = backend as? ServiceBackend else { return ["settings": file.listing] }
+      return [
+        "settings": ServiceSettings(of: record, service).listing(of: file), "managed": ServiceSettings.changeable,
+      ]
     }
 
     private func logs(_ request: ConsoleRequest) throws -> JSON {

@@ -9,7 +9,7 @@
   ///
   /// The actions that inject faults have no such operation, and go to the cluster directly.
   struct ServiceBackend: ConsoleBackend {
-    private typealias Members = [(String, AWSValue)]
+    typealias Members = [(String, AWSValue)]
     private static let (defaultRegion, defaultClass) = ("eu-west-1", "db.t4g.medium")
 
     let service: LifecycleService
@@ -99,7 +99,8 @@
         }
         let reboot = rds("RebootDBInstance", [("DBInstanceIdentifier", .string(target))], region: record.region)
         return [action == .reboot ? reboot : removal(target)]
-      case .set: return [try change(request.name ?? "", to: request.value ?? "", of: record)]
+      case .set:
+        return try ServiceSettings(of: record, self).steps(changing: request.name ?? "", to: request.value ?? "")
       case .killWriter, .loseZone, .restoreZone: return [try .drill(action, request, in: cluster.directory)]
       case .snapshot:
         return [
@@ -110,53 +111,6 @@
       case .switchover: return [try switchover(of: record, to: request.word(\.target, "a Region"))]
       case .restore, .clone: return try copy(of: record, request, isClone: action == .clone, region: record.region)
       }
-    }
-
-    /// The settings that `ModifyDBCluster` changes, each with its parameter for a user's text if that is valid.
-    private static let parameters: [String: @Sendable (String) -> (String, AWSValue)?] = [
-      "backupDays": { Int64($0 == "default" ? "1" : $0).map { ("BackupRetentionPeriod", .integer($0)) } },
-      "storageTier": { ("StorageType", $0 == "io-optimized" ? "aurora-iopt1" : "aurora") },
-      "iamCredentials": { text in
-        ["true": true, "false": false, "default": false][text].map { ("EnableIAMDatabaseAuthentication", .bool($0)) }
-      },
-    ]
-    /// The settings that the console changes; the others come from resources such as security groups and proxies.
-    static var changeableSettings: [String] {
-      parameters.keys.sorted() + ["parameters"] + TaggedSettings.all.map(\.name)
-    }
-
-    private func change(_ name: String, to text: String, of cluster: ClusterRecord) throws -> ConsoleStep {
-      if let parameter = Self.parameters[name] {
-        guard let member = parameter(text) else {
-          throw ControlError(name == "backupDays" ? "Enter a number of days." : "Enter true or false.")
-        }
-        let members: Members = [
-          ("DBClusterIdentifier", .string(cluster.identifier)), member, ("ApplyImmediately", true),
-        ]
-        return rds("ModifyDBCluster", members, region: cluster.region)
-      }
-      if name.hasPrefix("parameters.") {
-        return try change(parameter: String(name.dropFirst(11)), to: text, of: cluster)
-      }
-      let key: AWSValue = .string(TaggedSettings.prefix + name)
-      let resource: Members = [
-        ("ResourceName", .string("arn:aws:rds:\(cluster.region):000000000000:cluster:\(cluster.identifier)"))
-      ]
-      guard text != "default" else {
-        return rds("RemoveTagsFromResource", resource + [("TagKeys", [key])], region: cluster.region)
-      }
-      return rds(
-        "AddTagsToResource", resource + [("Tags", [["Key": key, "Value": .string(text)]])], region: cluster.region)
-    }
-
-    private func change(parameter name: String, to text: String, of cluster: ClusterRecord) throws -> ConsoleStep {
-      guard let group = cluster.parameterGroup,
-        service.catalog.clusters.count(where: { $0.region == cluster.region && $0.parameterGroup == group }) == 1
-      else { throw ControlError("The cluster shares its parameter group. Give it one of its own first.") }
-      var parameter: AWSValue = ["ParameterName": .string(name), "ApplyMethod": "pending-reboot"]
-      if text != "default" { parameter["ParameterValue"] = .string(text) }
-      let members: Members = [("DBClusterParameterGroupName", .string(group)), ("Parameters", [parameter])]
-      return rds((text == "default" ? "Reset" : "Modify") + "DBClusterParameterGroup", members, region: cluster.region)
     }
 
     private func copy(of source: ClusterRecord, _ request: ConsoleRequest, isClone: Bool, region: String) throws
@@ -218,15 +172,19 @@
       return rds("CreateDBInstance", members.map { ($0, .string($1)) }, region: region)
     }
 
+    func rds(_ operation: String, _ members: Members, region: String) -> ConsoleStep {
+      call(operation, of: .rds, members, region: region)
+    }
     /// Returns a step that calls an operation, with the command of the AWS CLI that does the same.
-    private func rds(_ operation: String, _ members: Members, region: String) -> ConsoleStep {
-      let options = members.map { name, value in
-        "--\(Self.option(name)) "
+    func call(_ operation: String, of api: AWSService, _ members: Members, region: String) -> ConsoleStep {
+      let options: [String] = members.map { name, value in
+        if case .bool(let isOn) = value { return (isOn ? "--" : "--no-") + Self.option(name) }
+        return "--\(Self.option(name)) "
           + (name == "MasterUserPassword" ? "\"$PASSWORD\"" : ShellWord.quoted(value.string ?? value.json))
       }
-      let command = ConsoleStep.line(["aws", "rds", Self.option(operation), "--region", region])
+      let command = ConsoleStep.line(["aws", api.rawValue, Self.option(operation), "--region", region])
       return ConsoleStep(command: ([command] + options).joined(separator: " ")) {
-        try await dispatcher.perform(operation, of: .rds, input: .object(Dictionary(members) { $1 }), region: region)
+        try await dispatcher.perform(operation, of: api, input: .object(Dictionary(members) { $1 }), region: region)
         return ""
       }
     }

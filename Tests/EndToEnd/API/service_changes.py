@@ -4,11 +4,15 @@
 BOREALIS_MEBIBYTES sets the size of a table in the blue cluster.
 """
 
+import contextlib
+import functools
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
+import urllib.error
 from pathlib import Path
 
 from botocore.exceptions import ClientError
@@ -111,7 +115,8 @@ def settings(fleet: Fleet) -> None:
     values = {"backupDays": 9, "storageTier": "io-optimized", "balancing": "zone-aware", "maxReaderLag": 3}
     values |= {"backupInterval": 2, "auditDays": 30}
     own = {"cluster": cluster["DbClusterResourceId"]}
-    equal(set(console(fleet, "settings", session, **own)["managed"]), {*values, "parameters", "iamCredentials"})
+    others = {"parameters", "iamCredentials", "allow", "auditSQL", "ports", "proxy", "readerScaling"}
+    equal(set(console(fleet, "settings", session, **own)["managed"]), {*values, *others})
     for name, value in values.items():
         console(fleet, "action", session, **own, action="set", name=name, value=str(value))
         await_stored(name, value)
@@ -127,6 +132,60 @@ def settings(fleet: Fleet) -> None:
         tags = [{"Key": f"borealis:setting:{name}", "Value": value}]
         refused("InvalidParameterValue", fleet.rds.add_tags_to_resource, **resource, Tags=tags)
     fleet.wait("orders")
+
+
+def resource_settings(fleet: Fleet) -> None:
+    """The console changes the settings that belong to other resources, and so do the commands that it shows."""
+    fleet.create("orders", **logical_group(fleet))
+    link = fleet.machines[fleet.front].borealis("console", fleet.directory, "--no-browser")
+    session = console(fleet, "login", code=link.strip().split("#code=")[1])["token"]
+    call = functools.partial(console, fleet, token=session, cluster=fleet.cluster("orders")["DbClusterResourceId"])
+
+    def shown() -> dict[str, str]:
+        return {one["name"]: one["value"] for one in call("settings")["settings"]}
+
+    def in_console(name: str, value: str) -> None:
+        call("action", action="set", name=name, value=value)
+
+    def in_shell(name: str, value: str) -> None:
+        for command in call("action", action="set", name=name, value=value, isPreview=True)["commands"]:
+            fleet.aws(*shlex.split(command)[1:])
+
+    before = shown()
+    expect("parallelQuery" not in before, "an unsupported setting is listed")
+    for change in in_console, in_shell:
+        for name, value, wanted in (
+            ("allow", "10.1.0.0/16,10.2.0.1", "10.1.0.0/16,10.2.0.1/32"),
+            ("allow", "10.2.0.1,10.3.0.0/16", "10.2.0.1/32,10.3.0.0/16"),
+            ("allow", "default", before["allow"]),
+            ("readerScaling", "0-2 cpu 0.57", "0-2 cpu 0.57 cooldown 300/300"),
+            ("readerScaling", "0-3 connections 50 cooldown 60/90", "0-3 connections 50 cooldown 60/90"),
+            ("readerScaling", "default", "none"),
+            ("proxy.maxConnectionsPercent", "40", '"maxConnectionsPercent":40'),
+            ("proxy.requiresTLS", "true", '"requiresTLS":true'),
+            ("proxy.sessionRoles", '["a","b"]', '"sessionRoles":["a","b"]'),
+            ("proxy", "default", "none"),
+            ("ports.cluster", "5440", '"cluster":5440'),
+            ("ports", "default", '"cluster":5432'),
+        ):
+            change(name, value)
+            fleet.wait("orders")
+            found = shown()[name.split(".")[0]]
+            expect(wanted in found.replace(": ", ":"), f"{name}={value} has resulted in {found}")
+    for name, value in (
+        ("allow", "10.1.0.0/16,10.0.0.0/33"),
+        ("readerScaling", "predictive 1-2 cpu 0.5"),
+        ("proxy.port", "6432"),
+        ("proxy.requiresIAM", "true"),
+        ("proxy.maxConnectionsPercent", "0"),
+        ("ports.reader", "6000"),
+        ("backupTo", "none"),
+    ):
+        with contextlib.suppress(urllib.error.HTTPError):
+            in_console(name, value)
+            expect(False, f"{name}={value} was accepted")
+    equal((shown(), fleet.rds.describe_db_proxies()["DBProxies"]), (before, []))
+    equal(fleet.login("orders").sql("SELECT 1"), "1")
 
 
 def upgrade(fleet: Fleet) -> None:
@@ -182,4 +241,4 @@ def upgrade(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(blue_green, settings, upgrade, setup=Fleet)
+    run_chosen(blue_green, settings, resource_settings, upgrade, setup=Fleet)

@@ -8,7 +8,7 @@ export function settingsPage(app) {
   let reply;
 
   function change({ name, value, help, choices }) {
-    const hasMembers = value.startsWith("{") || ["parameters", "localParameters", "models"].includes(name);
+    const hasMembers = value.startsWith("{") || ["parameters", "localParameters", "models", "proxy"].includes(name);
     const options = choices?.map((word) => [word, word]);
     act({
       title: "Change setting",
@@ -23,12 +23,18 @@ export function settingsPage(app) {
     });
   }
 
+  function applies(setting) {
+    if (!reply.managed) return setting.applies;
+    if (!reply.managed.includes(setting.name)) return setting.canChange ? "by the service" : "through the API";
+    return setting.name === "ports" ? "restarts the cluster" : setting.applies;
+  }
+
   function row(setting) {
     const canChange = reply.managed?.includes(setting.name) ?? setting.canChange;
     return [
       h("div", h("strong", setting.name), h("p.muted", setting.help.replaceAll("`", ""))),
       h("pre", { class: setting.isDefault && "muted" }, setting.value),
-      canChange || !reply.managed ? setting.applies : "through the API",
+      applies(setting),
       canChange &&
         h(
           "div",

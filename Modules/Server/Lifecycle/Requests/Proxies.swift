@@ -17,7 +17,7 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
   /// The port of all proxies, as in RDS.
   package static let port: UInt16 = 5432
   /// The tag that lists, separated by spaces, the database roles whose clients keep one server connection per session.
-  private static let sessionRolesTag = "borealis:session-roles"
+  package static let sessionRolesTag = "borealis:session-roles"
 
   package let id: String
   package let region: String
@@ -49,7 +49,7 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
     return all
   }
   /// The settings with which the target runs the proxy.
-  var effectiveSettings: ProxySettings {
+  package var effectiveSettings: ProxySettings {
     var all = settings
     (all.host, all.port) = (address, Self.port)
     if readerEndpoint != nil { (all.readerHost, all.readerPort) = (readerAddress, Self.port) }

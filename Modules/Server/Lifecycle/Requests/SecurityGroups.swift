@@ -4,6 +4,7 @@ import BorealisSystem
 public struct SecurityGroupRecord: Codable, Equatable, Sendable {
   /// The name of the group that applies to clusters without groups; it exists in every Region and is empty at first.
   public static let defaultName = "default"
+  package static let networksMax: Int = 60
 
   /// The Region, within which `name` is unique.
   public let region: String
@@ -65,8 +66,10 @@ extension LifecycleService {
           .invalidValue, nil, "Security group \(group.name) has no entry \(range), so nothing was removed.")
       }
       group.networks = group.networks.filter { $0 != range } + (isAllowed ? [range] : [])
-      guard group.networks.count <= 60 else {
-        throw LifecycleError(.quotaExceeded, nil, "A security group can have 60 networks. Use a second group.")
+      guard group.networks.count <= SecurityGroupRecord.networksMax else {
+        throw LifecycleError(
+          .quotaExceeded, nil,
+          "A security group can have \(SecurityGroupRecord.networksMax) networks. Use a second group.")
       }
       catalog.put(group)
     }
@@ -107,7 +110,7 @@ extension Catalog {
   }
   /// Returns the allow-list of a cluster, or nil if the cluster needs none because it listens only on loopback
   /// addresses.
-  func allowedNetworks(of cluster: ClusterRecord) -> [String]? {
+  package func allowedNetworks(of cluster: ClusterRecord) -> [String]? {
     guard !cluster.isOnLoopback else { return nil }
     let groups = securityGroups(in: cluster.region).filter { cluster.effectiveSecurityGroups.contains($0.name) }
     let rules = groups.flatMap { $0.rules ?? [] }.filter { $0.ports.contains(Int(cluster.port)) }
