@@ -54,7 +54,9 @@ extension Cluster {
     if let time = ControlGroup.own.processorNanoseconds() {
       readerScaling.limitedTimes = readerScaling.limitedTimes.suffix(5) + [(now, time)]
     }
-    guard hasWriter, !isChanging, let (requested, wanted) = readerScaling.scaler?.boundedReaders(for: load, now: now)
+    // The readers of a host or a secondary Region may follow a writer in another process.
+    guard hasWriter || hosts?.writer != nil, !isChanging,
+      let (requested, wanted) = readerScaling.scaler?.boundedReaders(for: load, now: now)
     else { return }
     if requested != wanted, !readerScaling.hasReportedBounds {
       readerScaling.hasReportedBounds = true
