@@ -71,9 +71,11 @@ extension InstalledEngine {
       case .mySQL(let found):
         let program = Program(path: found.program, arguments: ["--no-defaults", "--verbose", "--help"])
         let lines = try ChildProcess.run(program, milliseconds: 20_000)
-        // The help lists `time_zone` only as the option `default-time-zone`, so it is added here.
+        // The help lists `time_zone` only as the option `default-time-zone`, so it is added here. It also
+        // lacks the parameters of MariaDB's audit plugin, which a server loads only if one of them is set.
+        let audit: [String] = found.flavor == .mariadb ? ["server_audit_events", "server_audit_logging"] : []
         return lines.drop { !$0.hasPrefix("-----") }.compactMap(ParameterDefinition.init(mySQL:))
-          + [ParameterDefinition(name: "time_zone")]
+          + [ParameterDefinition(name: "time_zone")] + audit.map { ParameterDefinition(name: $0, isStatic: true) }
     #endif
     }
   }
