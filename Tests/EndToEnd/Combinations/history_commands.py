@@ -153,6 +153,21 @@ def detach_clone(d: CommandLine, number: int) -> None:
     d.is_clone = False
 
 
+def await_definition(d: CommandLine, place: Place) -> None:
+    """Waits for the backup of the instances and endpoints, which runs after their commands have returned.
+
+    A revision that changes no setting is not stored, so the wait can also end after a minute. The check of the restored
+    settings then decides.
+    """
+    changed = (place.directory / "definition.json").stat().st_mtime_ns
+    folder = Path(d.fleet.backup, d.report(place)["backup"]["history"], "definitions")
+    while time.time_ns() < changed + 60e9:
+        # The name of an object is the time at which it was written.
+        if any(int(one.name, 16) > changed for one in folder.glob("[0-9a-f]" * 16)):
+            return
+        time.sleep(0.1)
+
+
 @operation("history", when=lambda d: d.layout != "regions" and not d.repair and not d.standby)
 def lose_directory(d: CommandLine, number: int) -> None:
     """Loses the directory of a cluster or a host, and recovers as the manual says."""
@@ -165,6 +180,8 @@ def lose_directory(d: CommandLine, number: int) -> None:
         require(backup.get("latest", 0) / 1e9 > d.writers.epoch.began, "the backup keeps up", backup)
         return backup
 
+    if d.layout != "hosts":
+        await_definition(d, place)
     backup = d.eventually(archived) if d.layout == "single" else {}
     began = time.time()
     place.kill(*["host"] * (d.layout == "hosts"))
