@@ -11,6 +11,7 @@
 #   mysql     MySQL 8.4                   mysql80    MySQL 8.0
 #   mariadb   the MariaDB server and client
 #   sysbench  the load generator of the MySQL benchmarks
+#   patroni   the baseline of the failover benchmark
 #   aws       the AWS CLI, boto3, psycopg, asyncpg and PyMySQL
 #   opentofu  OpenTofu and the AWS provider, unless BOREALIS_TOFU has them
 #   chromium  a headless browser          prometheus  Prometheus and promtool
@@ -401,6 +402,7 @@ for group in "$@"; do
     ;;
   nftables) program nft nftables ;;
   stress) program fio fio; program stress-ng stress-ng ;;
+  patroni) program patroni patroni; /usr/bin/python3 -c 'import etcd' 2>/dev/null || packages+=(python3-etcd) ;;
   sysbench) program sysbench sysbench ;;
   *)
     echo "install-dependencies.sh: there is no group '$group'" >&2

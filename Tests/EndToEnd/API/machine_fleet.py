@@ -61,7 +61,7 @@ class Machine:
     def borealis(self, *arguments: object) -> str:
         return run(*self.command(self.binary, *arguments))
 
-    def boot(self) -> None:
+    def power_on(self) -> None:
         namespaces = ["--net", "--pid", "--mount", "--mount-proc", "--fork", "--kill-child"]
         init = ["bash", "-c", "while :; do sleep 1000 & wait; done"]
         self.holder = subprocess.Popen(["unshare", *namespaces, *init], stderr=subprocess.DEVNULL)
@@ -72,6 +72,9 @@ class Machine:
         steps = f"ip link set lo up; ip address add {self.address}/24 dev eth0; ip link set eth0 up"
         run(*self.command("sh", "-ec", f"{steps}; ip route add local {self.fleet.endpoints} dev lo"))
         self.root.mkdir(mode=0o711, exist_ok=True)
+
+    def boot(self) -> None:
+        self.power_on()
         run(self.binary, "join", self.fleet.work / f"keys/{self.name}.pem", "--root", self.root)
         self.start()
 
