@@ -82,14 +82,15 @@ def scripts(folder: str, /, **scenarios: str) -> str:
 security, operations, features = (partial(scripts, folder) for folder in ("Security", "Operations", "Features"))
 
 
-def combinations(name: str, tier: Tier, seconds: int, options: str) -> Part:
+def combinations(name: str, tier: Tier, seconds: int, options: str, *needs: str, builds: tuple[str, ...] = ()) -> Part:
     """A run of the combination test on the installed package."""
     command = (
         'Tests/EndToEnd/Package/installed.sh "$PACKAGE" '
         f".build-aws/bin/python3 Tests/EndToEnd/Combinations/run.py /usr/bin/borealis {options}"
     )
-    needs = (*WITH_PROXY, "mysql", "mariadb", "etcd", "nftables", "package")
-    return Part(name, tier, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True)
+    needs = (*WITH_PROXY, "mysql", "mariadb", "etcd", "nftables", "package", "pgaudit", "mariadb-audit", *needs)
+    timeout = 1500 + 3 * seconds
+    return Part(name, tier, seconds, timeout, command, alone=True, needs=needs, needs_root=True, builds=builds)
 
 
 def containers(name: str, seconds: int, *needs: str) -> Part:
@@ -305,7 +306,7 @@ PARTS = [
     combinations("combinations", CI, 140, '--seed "$SEED" --operations 30 --length 10 --shorten 0'),
     combinations("combinations-regressions", LONG, 600, "--regressions"),
     combinations("combinations-service", LONG, 300, f"{ON_A_SERVICE} --operations 20"),
-    combinations("combinations-supported", SOAK, 1800, "--supported"),
+    combinations("combinations-supported", SOAK, 3600, "--supported", "ceph", builds=("CustomCommand",)),
     combinations("combinations-service-long", SOAK, 1500, f"{ON_A_SERVICE} --operations 100"),
     combinations("combinations-long", SOAK, 4500, '--seed "$SEED" --operations 3000 --length 40 --jobs 3'),
 
@@ -488,6 +489,8 @@ PARTS = [
          "--rounds 1; done", alone=True, needs=("mysql", "mariadb", "mysql-clients", "etcd")),
     Part("aws-targets", BENCH, 900, 3600, aws("targets.py"), alone=True, needs=("aws",)),
     Part("service-targets", BENCH, 900, 3600, aws("service_targets.py"), alone=True, needs=("aws", "etcd"),
+         needs_root=True),
+    Part("failover-times", BENCH, 400, 3600, aws("failover_times.py"), alone=True, needs=("aws", "etcd", "patroni"),
          needs_root=True),
     Part("operations-targets", BENCH, 900, 3600,
          "export BOREALIS_FULL_SIZE=1; " + operations(

@@ -201,6 +201,21 @@ def modify_instance(d: CommandLine, number: int) -> None:
     modify(d, place, pick(sorted(d.chosen[place]["instances"]), number // 9), size, number % 4)
 
 
+@operation("instances", when=lambda d: is_whole(d) and not d.standby and not d.should_be_paused)
+def scale_readers(d: CommandLine, number: int) -> None:
+    """The reader scaler adds a reader, and removes it again."""
+    place = d.any_place(number)
+
+    def readers() -> int:
+        return sum(one["role"] == "reader" for one in d.instances(place))
+
+    before = d.eventually(readers)
+    for count in before + 1, before:
+        d.ask(place, "set", f"readerScaling={count}-{count} cpu 1 cooldown 0/0")
+        d.eventually(lambda count=count: require(readers() == count, "auto scaling keeps its limits", count))
+    d.ask(place, "set", "readerScaling=default")
+
+
 def can_pause(d: CommandLine) -> bool:
     return d.layout in ("single", "nodes") and is_whole(d) and not d.standby and "subscription" not in d.rules
 

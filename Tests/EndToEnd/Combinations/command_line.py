@@ -51,6 +51,8 @@ class CommandLine(Deployment):
         super().__init__(binary, layout, engine, variant)
         self.master_user = "postgres" if self.is_postgresql else "admin"
         self.has_six_copies |= layout in ("nodes", "hosts")
+        if self.has_plugins:
+            self.fleet.backup = f"mine://{self.fleet.backup}"
         self.authority = str(self.work / "trusted.crt")
         self.credentials = self.work / "credentials"
         self.are_credentials_valid = True
@@ -81,7 +83,10 @@ class CommandLine(Deployment):
         if self.has_features and self.engine in ("sqlite", "postgresql"):
             options += ["--parallel-query", "--model", "small=openai:http://127.0.0.1:9/v1,model=small"]
             options += [] if self.is_server else ["--multiple-writers", "--audit-sql"]
-        return options + self.replication_options()
+        if self.has_plugins:
+            options[options.index("balancing=least-connections")] = "balancing=mine"
+            options += ["--class", "mine", "--set", f"backend=mine:{self.work}/backend{next(self.writers.numbers)}"]
+        return options + ["--storage", "rados:borealis"] * self.is_in_ceph + self.replication_options()
 
     def create(self) -> None:
         self.credentials.write_text(CREDENTIALS + RESTRICTION)
@@ -111,7 +116,7 @@ class CommandLine(Deployment):
             self.adopt(place)
         self.trust(self.places[0])
         wanted = {"backup": self.fleet.backup, "window": 3 * 86400, "tier": "ioOptimized", "key": key}
-        self.choose(**wanted, tokens=self.has_tokens, copies=6 if self.has_six_copies else 1)
+        self.choose(**wanted, tokens=self.has_tokens, copies=self.copies)
         self.eventually(self.readers)
         create_schema(self.master(), self.has_tokens)
         if self.is_postgresql:

@@ -21,6 +21,7 @@ from sites import token  # isort: skip
 from workload import UPGRADE_SOURCE, install, path_with_package  # isort: skip
 
 T = TypeVar("T")
+ROOT = Path(__file__).resolve().parents[3]
 # No step asserts a speed. This is the time after which a condition that has not come true counts as a violation.
 PATIENCE = float(os.environ.get("BOREALIS_PATIENCE") or 240)
 COMMAND_SECONDS = 600
@@ -104,6 +105,11 @@ class Deployment:
     master_user: str
 
     def __init__(self, binary: str, layout: str, engine: str, variant: int) -> None:
+        self.has_plugins, self.is_in_ceph = bool(variant & 128), bool(variant & 256)
+        # The package has neither the example's plugins nor Ceph.
+        if self.has_plugins or self.is_in_ceph:
+            build = Path(os.environ.get("BUILD") or ROOT / ".build-tests/debug").resolve()
+            binary = str(build / ("CustomCommand" if self.has_plugins else "borealis"))
         self.binary, self.layout, self.engine, self.variant = binary, layout, engine, variant
         self.is_server, self.is_postgresql = engine != "sqlite", engine == "postgresql"
         self.is_encrypted, self.has_six_copies = bool(variant & 1), bool(variant & 2)
@@ -111,9 +117,12 @@ class Deployment:
         # The pinned build of OLD_VERSION lacks LDAP, which tokens need.
         self.has_tokens = bool(variant & 4) and self.is_server and not self.is_upgradable
         self.environment = {"BOREALIS_SHARED_IO": "off"} if variant & 64 else {}
-        os.environ.update(self.environment)
         self.fleet = Fleet(binary, engine, Network, backup="backup")
         self.work = Path(self.fleet.work)
+        if self.is_in_ceph:
+            subprocess.run([ROOT / "Tests/EndToEnd/Ceph/cluster.sh", "start", self.work / "ceph"], check=True)
+            self.environment |= {"CEPH_CONF": f"{self.work}/ceph/ceph.conf", "CEPH_ARGS": "--id borealis"}
+        os.environ.update(self.environment)
         self.writers = Writers(engine)
         self.password, self.retired_passwords = "", []
         self.version = max(os.listdir("/usr/lib/postgresql")) if self.is_postgresql else ""
@@ -130,8 +139,14 @@ class Deployment:
             os.environ["PATH"], self.version = path_with_package(self.work), OLD_VERSION
             install(self.fleet, "17.9")
 
+    @property
+    def copies(self) -> int:
+        return 3 if self.has_plugins else 6 if self.has_six_copies else 1
+
     def replication_options(self) -> list[str]:
         """The options that choose one copy, six full copies, or the default of three full and three tail copies."""
+        if self.has_plugins:
+            return ["--replication", "two-of-three"]
         if not self.has_six_copies:
             return ["--replication", "single"]
         return ["--replication", "aurora"] if self.variant & 32 else []
@@ -193,6 +208,8 @@ class Deployment:
         return said
 
     def findings(self, directory: str, *options: str) -> list[str]:
+        # The tests' Ceph has no manager, which would report the free space.
+        options += ("--ignore", "disk-space-unknown") * self.is_in_ceph
         try:
             self.tool("check", directory, "--ignore", IGNORED_FINDINGS, "--timeout", "60s", *options)
         except Refused as refusal:
@@ -328,6 +345,8 @@ class Deployment:
         self.check_data()
         self.eventually(self.check_readers, "every reader has the writer's rows")
         self.eventually(self.check_settings)
+        if self.has_plugins:
+            require(any(self.work.glob("backend*/**/log")), "settings are those chosen", "the backend has no data")
         if self.is_server:
             self.eventually(self.check_parameters)
             self.check_access()

@@ -69,7 +69,12 @@ class API(Deployment):
             for folder in Path("/opt").glob("mysql*"):
                 subprocess.run(["mount", "-t", "tmpfs", "none", folder], check=True)
         options = ["--addresses", NETWORK, "--backup-to", self.fleet.backup]
-        options += self.replication_options() + ["--plugin", "balancing=least-connections"] * self.has_features
+        options += ["--storage", "rados:borealis"] * self.is_in_ceph
+        if self.has_plugins:
+            choices = ["balancing=mine", "scaler=mine", "replication=two-of-three", f"backend=mine:{self.work}/backend"]
+            options += [f"--plugin={one}" for one in (*choices, f"backup-to=mine://{self.work}/mine")]
+        else:
+            options += self.replication_options() + ["--plugin", "balancing=least-connections"] * self.has_features
         if self.is_encrypted:
             self.tool("key", "create", self.work / "service.key")
             options += ["--key", f"file:{self.work}/service.key"]
@@ -262,7 +267,7 @@ class API(Deployment):
             require(not wrong, "settings are those chosen", f"{cluster.name}: {'; '.join(wrong)}")
         status = json.loads(self.tool("status", self.directory(self.production), "--json"))
         found = (status.get("redundancy", {}).get("requiredCopies"), status.get("backup", {}).get("windowSeconds"))
-        wanted = (6 if self.has_six_copies else 1, self.production.settings["BackupRetentionPeriod"] * 86400)
+        wanted = (self.copies, self.production.settings["BackupRetentionPeriod"] * 86400)
         require(found == wanted, "settings are those chosen", f"the copies and the retention are {found}")
         if self.is_postgresql:
             locale = query(self.writer(), "SELECT datcollate FROM pg_database WHERE datname = current_database()")

@@ -27,7 +27,7 @@ HERE = Path(__file__).resolve().parent
 # PostgreSQL has the most operations, and so the most sequences.
 ENGINES = ("postgresql", "sqlite", "postgresql", "mariadb", "postgresql", "sqlite", "mysql")
 LAYOUTS = ("single", "api", "regions", "single", "hosts", "nodes")
-PASSED_ON = ("BOREALIS_PATIENCE", "BOREALIS_MEBIBYTES", "TMPDIR")
+PASSED_ON = ("BOREALIS_PATIENCE", "BOREALIS_MEBIBYTES", "BUILD", "TMPDIR")
 ISOLATION = ["unshare", "--net", "--ipc", "--pid", "--mount-proc", "--fork", "--kill-child", "sh", "-c"]
 # The shell is the namespace's first process, and collects the processes that a kill has orphaned.
 ISOLATION += ['mount -t tmpfs none /dev/shm && "$@"; exit $?', "sh"]

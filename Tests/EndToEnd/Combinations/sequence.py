@@ -14,6 +14,7 @@ import api_deployments  # noqa: F401
 import api_operations  # noqa: F401
 import api_settings  # noqa: F401
 import cluster_commands  # noqa: F401
+import console_operations  # noqa: F401
 import damage_commands  # noqa: F401
 import history_commands  # noqa: F401
 from command_line import CommandLine

@@ -12,14 +12,14 @@ from typing import Any
 from botocore import xform_name
 from history import ANY, Epoch, Point, Violation, Write, differences
 from run import shortened
-from supported import IN_SETUP, STEPS, UNCOMBINED, features
+from supported import IN_SETUP, STEPS, features
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 SOURCE = "".join(path.read_text() for path in sorted(HERE.glob("*.py")) if path != Path(__file__).resolve())
 
 # Each of these lists has the reason why the driver does not use its entries.
-READING_COMMANDS = {"events", "cost", "top", "logs", "audit", "console", "capacity", "secrets show", "proxy show"}
+READING_COMMANDS = {"events", "cost", "top", "logs", "capacity", "secrets show", "proxy show"}
 READING_COMMANDS |= {"endpoint list", "endpoint connection-string", "backups commits", "machine list"}
 READING_COMMANDS |= {"global status", "blue-green status"}
 # These commands work on no cluster.
@@ -29,7 +29,7 @@ INDIRECT_COMMANDS = {"node", "host", "control", "serve", "sql"}
 # These options change what the process prints or measures, or how it forwards connections.
 OUTPUT_OPTIONS = {"help", "version", "verbose", "metrics", "record-load", "slow-query-time", "forwarding"}
 # These settings are not combined yet. Each has tests of its own. Remove an entry when you can, and add none.
-UNCOMBINED_OPTIONS = {"storage", "zone-pools", "spares", "server-names", "other-key", "backup-source"}
+UNCOMBINED_OPTIONS = {"zone-pools", "spares", "server-names", "other-key", "backup-source"}
 UNCOMBINED_OPTIONS |= {"wait-for-secondary", "reader-scaling"}
 READING_REQUESTS = ("Describe", "List", "Get", "Download")
 # The Data API only runs SQL, and these requests of Secrets Manager change only the user's own secrets and tags.
@@ -72,7 +72,7 @@ class CompletenessTests(unittest.TestCase):
         self.assertEqual(unknown, [])
 
     def test_the_driver_knows_every_feature(self) -> None:
-        self.assertEqual(features(), STEPS.keys() | IN_SETUP | UNCOMBINED)
+        self.assertEqual(features(), STEPS.keys() | IN_SETUP)
 
     def test_the_driver_injects_every_fault(self) -> None:
         faults = next(one for one in self.commands["chaos"]["arguments"] if one["valueName"] == "fault")["allValues"]
