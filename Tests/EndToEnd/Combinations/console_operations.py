@@ -95,7 +95,7 @@ def check_audit(d: Deployment, directory: Callable[[], str]) -> None:
     keys = [f"--source-key=file:{path}" for path in sorted(d.work.glob("*.key"))]
 
     def is_recorded() -> None:
-        query(d.writer(), f"DELETE FROM ledger WHERE n < 0 AND '{name}' = ''")
+        query(d.writer(), f"UPDATE ledger SET n = n WHERE n < 0 AND '{name}' = ''")
         require(name in d.tool("audit", directory(), "--json", *keys), "a statement is audited", name)
 
     d.eventually(is_recorded)

@@ -159,7 +159,7 @@ def await_definition(d: CommandLine, place: Place) -> None:
     A revision that changes no setting is not stored, so the wait can also end after a minute. The check of the restored
     settings then decides.
     """
-    changed = (place.directory / "definition.json").stat().st_mtime_ns
+    changed = Path(place.directory, "definition.json").stat().st_mtime_ns
     folder = Path(d.fleet.backup, d.report(place)["backup"]["history"], "definitions")
     while time.time_ns() < changed + 60e9:
         # The name of an object is the time at which it was written.
