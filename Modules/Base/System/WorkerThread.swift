@@ -2,49 +2,41 @@ import CBorealisSystem
 
 /// A dedicated thread for blocking work, which must not run on Swift's cooperative pool.
 package final class WorkerThread: @unchecked Sendable {
-  // @unchecked: `handle` is written only in `init`, before the object is shared. `join` is called at most once, and
-  // never during `deinit`.
+  // @unchecked: `handle` is written only in `init`, before the object is shared. `join` is called at most once.
   #if canImport(Darwin)
     private var handle: pthread_t?
   #else
     private var handle = pthread_t()
   #endif
   private var isJoined = false
+  /// Whether the body has ended or this object has been released; whichever happens second frees the thread.
+  private let isHalfDone: Guarded<Bool> = Guarded(false)
 
-  private final class Body {
+  private struct Work {
     let name: String
     let run: @Sendable () -> Void
-    init(_ name: String, _ run: @escaping @Sendable () -> Void) {
-      self.name = name
-      self.run = run
-    }
-    func begin() {
-      borealis_name_thread(name)
-      // A thread inherits the CPU affinity of its creator, which may be pinned to one CPU at the moment. Passing -1
-      // gives this thread the affinity of the process instead.
-      _ = borealis_set_processor(0, -1)
-      run()
-    }
+    let isHalfDone: Guarded<Bool>
   }
 
   /// Starts a thread; `name` is what `top -H` and debuggers show.
   package init(_ name: String = "borealis", _ body: @escaping @Sendable () -> Void) {
-    let retained = Unmanaged.passRetained(Body(name, body)).toOpaque()
-    #if canImport(Darwin)
-      let code = pthread_create(
-        &handle, nil,
-        {
-          Unmanaged<Body>.fromOpaque($0).takeRetainedValue().begin(); return nil
-        }, retained)
-    #else
-      let code = pthread_create(
-        &handle, nil,
-        { argument in
-          if let argument { Unmanaged<Body>.fromOpaque(argument).takeRetainedValue().begin() }
-          return nil
-        }, retained)
-    #endif
+    let work: UnsafeMutablePointer<Work> = .allocate(capacity: 1)
+    work.initialize(to: Work(name: name, run: body, isHalfDone: isHalfDone))
+    let code = pthread_create(&handle, nil, { WorkerThread.main($0) }, work)
     precondition(code == 0, "could not create a thread: \(String(cString: strerror(code)))")
+  }
+  private static func main(_ argument: UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? {
+    guard let work = argument?.assumingMemoryBound(to: Work.self) else { return nil }
+    borealis_name_thread(work.pointee.name)
+    // A thread inherits the CPU affinity of its creator, which may be pinned to one CPU at the moment. Passing -1 gives
+    // this thread the affinity of the process instead.
+    _ = borealis_set_processor(0, -1)
+    work.pointee.run()
+    let isHalfDone: Guarded<Bool> = work.pointee.isHalfDone
+    // The captured values are released first, so that `deinit` never waits for their deinitializers.
+    work.deinitialize(count: 1).deallocate()
+    if isHalfDone.withLock({ exchange(&$0, with: true) }) { pthread_detach(pthread_self()) }
+    return nil
   }
 
   /// Prevents the calling thread from preempting the thread that wakes it, on Linux only.
@@ -58,17 +50,12 @@ package final class WorkerThread: @unchecked Sendable {
     _ = borealis_schedule_as_batch()
   }
 
-  /// Detaches a thread that was not joined, so that its stack is freed when it exits.
+  /// Frees a thread that was not joined and has only to exit, or else lets the thread detach itself when it ends.
   ///
-  /// Otherwise each thread would leak 8 MiB of address space and about 100 KiB of memory, until no further thread can
-  /// be created.
+  /// Otherwise each thread would leak 8 MiB of address space and about 100 KiB of memory. Detaching another thread is
+  /// unsafe, because glibc's `pthread_detach` reads from that thread's stack after it has allowed the thread to free it.
   deinit {
-    if isJoined { return }
-    #if canImport(Darwin)
-      if let handle { pthread_detach(handle) }
-    #else
-      pthread_detach(handle)
-    #endif
+    if !isJoined, isHalfDone.withLock({ exchange(&$0, with: true) }) { join() }
   }
 
   /// Waits until the body has returned; call it at most once.

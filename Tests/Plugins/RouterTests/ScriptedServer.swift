@@ -85,10 +85,10 @@
       pthread_create(
         &thread, nil,
         { argument in
+          pthread_detach(pthread_self())
           if let argument { Unmanaged<Body>.fromOpaque(argument).takeRetainedValue().run() }
           return nil
         }, Unmanaged.passRetained(Body(body)).toOpaque())
-      pthread_detach(thread)
     }
 
     // MARK: What scripts do

@@ -140,6 +140,7 @@ struct direction {
 /// Forwards one direction until it ends. It keeps reading while earlier data waits, so that delays do not add up.
 static void *forward(void *argument) {
   struct direction *d = argument;
+  pthread_detach(pthread_self());
   for (unsigned head = 0, tail = 0, is_open = 1; is_open || head != tail;) {
     if (head == tail) head = tail = 0;
     struct slot *first = &d->queue[head % slots], *next = &d->queue[tail % slots];
@@ -167,7 +168,7 @@ static int start_forwarding(int from, int to, uint32_t microseconds) {
   pthread_t thread;
   if (!d || send_at_once(to) != 0 || (d->from = dup(from)) < 0 || (d->to = dup(to)) < 0) return -1;
   d->delay = microseconds * 1000ull;
-  return (errno = pthread_create(&thread, NULL, forward, d)) == 0 ? pthread_detach(thread) : -1;
+  return (errno = pthread_create(&thread, NULL, forward, d)) == 0 ? 0 : -1;
 }
 
 int borealis_network_delay(uint16_t port, uint32_t microseconds) {
