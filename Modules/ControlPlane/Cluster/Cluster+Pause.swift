@@ -1,3 +1,4 @@
+import BorealisBackup
 import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisComputeEngine
@@ -33,6 +34,21 @@ extension Cluster {
   /// The callback must not return until its router sends clients only to the current targets of the endpoints.
   package nonisolated func whenTargetsAreRemoved(_ follow: @escaping @Sendable () async -> Void) {
     directory.addRouter(follow)
+  }
+
+  /// Calls the archiver, and calls it once more if a pause has interrupted it by reopening the volume.
+  nonisolated func retryingAfterPause<Value>(_ call: () async throws(BackupError) -> Value) async throws(BackupError)
+    -> Value
+  {
+    do { return try await call() } catch {
+      guard error.code == .cluster, isDormant else { throw error }
+      // The wait is limited, because the caller may itself be the change that is in progress.
+      for _ in 0..<600 {
+        guard await isChanging else { break }
+        guard (try? await Task.sleep(for: .milliseconds(100))) != nil else { throw error }
+      }
+      return try await call()
+    }
   }
 
   /// Stops all engines, unless the cluster has clients or has been used since `moment`.

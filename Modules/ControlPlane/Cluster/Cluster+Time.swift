@@ -45,7 +45,7 @@ extension Cluster {
   @discardableResult
   public nonisolated func archive() async throws(BackupError) -> BackupEnd {
     let time = SystemClock.wallClock
-    let (history, head) = try await host.archive()
+    let (history, head) = try await retryingAfterPause { () async throws(BackupError) in try await host.archive() }
     return BackupEnd(history: history, lsn: head.lsn.value, run: head.run, time: time)
   }
   /// Returns the backup of this cluster, to list it, verify it and manage its snapshots.
@@ -63,7 +63,7 @@ extension Cluster {
   /// - Throws: `BackupError` if the backup is turned off, or if its destination has been failing for several seconds.
   @discardableResult
   public nonisolated func repairBackup() async throws(BackupError) -> BackupDamage? {
-    try await host.repairBackup()
+    try await retryingAfterPause { () async throws(BackupError) in try await host.repairBackup() }
     return host.backup?.damage
   }
   /// Writes a base backup now, and returns when it is complete.
@@ -71,7 +71,7 @@ extension Cluster {
   /// - Parameter isFull: Whether to write all pages, so that the new base backup shares no object with an earlier one.
   /// - Throws: `BackupError` if the backup is turned off, or if its destination has been failing for several seconds.
   public nonisolated func writeBaseBackup(isFull: Bool = false) async throws(BackupError) {
-    try await host.writeBaseBackup(isFull: isFull)
+    try await retryingAfterPause { () async throws(BackupError) in try await host.writeBaseBackup(isFull: isFull) }
   }
   /// Finds a commit in the backup, after archiving all acknowledged commits.
   ///
