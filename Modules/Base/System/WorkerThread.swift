@@ -53,7 +53,7 @@ package final class WorkerThread: @unchecked Sendable {
   /// Frees a thread that was not joined and has only to exit, or else lets the thread detach itself when it ends.
   ///
   /// Otherwise each thread would leak 8 MiB of address space and about 100 KiB of memory. Detaching another thread is
-  /// unsafe, because glibc's `pthread_detach` reads from that thread's stack after it has allowed the thread to free it.
+  /// unsafe, because glibc's `pthread_detach` reads from that thread's stack after allowing the thread to free it.
   deinit {
     if !isJoined, isHalfDone.withLock({ exchange(&$0, with: true) }) { join() }
   }
