@@ -41,8 +41,10 @@ class PatroniMachine(Machine):
         etcd += ["--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers]
         (self.root / "patroni.yml").write_text(json.dumps(self.configuration()))
         user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "env", "-C", self.root]
+        # Patroni exits if a new etcd cluster has not agreed on its version yet.
+        patroni = ["sh", "-c", "until patroni patroni.yml; do sleep 1; done"]
         with (self.fleet.work / "serve.log").open("a") as log:
-            for program in etcd, ["patroni", "patroni.yml"]:
+            for program in etcd, patroni:
                 command, environment = self.command(*user, *program), self.fleet.environment
                 subprocess.Popen(command, env=environment, stdout=log, stderr=log, start_new_session=True)
 
@@ -150,6 +152,7 @@ def compare(fleet: Fleet) -> None:
 
     results: dict[str, list[float]] = defaultdict(list)
     with Patroni(fleet.binary) as patroni:
+        os.environ["AWS_CA_BUNDLE"] = fleet.environment["AWS_CA_BUNDLE"]  # Every new `Service` clears the variable.
         sides = Side("Borealis", healthy_writer, lambda: login), Side("Patroni", patroni.healthy_writer, patroni.login)
         for side in sides:
             _, writer = side.healthy_writer()
