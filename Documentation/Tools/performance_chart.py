@@ -17,7 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "Documentation/performance.svg"
 ROW = re.compile(r"^\| ([^|]+) \| ([\d,.]+)([^|]+) \| ([\d.]+) times [^|]+ \|$", re.MULTILINE)
 # The layout, in pixels. Bars begin at AXIS, and a factor of two has the length DOUBLING.
-WIDTH, AXIS, DOUBLING, TOP, ROW_HEIGHT = 880, 620, 66, 64, 26
+WIDTH, AXIS, DOUBLING, TOP, ROW_HEIGHT = 880, 620, 54, 64, 26
 
 
 @dataclass(frozen=True)
