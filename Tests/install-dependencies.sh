@@ -334,6 +334,7 @@ for group in "$@"; do
     program psql postgresql-client
     program fusermount3 fuse3
     program fincore util-linux-extra
+    program mkfs.ext4 e2fsprogs
     program openssl openssl
     program python3 python3
     program ss iproute2
