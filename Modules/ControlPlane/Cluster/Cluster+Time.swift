@@ -143,7 +143,9 @@ extension Cluster {
   /// - Returns: `false` if the cluster was already independent.
   /// - Throws: `BackupError` if the cluster has no writer that can commit.
   @discardableResult
-  public nonisolated func detachFromSource() async throws(BackupError) -> Bool { try await host.detach() }
+  public nonisolated func detachFromSource() async throws(BackupError) -> Bool {
+    try await retryingAfterPause { () async throws(BackupError) in try await host.detach() }
+  }
   /// Opens a read-only view of the cluster as it was at `point`, without affecting the cluster.
   ///
   /// - Throws: `BackupError` if `point` cannot be restored.
