@@ -169,6 +169,16 @@ private struct DialledReaders: ReaderScaler {
     await cluster.stop()
   }
 
+  @Test func aPauseDoesNotFailABaseBackup() async throws {
+    let cluster = try await start { Writer(DialledSize(dial: Dial(0))) }
+    for id in 1...5 {
+      try await cluster.writer.execute("INSERT INTO t VALUES ($1, 'x')", id)
+      repeat { try await cluster.writeBaseBackup(isFull: true) } while await !cluster.isPaused
+    }
+    #expect(try await count(cluster.writer) == 5)
+    await cluster.stop()
+  }
+
   @Test func aProvisionedInstanceKeepsTheClusterAwake() async throws {
     let cluster = try await start {
       Writer(DialledSize(dial: Dial(0))); Reader()
