@@ -10,6 +10,7 @@
 #   nftables  the packet filter           stress     fio and stress-ng
 #   mysql     MySQL 8.4                   mysql80    MySQL 8.0
 #   mariadb   the MariaDB server and client
+#   ceph-manager  the Ceph daemon that reports free space
 #   sysbench  the load generator of the MySQL benchmarks
 #   patroni   the baseline of the failover benchmark
 #   aws       the AWS CLI, boto3, psycopg, asyncpg and PyMySQL
@@ -345,6 +346,7 @@ for group in "$@"; do
     ;;
   rados) header rados/librados.h rados librados-dev ;;
   ceph) program ceph-mon ceph-mon; program ceph-osd ceph-osd; program rados ceph-common ;;
+  ceph-manager) program ceph-mgr ceph-mgr ;;
   etcd) program etcd etcd-server; program etcdctl etcd-client ;;
   minio) install_minio ;;
   aws) program python3 python3; install_aws ;;

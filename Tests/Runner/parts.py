@@ -306,7 +306,8 @@ PARTS = [
     combinations("combinations", CI, 140, '--seed "$SEED" --operations 30 --length 10 --shorten 0'),
     combinations("combinations-regressions", LONG, 600, "--regressions"),
     combinations("combinations-service", LONG, 300, f"{ON_A_SERVICE} --operations 20"),
-    combinations("combinations-supported", SOAK, 3600, "--supported", "ceph", builds=("CustomCommand",)),
+    combinations("combinations-supported", SOAK, 3600, "--supported", "ceph", "ceph-manager",
+                 builds=("CustomCommand",)),
     combinations("combinations-service-long", SOAK, 1500, f"{ON_A_SERVICE} --operations 100"),
     combinations("combinations-long", SOAK, 4500, '--seed "$SEED" --operations 3000 --length 40 --jobs 3'),
 

@@ -4,6 +4,7 @@
 #
 #   cluster.sh start DIR          makes and starts it; `. DIR/env` then leads Ceph's tools and Borealis there
 #   cluster.sh osd DIR N...       starts OSDs again that were killed; DIR/osd.N.pid has the process of each
+#   cluster.sh manager DIR        adds a manager, without which Ceph does not report the free space of its pools
 #   cluster.sh stop DIR           kills its processes, and removes DIR
 #   cluster.sh run COMMAND...     runs a command beside a new one, with CEPH_TEST_DIRECTORY naming its DIR
 #
@@ -40,6 +41,12 @@ paxos propose interval = 0.1
 mon data = $dir/mon
 log file = $dir/\$name.log
 pid file = $dir/\$name.pid
+mgr initial modules =
+[mgr]
+keyring = $dir/keyring
+mgr data = $dir/mgr
+log file = $dir/\$name.log
+pid file = $dir/\$name.pid
 [osd]
 osd data = $dir/osd\$id
 log file = $dir/\$name.log
@@ -59,6 +66,7 @@ make_keys() {
   key() { ceph-authtool "$dir/keyring" --gen-key -n "$@"; }
   ceph-authtool --create-keyring "$dir/keyring"
   key mon. --cap mon 'allow *'
+  key mgr.a --cap mon 'allow profile mgr' --cap osd 'allow *'
   key client.admin --cap mon 'allow *' --cap osd 'allow *' --cap mgr 'allow *'
   key client.borealis --cap mon 'profile rbd' --cap osd "$grants"
   for n in 0 1 2; do key osd.$n --cap mon 'allow profile osd' --cap mgr 'allow profile osd' --cap osd 'allow *'; done
@@ -138,6 +146,11 @@ osd)
     exit 1
   done
   ;;
+manager)
+  dir=$(realpath "${2:?usage: cluster.sh manager DIR}")
+  mkdir -p "$dir/mgr"
+  admin ceph-mgr -i a >>"$dir/start.log" 2>&1 </dev/null || { tail -40 "$dir/start.log" >&2; exit 1; }
+  ;;
 stop)
   dir=$(realpath "${2:?usage: cluster.sh stop DIR}")
   stop
@@ -150,7 +163,7 @@ run)
   "${@:2}"
   ;;
 *)
-  sed -n '2,8s/^# \?//p' "$0" >&2
+  sed -n '2,9s/^# \?//p' "$0" >&2
   exit 64
   ;;
 esac

@@ -120,7 +120,8 @@ class Deployment:
         self.fleet = Fleet(binary, engine, Network, backup="backup")
         self.work = Path(self.fleet.work)
         if self.is_in_ceph:
-            subprocess.run([ROOT / "Tests/EndToEnd/Ceph/cluster.sh", "start", self.work / "ceph"], check=True)
+            for action in ("start", "manager"):
+                subprocess.run([ROOT / "Tests/EndToEnd/Ceph/cluster.sh", action, self.work / "ceph"], check=True)
             self.environment |= {"CEPH_CONF": f"{self.work}/ceph/ceph.conf", "CEPH_ARGS": "--id borealis"}
         os.environ.update(self.environment)
         self.writers = Writers(engine)
@@ -208,8 +209,6 @@ class Deployment:
         return said
 
     def findings(self, directory: str, *options: str) -> list[str]:
-        # The tests' Ceph has no manager, which would report the free space.
-        options += ("--ignore", "disk-space-unknown") * self.is_in_ceph
         try:
             self.tool("check", directory, "--ignore", IGNORED_FINDINGS, "--timeout", "60s", *options)
         except Refused as refusal:
