@@ -223,7 +223,7 @@ PARTS = [
          'Tests/EndToEnd/Time/rounds.py "$BOREALIS" sqlite 2; Tests/EndToEnd/Time/rounds.py "$BOREALIS" postgresql 1'),
     Part("restore-long", LONG, 110, 1800,
          'Tests/EndToEnd/Time/rounds.py "$BOREALIS" sqlite 15; Tests/EndToEnd/Time/rounds.py "$BOREALIS" postgresql 5'),
-    Part("mysql-use", LONG, 110, 1500, f"{with_mysql('8.4')} {MYSQL_USE} mysql {MYSQL_BASICS}",
+    Part("mysql-use", LONG, 110, 1500, f"{with_mysql('8.4')} {MYSQL_USE} mysql parallel_ddl {MYSQL_BASICS}",
          needs=("mysql", "mysql-clients")),
     Part("mariadb-use", LONG, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} acknowledged migration history serverless",
          needs=("mariadb", "mysql-clients")),

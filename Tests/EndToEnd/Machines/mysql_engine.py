@@ -263,6 +263,31 @@ def repeated_ddl(place: Place) -> None:
         expect("1227" in refusal(place, statement), f"{statement} has another error")
 
 
+def parallel_ddl(place: Place) -> None:
+    """A new MySQL reader keeps its server when it applies DDL in parallel with account statements."""
+    sql(place, "CREATE TABLE rebuilt (n INT)")
+    # Statements that wait for their commit together on the writer run in parallel on the reader.
+    fleet.tool("parameters", place.directory, "set", "binlog_group_commit_sync_delay=900000")
+    place.stop()
+    settle(place.up())
+    with contextlib.closing(session(place)) as line, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        for statement in ("CREATE USER clerk", "GRANT SELECT ON *.* TO clerk", "DROP USER clerk"):
+            # This transaction delays the reader's DDL until the account statement waits for it.
+            with contextlib.closing(session(place, "reader")) as reader:
+                reader.run("BEGIN")
+                reader.run("SELECT * FROM rebuilt")
+                altered = pool.submit(line.run, "ALTER TABLE rebuilt FORCE")
+                time.sleep(0.5)
+                sql(place, statement)
+                altered.result()
+                time.sleep(0.1)
+            line.run("INSERT INTO rebuilt VALUES (1)")
+            agree(place, "rebuilt")
+            settle(place)
+            expect("could not be checked" not in place.said("up"), f"{statement} has stopped replication")
+    fleet.tool("parameters", place.directory, "set", "binlog_group_commit_sync_delay=0")
+
+
 def prepare(line: MySQLSession, name: str, number: int) -> None:
     for statement in (f"XA START {name}", f"INSERT INTO branches VALUES ({number})", f"XA END {name}"):
         line.run(statement)
@@ -503,7 +528,7 @@ def large(place: Place) -> None:
 
 
 SCENARIOS = [clients, privileges, parameters, dump, migration, readers, kills, history, serverless, full_disk, large]
-SCENARIOS += [repeated_ddl, xa, accounts, acknowledged]
+SCENARIOS += [repeated_ddl, parallel_ddl, xa, accounts, acknowledged]
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("engine", choices=["mysql", "mariadb"])

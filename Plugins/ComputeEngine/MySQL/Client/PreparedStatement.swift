@@ -3,7 +3,7 @@
   import BorealisDatabaseServer
   import CBorealisMariaDB
 
-  /// A statement that runs once with the binary protocol, whose results the client library converts to text.
+  /// A statement that runs with the binary protocol, whose results the client library converts to text.
   final class PreparedStatement {
     /// The size of a column's buffer, which holds the text of any number or time.
     private static let bufferSize = 512
@@ -23,13 +23,38 @@
       for memory in allocations { memory.deallocate() }
     }
 
+    /// Sends the statement's text, and returns the server's error, if there is one.
+    func prepare(_ sql: String) -> ServerFailure? {
+      mysql_stmt_prepare(statement, sql, UInt(sql.utf8.count)) == 0 ? nil : ServerFailure(of: statement)
+    }
+    /// Runs a query without parameters that `prepare` has sent, and returns its rows; can be called repeatedly.
+    func rows() throws(SQLError) -> [[String?]] {
+      func failure() -> SQLError { ServerFailure(of: statement).error(.engine, sql: nil, instance: nil) }
+      guard mysql_stmt_execute(statement) == 0 else { throw failure() }
+      // Each execution binds new buffers, so those of the previous one are released.
+      for memory in allocations { memory.deallocate() }
+      allocations = []
+      guard let bindings = bindColumns() else { throw failure() }
+      var rows: [[String?]] = []
+      while true {
+        let status = mysql_stmt_fetch(statement)
+        if status == MYSQL_NO_DATA { return rows }
+        guard status == 0 || status == MYSQL_DATA_TRUNCATED else { throw failure() }
+        rows.append(
+          bindings.enumerated().map { column, binding in
+            guard binding.is_null.pointee == 0 else { return nil }
+            return String(decoding: value(column, length: Int(binding.length.pointee), in: binding), as: UTF8.self)
+          })
+      }
+    }
+
     /// Runs the statement, stores its first result set in `output`, and returns the server's error, if there is one.
     ///
     /// `onExcess` is called when the rows exceed the size limit of `output`. The remaining rows are read and discarded.
     func run(_ sql: String, _ parameters: [UserParameter], into output: inout UserResult, onExcess: () -> Void)
       throws(SQLError) -> ServerFailure?
     {
-      guard mysql_stmt_prepare(statement, sql, UInt(sql.utf8.count)) == 0 else { return ServerFailure(of: statement) }
+      if let failure = prepare(sql) { return failure }
       guard mysql_stmt_param_count(statement) == parameters.count else {
         throw SQLError(.invalidArgument, "The statement has placeholders without values; write each one as :name")
       }
@@ -51,12 +76,7 @@
       defer { mysql_free_result(description) }
       let isFirst = output.columns == nil
       if isFirst { output.describe(description) }
-      let bindings = (0..<mysql_num_fields(description)).map { _ in
-        var binding = binding(MYSQL_TYPE_STRING, [UInt8](repeating: 0, count: Self.bufferSize))
-        binding.is_null = keep([my_bool(0)])
-        return binding
-      }
-      guard mysql_stmt_bind_result(statement, keep(bindings)) == 0 else { return false }
+      guard let bindings = bindColumns() else { return false }
       while true {
         let status = mysql_stmt_fetch(statement)
         guard status == 0 || status == MYSQL_DATA_TRUNCATED else { return status == MYSQL_NO_DATA }
@@ -69,6 +89,15 @@
       }
     }
 
+    /// Gives each column of the current result a buffer for its text, or returns nil after an error.
+    private func bindColumns() -> [MYSQL_BIND]? {
+      let bindings = (0..<mysql_stmt_field_count(statement)).map { _ in
+        var binding = binding(MYSQL_TYPE_STRING, [UInt8](repeating: 0, count: Self.bufferSize))
+        binding.is_null = keep([my_bool(0)])
+        return binding
+      }
+      return mysql_stmt_bind_result(statement, keep(bindings)) == 0 ? bindings : nil
+    }
     private func value(_ column: Int, length: Int, in binding: MYSQL_BIND) -> [UInt8] {
       if length <= Self.bufferSize { return Array(UnsafeRawBufferPointer(start: binding.buffer, count: length)) }
       var (bytes, binding) = ([UInt8](repeating: 0, count: length), binding)

@@ -13,11 +13,14 @@
   /// starts from the writer's files.
   final class AlterationGuard: Sendable {
     private struct State: Sendable {
-      var connection: KeptConnection?
+      var processList: PreparedQuery?
       var log: @Sendable (String) -> Void = { _ in }
       var refusal: String?
     }
     private let state = Guarded(State())
+    /// The positions of the columns `User` and `Info` in the process list.
+    private static let userColumn = 1
+    private static let infoColumn = 7
 
     /// Why the guard has stopped replication, if it has.
     var refusal: String? { state.withLock { $0.refusal } }
@@ -34,19 +37,26 @@
       }
     }
     /// Begins to watch a server after its crash recovery and before it replicates; until then, every file may grow.
+    ///
+    /// The query is prepared now to avoid a deadlock. Replication can run an account statement in parallel with the
+    /// DDL, and that statement blocks logins and ordinary queries while it waits for the DDL to commit first.
     func watch(_ server: MySQLServer) {
-      state.withLock { ($0.connection, $0.log) = (KeptConnection(server.target()), server.configuration.onLog) }
+      let processList = PreparedQuery("SHOW FULL PROCESSLIST", on: server.target())
+      state.withLock { ($0.processList, $0.log) = (processList, server.configuration.onLog) }
     }
-    func end() { state.withLock { $0.connection }?.close() }
+    func end() { state.withLock { $0.processList }?.close() }
 
     private func allowsNewFile() -> Bool {
-      guard let connection = state.withLock({ $0.connection }) else { return true }
+      guard let processList = state.withLock({ $0.processList }) else { return true }
       let reason: String
       do throws(SQLError) {
-        let replicated = try connection.query("SHOW FULL PROCESSLIST").filter {
-          Self.text(of: $0["User"]) == "system user"
+        let rows = try processList.rows()
+        // The list has at least the guard's own connection.
+        guard let first = rows.first, first.count > Self.infoColumn else {
+          throw SQLError(.engine, "the process list is incomplete")
         }
-        guard replicated.contains(where: { Self.mayDiffer(Self.text(of: $0["Info"])) }) else { return true }
+        let replicated = rows.filter { $0[Self.userColumn] == "system user" }
+        guard replicated.contains(where: { Self.mayDiffer($0[Self.infoColumn] ?? "") }) else { return true }
         reason = "the writer ran an ALTER TABLE that could give other rows if it were repeated"
       } catch { reason = "its DDL could not be checked: \(error.message)" }
       let (log, isFirst) = state.withLock { ($0.log, exchange(&$0.refusal, with: reason) == nil) }
@@ -54,9 +64,6 @@
         log("[Warning] [Borealis] Replication stops, because \(reason). The server will misreport this as a full disk.")
       }
       return false
-    }
-    private static func text(of value: SQLValue?) -> String {
-      if case .blob(let bytes) = value { String(decoding: bytes, as: UTF8.self) } else { value?.description ?? "" }
     }
 
     /// Returns whether a statement alters a table in a way that computes values or depends on the order of the rows.
