@@ -241,7 +241,8 @@ def repeated_ddl(place: Place) -> None:
     sql(place, "ALTER TABLE drawn ADD c INT DEFAULT 7 COMMENT 'the default (ignore)', ADD INDEX (c), FORCE")
     fleet.until("the reader has the column", lambda: value(place, "SELECT sum(c) FROM drawn", "reader") == "14")
     expect(value(place, "SELECT @@server_id", "reader") == server, "harmless DDL has replaced the reader")
-    changes = ["ADD id INT AUTO_INCREMENT PRIMARY KEY"]
+    # The reader must also find a keyword at the end of a long statement.
+    changes = [f"ADD note INT COMMENT '{'x' * 1000}', ADD id INT AUTO_INCREMENT PRIMARY KEY"]
     if fleet.engine == "mariadb":
         changes += ["ADD u CHAR(36) DEFAULT (UUID())"]
     else:
