@@ -26,5 +26,30 @@
       "ALTER TABLE `ignore` ADD is_default INT COMMENT 'the default (serial)' -- ignore", "",
     ])
     func otherStatementsAreRepeated(statement: String) { #expect(!AlterationGuard.mayDiffer(statement)) }
+
+    /// Returns whether a file may grow while one worker is idle, and another passes through the given states.
+    private func allows(_ states: [(String, String?)], isRebuild: Bool = true) throws -> Bool {
+      var states = states[...]
+      let objection = try AlterationGuard.objection(isRebuild: { isRebuild }) {
+        let (state, statement) = states.count > 1 ? states.removeFirst() : states[states.startIndex]
+        return [
+          .init(id: "1", state: "Waiting for an event from Coordinator", statement: nil),
+          .init(id: "2", state: state, statement: statement),
+        ]
+      }
+      return objection == nil
+    }
+
+    @Test func aRebuildWhoseStatementIsHiddenStopsAReader() throws {
+      #expect(try !allows([("preparing for alter table", nil)]))
+      #expect(try !allows([("", nil), ("preparing for alter table", "ALTER TABLE t ADD id SERIAL")]))
+      #expect(try allows([("preparing for alter table", "ALTER TABLE t FORCE")]))
+      #expect(try allows([("creating table", nil)], isRebuild: false))
+    }
+
+    @Test func aWorkerThatChangesRowsDoesNotStopAReader() throws {
+      #expect(try allows([("Applying batch of row changes (write)", nil)]))
+      #expect(try allows([("Opening tables", nil), ("Opening tables", nil), ("closing tables", nil)]))
+    }
   }
 #endif

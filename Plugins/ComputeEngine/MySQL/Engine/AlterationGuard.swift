@@ -9,18 +9,30 @@
   /// The binary log has only the text of DDL, which a reader runs again, so a default such as `UUID()` would differ. To
   /// fill in such values, the server rebuilds the table in a new, initially empty file. Whenever an empty file is about
   /// to grow, the guard therefore checks the statements that replication is running. If one of them could give
-  /// different values, the guard refuses the write. That stops replication, and the reader gets a new server, which
-  /// starts from the writer's files.
+  /// different values, or if the server does not show the statement of a rebuild, the guard refuses the write. That
+  /// stops replication, and the reader gets a new server, which starts from the writer's files.
   final class AlterationGuard: Sendable {
+    /// A row of the process list that belongs to replication.
+    struct ReplicationThread: Equatable {
+      let id: String?
+      let state: String
+      let statement: String?
+
+      /// Whether the thread could be running DDL although it shows no statement.
+      ///
+      /// A MySQL worker shows none before it has applied its first change of rows.
+      var mayHideStatement: Bool {
+        statement == nil && !["waiting for", "row"].contains(where: { state.lowercased().contains($0) })
+      }
+    }
     private struct State: Sendable {
       var processList: PreparedQuery?
       var log: @Sendable (String) -> Void = { _ in }
       var refusal: String?
     }
     private let state = Guarded(State())
-    /// The positions of the columns `User` and `Info` in the process list.
-    private static let userColumn = 1
-    private static let infoColumn = 7
+    /// The positions of the columns `Id`, `User`, `State` and `Info` in the process list.
+    private static let columns = (id: 0, user: 1, state: 6, info: 7)
 
     /// Why the guard has stopped replication, if it has.
     var refusal: String? { state.withLock { $0.refusal } }
@@ -33,7 +45,8 @@
       options.growingFreely = ByteCount(0)
       options.refusesGrowth = { true }
       options.alwaysGrows = { [self] inode in
-        ((try? data.files.attributes(of: inode).size) ?? 0) > 0 || data.isEssential(inode) || allowsNewFile()
+        ((try? data.files.attributes(of: inode).size) ?? 0) > 0 || data.isEssential(inode)
+          || allowsNewFile { data.mayBeRebuiltTable(inode) }
       }
     }
     /// Begins to watch a server after its crash recovery and before it replicates; until then, every file may grow.
@@ -46,24 +59,51 @@
     }
     func end() { state.withLock { $0.processList }?.close() }
 
-    private func allowsNewFile() -> Bool {
+    private func allowsNewFile(isRebuild: () -> Bool) -> Bool {
       guard let processList = state.withLock({ $0.processList }) else { return true }
       let reason: String
       do throws(SQLError) {
-        let rows = try processList.rows()
-        // The list has at least the guard's own connection.
-        guard let first = rows.first, first.count > Self.infoColumn else {
-          throw SQLError(.engine, "the process list is incomplete")
+        let objection = try Self.objection(isRebuild: isRebuild) { () throws(SQLError) in
+          try Self.replicationThreads(in: processList.rows())
         }
-        let replicated = rows.filter { $0[Self.userColumn] == "system user" }
-        guard replicated.contains(where: { Self.mayDiffer($0[Self.infoColumn] ?? "") }) else { return true }
-        reason = "the writer ran an ALTER TABLE that could give other rows if it were repeated"
+        guard let objection else { return true }
+        reason = objection
       } catch { reason = "its DDL could not be checked: \(error.message)" }
       let (log, isFirst) = state.withLock { ($0.log, exchange(&$0.refusal, with: reason) == nil) }
       if isFirst {
         log("[Warning] [Borealis] Replication stops, because \(reason). The server will misreport this as a full disk.")
       }
       return false
+    }
+    private static func replicationThreads(in rows: [[String?]]) throws(SQLError) -> [ReplicationThread] {
+      // The list has at least the guard's own connection.
+      guard let first = rows.first, first.count > columns.info else {
+        throw SQLError(.engine, "the process list is incomplete")
+      }
+      return rows.filter { $0[columns.user] == "system user" }.map {
+        ReplicationThread(id: $0[columns.id], state: $0[columns.state] ?? "", statement: $0[columns.info])
+      }
+    }
+
+    /// Returns why a new file must not grow, or nil if it may; blocks.
+    ///
+    /// The thread that writes the file waits for this answer, so its state cannot change. A thread without a statement
+    /// is therefore ruled out as soon as a later reading of the process list shows it in another state.
+    static func objection(isRebuild: () -> Bool, threads: () throws(SQLError) -> [ReplicationThread])
+      throws(SQLError) -> String?
+    {
+      var unexplained: [ReplicationThread]?
+      for _ in 0..<10 {
+        let current = try threads()
+        if current.contains(where: { mayDiffer($0.statement ?? "") }) {
+          return "the writer ran an ALTER TABLE that could give other rows if it were repeated"
+        }
+        let remaining = current.filter { $0.mayHideStatement && unexplained?.contains($0) != false }
+        guard !remaining.isEmpty, unexplained != nil || isRebuild() else { return nil }
+        unexplained = remaining
+        usleep(20_000)
+      }
+      return "it was rebuilding a table with a statement that the server does not show, and that could give other rows"
     }
 
     /// Returns whether a statement alters a table in a way that computes values or depends on the order of the rows.

@@ -50,6 +50,14 @@
         return name == "mysql.ibd" || folder != data || !name.hasSuffix(".ibd")
       }
     }
+    /// Returns false only if a file is in a database's folder, and is not the intermediate table of an `ALTER TABLE`.
+    func mayBeRebuiltTable(_ inode: InodeNumber) -> Bool {
+      for database in (try? files.all(of: files.lookup(folder, in: .root).inode)) ?? [] {
+        guard let file = (try? files.all(of: database.inode))?.first(where: { $0.inode == inode }) else { continue }
+        return file.name.description.hasPrefix("#sql")
+      }
+      return true
+    }
 
     /// Copies a new database from the local disk; after a crash, it is complete or absent.
     func create(from source: String, _ record: DatabaseRecord, owner: ServiceUser?) throws {

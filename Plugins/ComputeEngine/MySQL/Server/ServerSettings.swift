@@ -45,6 +45,8 @@
       // the writer has. `AlterationGuard` stops the reader before it rebuilds a table in that way. The guard notices a
       // rebuild by the table's new file, so each table needs a file of its own.
       all["innodb_file_per_table"] = "ON"
+      // The guard reads the statement from the process list, which the Performance Schema would cut at 1,024 bytes.
+      if flavor == .mysql { all["performance_schema_show_processlist"] = "OFF" }
       for name in ["sync_relay_log", "sync_relay_log_info", "sync_master_info"] { all["loose_" + name] = "0" }
       return all
     }
