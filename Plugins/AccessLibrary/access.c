@@ -5,7 +5,7 @@
 // - IAM database authentication. The library is also the authentication plugin AWSAuthenticationPlugin, which passes
 //   the user and the token to the cluster's process at the loopback port BOREALIS_LOGIN_PORT, as an LDAP bind request.
 // - Durable sequences on MariaDB, whose `fdatasync` of the binary log flushes InnoDB first where that is necessary.
-// - The refusal of XA statements on a MySQL reader, for which BOREALIS_IS_READER is set.
+// - On a MySQL reader, for which BOREALIS_IS_READER is set, the refusal of XA statements and the check of ALTER TABLE.
 //
 // PostgreSQL loads the library only for the other source files.
 //
@@ -141,26 +141,48 @@ int fdatasync(int file) {
   return (int)syscall(SYS_fdatasync, file);
 }
 
-// MARK: XA statements on a MySQL reader
+// MARK: Statements on a MySQL reader
 
-// MySQL lets any client of a read-only server commit a transaction that replication has prepared. An audit plugin can
-// refuse a statement. The numbers are those of plugin_audit.h.
+// An audit plugin can refuse a statement. The numbers are those of plugin_audit.h.
 enum { COMMAND_EVENTS = 8, QUERY_EVENTS = 9, EVENT_CLASSES = 13, START = 1, NESTED_START = 2 };
 enum { READ_ONLY_ERROR = 1290 };
 struct query_event { int kind, status; unsigned long connection; int statement; };
 static const struct { const char *text; size_t length; } *statement_names;
 
-static int refuse_xa(void *session, int class, const struct query_event *event) {
+static int refuse(const char *text) {
+  void (*set_error)(unsigned, const char *, int) = dlsym(RTLD_DEFAULT, "_Z10my_messagejPKci");
+  if (set_error != NULL) set_error(READ_ONLY_ERROR, text, 0);
+  return 1;
+}
+
+// The reader's mount checks the replicated statements whenever a new tablespace file grows; see `AlterationGuard`. The
+// rebuild of a table in the system tablespace creates no file, so this function creates one to request that check. The
+// server's working directory is its data directory.
+static int may_repeat_alteration(unsigned long connection) {
+  char name[48];
+  snprintf(name, sizeof name, "#sql-check-%lu.ibd", connection);
+  int file = open(name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+  if (file < 0) return 0;
+  int is_allowed = write(file, "", 1) == 1;
+  close(file);
+  unlink(name);
+  return is_allowed;
+}
+
+static int check_statement(void *session, int class, const struct query_event *event) {
   // Only a client's thread sees command events, which distinguishes it from the replication threads.
   static __thread int serves_client;
   if (class == COMMAND_EVENTS) serves_client = 1;
-  if (class != QUERY_EVENTS || !serves_client) return 0;
-  const char *name = statement_names[event->statement].text;
-  if (name == NULL || strncmp(name, "xa_", 3) != 0 || strcmp(name, "xa_recover") == 0) return 0;
-  void (*set_error)(unsigned, const char *, int) = dlsym(RTLD_DEFAULT, "_Z10my_messagejPKci");
-  const char *text = "This instance is read-only, so it cannot execute XA statements; connect to the cluster endpoint";
-  if (set_error != NULL) set_error(READ_ONLY_ERROR, text, 0);
-  return 1;
+  const char *name = class == QUERY_EVENTS ? statement_names[event->statement].text : NULL;
+  if (name == NULL) return 0;
+  // MySQL lets any client of a read-only server commit a transaction that replication has prepared.
+  if (serves_client && strncmp(name, "xa_", 3) == 0 && strcmp(name, "xa_recover") != 0) {
+    return refuse("This instance is read-only, so it cannot execute XA statements; connect to the cluster endpoint");
+  }
+  if (!serves_client && strcmp(name, "alter_table") == 0 && !may_repeat_alteration(event->connection)) {
+    return refuse("This reader does not repeat this ALTER TABLE; it gets a new server with the writer's table");
+  }
+  return 0;
 }
 
 static struct {
@@ -168,7 +190,7 @@ static struct {
   void *release;
   int (*notify)(void *, int, const struct query_event *);
   unsigned long masks[EVENT_CLASSES];
-} xa_audit = {0x0401, NULL, refuse_xa, {[COMMAND_EVENTS] = START, [QUERY_EVENTS] = START | NESTED_START}};
+} reader_audit = {0x0401, NULL, check_statement, {[COMMAND_EVENTS] = START, [QUERY_EVENTS] = START | NESTED_START}};
 
 // MARK: IAM database authentication
 
@@ -285,5 +307,5 @@ __attribute__((constructor)) static void declare_optional_plugins(void) {
   statement_names = dlsym(RTLD_DEFAULT, "sql_statement_names");
   if (getenv("BOREALIS_IS_READER") == NULL || statement_names == NULL) return;
   *next = (struct mysql_plugin){
-    AUDIT_PLUGIN, &xa_audit, "borealis_reader", "Borealis", "Refuses XA", PERMISSIVE_LICENSE, {0}, 0x0100};
+    AUDIT_PLUGIN, &reader_audit, "borealis_reader", "Borealis", "Checks statements", PERMISSIVE_LICENSE, {0}, 0x0100};
 }

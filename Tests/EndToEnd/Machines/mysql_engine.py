@@ -264,27 +264,37 @@ def repeated_ddl(place: Place) -> None:
         expect("1227" in refusal(place, statement), f"{statement} has another error")
 
 
-def first_ddl(place: Place) -> None:
-    """A reader also checks DDL that is the first change after its start, whatever the user's parameters are."""
-    names = ["performance_schema"] + (["performance_schema_show_processlist"] if fleet.engine == "mysql" else [])
-    fleet.tool("parameters", place.directory, "set", *(f"{name}=ON" for name in names))
+def hidden_ddl(place: Place) -> None:
+    """A reader also checks DDL whose text the process list could omit or cut, and DDL that creates no file."""
     numbering = f"ADD note INT COMMENT '{'x' * 1000}', ADD id INT AUTO_INCREMENT PRIMARY KEY"
-    for table, algorithm in (("first_default", "DEFAULT"), ("first_copy", "COPY"), ("after_rows", "DEFAULT")):
+    # Each case has a table, an algorithm, parameters, and whether the ALTER TABLE is the reader's first change.
+    cases = [("first_in_place", "DEFAULT", {}, True), ("first_copy", "COPY", {}, True)]
+    cases += [("shared_file", "DEFAULT", {"innodb_file_per_table": "OFF"}, False)]
+    if fleet.engine == "mysql":
+        cases += [("cut", "DEFAULT", {"performance_schema": "ON", "performance_schema_show_processlist": "ON"}, False)]
+    for table, algorithm, changes, is_first in cases:
+        for name, setting in changes.items():
+            fleet.tool("parameters", place.directory, "set", f"{name}={setting}")
+            if name == "innodb_file_per_table":
+                fleet.until("the parameter applies", lambda: value(place, "SELECT @@innodb_file_per_table") == "0")
         sql(place, f"CREATE TABLE {table} (n INT)")
         sql(place, f"INSERT INTO {table} VALUES (1), (2)")
         place.stop()
         settle(place.up())
         server = value(place, "SELECT @@server_id", "reader")
-        sql(place, f"CREATE TABLE beside_{table} (n INT)")
-        if table == "after_rows":
-            sql(place, f"INSERT INTO {table} VALUES (3)")
-        agree(place, f"beside_{table}")
-        expect(value(place, "SELECT @@server_id", "reader") == server, "CREATE TABLE has replaced the reader")
+        if not is_first:
+            sql(place, f"CREATE TABLE beside_{table} (n INT)")
+            agree(place, f"beside_{table}")
+            sql(place, f"ALTER TABLE beside_{table} ADD m INT, FORCE")
+            sql(place, f"INSERT INTO beside_{table} VALUES (1, 2)")
+            agree(place, f"beside_{table}")
+            expect(value(place, "SELECT @@server_id", "reader") == server, "harmless DDL has replaced the reader")
         sql(place, f"ALTER TABLE {table} {numbering}, ALGORITHM = {algorithm}")
         agree(place, table)
         settle(place)
         expect(value(place, "SELECT @@server_id", "reader") != server, f"the reader has numbered the rows of {table}")
-    fleet.tool("parameters", place.directory, "set", *(f"{name}=OFF" for name in names))
+        for name, setting in changes.items():
+            fleet.tool("parameters", place.directory, "set", f"{name}={'ON' if setting == 'OFF' else 'OFF'}")
 
 
 def parallel_ddl(place: Place) -> None:
@@ -294,9 +304,10 @@ def parallel_ddl(place: Place) -> None:
     fleet.tool("parameters", place.directory, "set", "binlog_group_commit_sync_delay=900000")
     place.stop()
     settle(place.up())
-    # A worker shows its statements only after it has changed rows.
+    # A worker does not show the statement of its first change.
     sql(place, "INSERT INTO rebuilt VALUES (0)")
     agree(place, "rebuilt")
+    server = value(place, "SELECT @@server_id", "reader")
     with contextlib.closing(session(place)) as line, concurrent.futures.ThreadPoolExecutor(1) as pool:
         for statement in ("CREATE USER clerk", "GRANT SELECT ON *.* TO clerk", "DROP USER clerk"):
             # This transaction delays the reader's DDL until the account statement waits for it.
@@ -311,7 +322,7 @@ def parallel_ddl(place: Place) -> None:
             line.run("INSERT INTO rebuilt VALUES (1)")
             agree(place, "rebuilt")
             settle(place)
-            expect("has a new server" not in place.said("up"), f"{statement} has stopped replication")
+            expect(value(place, "SELECT @@server_id", "reader") == server, f"{statement} has replaced the reader")
     fleet.tool("parameters", place.directory, "set", "binlog_group_commit_sync_delay=0")
 
 
@@ -555,7 +566,7 @@ def large(place: Place) -> None:
 
 
 SCENARIOS = [clients, privileges, parameters, dump, migration, readers, kills, history, serverless, full_disk, large]
-SCENARIOS += [repeated_ddl, first_ddl, parallel_ddl, xa, accounts, acknowledged]
+SCENARIOS += [repeated_ddl, hidden_ddl, parallel_ddl, xa, accounts, acknowledged]
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("engine", choices=["mysql", "mariadb"])

@@ -11,6 +11,9 @@
   /// to grow, the guard therefore checks the statements that replication is running. If one of them could give
   /// different values, or if the server does not show the statement of a rebuild, the guard refuses the write. That
   /// stops replication, and the reader gets a new server, which starts from the writer's files.
+  ///
+  /// MySQL rebuilds a table in the system tablespace without a new file. The access library therefore writes a file of
+  /// its own before each replicated `ALTER TABLE`, and refuses the statement if that write fails.
   final class AlterationGuard: Sendable {
     /// A row of the process list that belongs to replication.
     struct ReplicationThread: Equatable {
@@ -20,7 +23,7 @@
 
       /// Whether the thread could be running DDL although it shows no statement.
       ///
-      /// A MySQL worker shows none before it has applied its first change of rows.
+      /// A MySQL worker shows none for the first change that it applies.
       var mayHideStatement: Bool {
         statement == nil && !["waiting for", "row"].contains(where: { state.lowercased().contains($0) })
       }
@@ -71,7 +74,7 @@
       } catch { reason = "its DDL could not be checked: \(error.message)" }
       let (log, isFirst) = state.withLock { ($0.log, exchange(&$0.refusal, with: reason) == nil) }
       if isFirst {
-        log("[Warning] [Borealis] Replication stops, because \(reason). The server will misreport this as a full disk.")
+        log("[Warning] [Borealis] Replication stops, because \(reason). The server may misreport this as a full disk.")
       }
       return false
     }
@@ -103,7 +106,7 @@
         unexplained = remaining
         usleep(20_000)
       }
-      return "it was rebuilding a table with a statement that the server does not show, and that could give other rows"
+      return "the server does not show the text of an ALTER TABLE, which could give other rows if it were repeated"
     }
 
     /// Returns whether a statement alters a table in a way that computes values or depends on the order of the rows.
