@@ -26,7 +26,7 @@ public struct RepairPlanner: Sendable {
     ///
     /// It is longer than `downAfter` because most zone outages are transient.
     public var zoneLostAfter: UInt64 = 60_000_000_000
-    /// The uptime after which a node counts as recovered.
+    /// The uptime after which a node counts as recovered, and the time without damage after which a member does.
     public var backAfter: UInt64 = 5_000_000_000
     /// The number of LSNs by which a healthy member may lag behind the PGCL.
     public var lagMax: UInt64 = 1_000_000

@@ -119,6 +119,20 @@ struct VolumeRepair: Sendable {
   }
 }
 
+extension WriterMember {
+  /// Records whether a status reports corruption; the member counts as repaired only after `recoveryTime` without any.
+  ///
+  /// A disk that also loses the repaired data appears undamaged between two scrubs. That must neither restart the wait
+  /// for its replacement nor revert the replacement.
+  mutating func noteDamage(_ isReported: Bool, now: Instant, recoveryTime: UInt64) {
+    if isReported {
+      damagedAt = now
+    } else if let last = damagedAt, now.nanoseconds(since: last) >= recoveryTime {
+      damagedAt = nil
+    }
+  }
+}
+
 extension WriterGroup {
   /// Records since when each member has been damaged or lagging.
   ///

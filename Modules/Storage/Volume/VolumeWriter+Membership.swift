@@ -75,7 +75,8 @@ extension VolumeWriter {
     if let member = groups[number].configuration.index(of: node),
       header.membershipEpoch >= groups[number].members[member].since
     {
-      groups[number].members[member].isDamaged = status.isDamaged
+      groups[number].members[member].noteDamage(
+        status.isDamaged, now: now, recoveryTime: repair?.planner.settings.backAfter ?? 0)
       if status.isDamaged { repair?.reviewAllGroups() }
     }
     let hasChanged = groups[number].membership.receiveStatus(

@@ -38,8 +38,9 @@ struct WriterMember: Sendable {
   var meanLatency: UInt64 = 0
   /// The last LSN that was sent to this member without a delay; it is maintained only with `rotatesZones`.
   var lastSent = LSN.zero
-  /// Whether the member's last status reported corruption.
-  var isDamaged = false
+  /// The time of the last status that reported corruption, or nil once the member counts as repaired.
+  var damagedAt: Instant?
+  var isDamaged: Bool { damagedAt != nil }
   /// The time since which health checks have found the member damaged or lagging.
   var unhealthySince: Instant?
 }

@@ -206,6 +206,18 @@ struct WriterRepairTests {
     #expect(action.reason.contains("damaged"))
   }
 
+  @Test("a member whose damage returns after each repair is replaced", arguments: [1, 4])
+  func recurringDamage(cleanSeconds: Int) throws {
+    let volume = Self.volume()
+    Self.pass(volume, seconds: 10)
+    for second in 0..<70 {
+      volume.nodes[0].isDamaged = second.isMultiple(of: cleanSeconds + 1)
+      Self.pass(volume, seconds: 1)
+    }
+    let plans = Self.repairs(volume).map(\.plan)
+    #expect(plans == [.replace(NodeID(1), with: SegmentMember(node: NodeID(7), zone: ZoneID(0)))])
+  }
+
   @Test("a member that answers but stays far behind is replaced; one that was down has time to catch up")
   func lag() throws {
     let volume = Self.volume { $0.lagMax = 5 }
