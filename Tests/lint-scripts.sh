@@ -11,7 +11,8 @@ exempt=(
   Tests/EndToEnd/Capacity/use.py
   Tests/EndToEnd/Ceph/{cluster.sh,proofs.py}
   Tests/EndToEnd/Large/{kills,memory}.py
-  Tests/EndToEnd/Machines/{clients,fleet,hosts,nodes,proxy,regions,run}.py
+  Tests/EndToEnd/Machines/{hosts,nodes,regions,run}.py
+  Tests/EndToEnd/support/{hosts,relay,sessions}.py
   Tests/EndToEnd/Package/{first-hour,three-hosts}.sh
   Tests/Released/{cli-compat,client,run}.sh
   Tests/EndToEnd/Time/rounds.py

@@ -12,8 +12,9 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
+
+from support.waiting import wait_until
 
 BINARY = os.path.realpath(sys.argv[1])
 CREATOR = os.path.realpath(sys.argv[2]) if len(sys.argv) > 2 else BINARY
@@ -36,11 +37,10 @@ def must(*arguments: str) -> str:
 
 
 def await_line(name: str, line: str) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while line not in (output := Path(f"{name}.log").read_text()):
-        if running[name].poll() is not None or time.monotonic() > deadline:
-            sys.exit(f"isolation: in {folder}: {name} did not start: {output[-2000:]}")
-        time.sleep(0.05)
+    log = Path(folder, f"{name}.log")
+    wait_until(f"{log} has '{line}'", lambda: line in log.read_text() or running[name].poll() is not None, 0.05)
+    if line not in (output := log.read_text()):
+        sys.exit(f"isolation: in {folder}: {name} did not start: {output[-2000:]}")
 
 
 def up(binary: str, name: str, *options: str) -> None:

@@ -17,9 +17,13 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(HERE.parent / "EndToEnd/API"))
-from machine_fleet import Fleet, Machine, isolate, run
-from service import NO_ACCOUNT, POSTGRESQL, TIMEOUT, Login, equal, expect, run_chosen, wait_until
+from support.checks import equal, expect
+from support.credentials import NO_ACCOUNT
+from support.login import POSTGRESQL, Login
+from support.machines import Fleet, Machine, isolate
+from support.scenarios import run_scenarios
+from support.system import run
+from support.waiting import TIMEOUT, wait_until
 
 PLACE = Path("/var/lib/borealis-released")
 TOTALS = "SELECT count(*) || ',' || sum(id) || ',' || sum(length(b)) FROM t"
@@ -147,4 +151,4 @@ def check_service(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(packs, pg, machines, setup=private_place)
+    run_scenarios(packs, pg, machines, setup=private_place)

@@ -16,6 +16,8 @@ SETTINGS = re.compile(r"SEED|GIBIBYTES|CEPH|BOREALIS_(?!COMMIT$|RELEASE_CACHE$)\
 PRODUCT, MANUAL = "the product", "the manual"
 # These folders of Tests only arrange other folders, each of which is a group of files with a unique name.
 CATEGORIES = {"Base", "Protocols", "Storage", "ControlPlane", "Library", "Server", "Plugins", "Testing", "EndToEnd"}
+# The package that the scripts import. They name no path to it, so every script is taken to depend on it.
+SCRIPT_SUPPORT = "support"
 # A component of a path, or a quoted word. Tests refer to other folders of Tests in these ways.
 FOLDER_NAME = re.compile(rb"""(?<=[/"'])[A-Z]\w+(?=[/"' ]|$)""")
 
@@ -62,10 +64,12 @@ class Inputs:
                 self.references[group] |= {word.decode() for word in FOLDER_NAME.findall(content)}
 
     def groups(self, part: Part) -> set[str]:
-        """The product, the part's folders of Tests, and every folder that those name, directly or not."""
+        """The product, the support code, the part's folders of Tests, and every folder that those name in turn."""
         if part.reads_repository:
             return set(self.files)
         pending = [PRODUCT, *(word.decode() for word in FOLDER_NAME.findall(part.command.encode()))]
+        if "Tests/" in part.command:
+            pending.append(SCRIPT_SUPPORT)
         if part.tests:
             pending += [*part.test_targets, "Support", "AllocationCounter", "MountProbe"]
         found = {MANUAL} if part.reads_manual else set()

@@ -403,7 +403,7 @@ PARTS = [
     Part("logins", LONG, 70, 1500,
          security(logins="postgresql_tokens postgresql_rotations postgresql_allow_list postgresql_rewinds"),
          needs=("aws",), needs_root=True),
-    Part("key-providers", LONG, 15, 900, aws("sites.py", folder="Security").removesuffix(' "$BOREALIS" '),
+    Part("key-providers", LONG, 15, 900, aws("key_services.py", folder="Security").removesuffix(' "$BOREALIS" '),
          tests=KEY_SERVICES, needs=("aws", "key-services")),
     Part("encryption-long", LONG, 300, 2400, security(encryption="sqlite mariadb mysql copies services machines"),
          alone=True, needs=(*AWS_MYSQL, "key-services", "etcd")),
@@ -439,6 +439,8 @@ PARTS = [
          needs=AWS_MYSQL, needs_root=True, reads_manual=True),
     Part("api-reference", LONG, 150, 1500, 'Documentation/Tools/docc.sh "$BUILD"', computes=True,
          reads_repository=True),
+    Part("ledger", PRODUCT, 3, 600, aws("lost_rows.py", "sqlite", "Ledger"), needs=("aws",)),
+    Part("ledger-postgresql", LONG, 20, 900, aws("lost_rows.py", "postgresql", "Ledger"), needs=("aws",)),
     Part("runner", PRODUCT, 5, 600, "python3 -m unittest discover -s Tests/Runner", builds=(EVERYTHING,),
          reads_repository=True),
 

@@ -74,8 +74,21 @@ class TableTests(unittest.TestCase):
 
     def test_the_inputs_of_a_part_include_the_scripts_that_it_imports(self) -> None:
         groups = Inputs(ROOT).groups(*run.select("killed-writers"))
-        self.assertLessEqual({"Features", "Operations", "Security", "API", "Machines"}, groups)
+        self.assertLessEqual({"Features", "support"}, groups)
         self.assertEqual(groups & {MANUAL, "VolumeTests"}, set())
+
+    def test_every_script_depends_on_the_support_package(self) -> None:
+        inputs = Inputs(ROOT)
+        for part in PARTS:
+            if re.search(r"Tests/(EndToEnd|Released)/", part.command):
+                self.assertIn(group_of("Tests/EndToEnd/support/ledger.py"), inputs.groups(part), part.name)
+
+    def test_no_script_imports_from_another_folder_of_tests(self) -> None:
+        for path in [*ROOT.glob("Tests/EndToEnd/**/*.py"), *ROOT.glob("Tests/Released/*.py")]:
+            text = path.read_text()
+            self.assertEqual([line for line in re.findall(r"sys\.path\b.*", text) if "Modules/" not in line], [], path)
+            if re.search(r"^from support\b", text, re.MULTILINE) and path.parent.name != "support":
+                self.assertEqual((path.parent / "support").resolve(), ROOT / "Tests/EndToEnd/support", path)
 
 
 class ExecutionTests(unittest.TestCase):

@@ -13,7 +13,11 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from service import POSTGRESQL, Service, equal, expect, run_scenarios, wait_until
+from support.checks import equal, expect
+from support.login import POSTGRESQL
+from support.scenarios import run_scenarios
+from support.service import Service
+from support.waiting import wait_until
 
 SHOP, GROUP = {"DBClusterIdentifier": "shop"}, {"DBClusterParameterGroupName": "own"}
 GETCONF, NEW_VERSION = "/usr/bin/getconf", "9.99"
@@ -74,4 +78,4 @@ if __name__ == "__main__":
     if os.environ.get("BOREALIS_ISOLATED_PROCESS") != str(os.getpid()):
         os.environ["BOREALIS_ISOLATED_PROCESS"] = str(os.getpid())
         os.execvp("unshare", ["unshare", "--mount", "--propagation", "private", sys.executable, *sys.argv])
-    run_scenarios(rebuild)
+    run_scenarios(rebuild, setup=Service)

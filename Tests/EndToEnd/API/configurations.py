@@ -5,7 +5,11 @@ import contextlib
 import datetime
 import subprocess
 
-from service import MYSQL, POSTGRESQL, SMALL, Service, equal, expect, refused, run_scenarios, wait_until, window
+from support.checks import equal, expect
+from support.login import MYSQL, POSTGRESQL
+from support.scenarios import run_scenarios
+from support.service import SMALL, Service, refused, window
+from support.waiting import wait_until
 
 SHOP = {"DBClusterIdentifier": "shop"}
 TIMES = ["1970-01-01", "09:00:00", "2026-07-01", "14:00:00"]
@@ -237,4 +241,12 @@ def mysql_root(service: Service) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(deferred, answers, collation, related, deleted, mysql_root, options=(*SMALL, "--memory", "4GiB"))
+    run_scenarios(
+        deferred,
+        answers,
+        collation,
+        related,
+        deleted,
+        mysql_root,
+        setup=lambda binary: Service(binary, *SMALL, "--memory", "4GiB"),
+    )

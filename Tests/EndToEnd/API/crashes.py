@@ -7,46 +7,18 @@ The variable SEED selects the delays before the kills.
 import os
 import random
 import signal
-import threading
 import time
 from collections.abc import Callable
 
-from service import PASSWORD, POSTGRESQL, USER, Login, Service, equal, expect, run_scenarios, wait_until
+from support.checks import equal, expect
+from support.ledger import LoginLedger
+from support.login import PASSWORD, POSTGRESQL, USER
+from support.scenarios import run_scenarios
+from support.service import Service
+from support.waiting import wait_until
 
 SEED = int(os.environ.get("SEED") or random.randrange(1 << 32))
 RANDOM = random.Random(SEED)
-
-
-class Ledger:
-    """Commits numbered rows in the background, and remembers which of them were acknowledged."""
-
-    def __init__(self, login: Login) -> None:
-        self.login = login
-        self.acknowledged: list[int] = []
-        self.has_ended = threading.Event()
-        login.sql("CREATE TABLE ledger (n int PRIMARY KEY)")
-        self.thread = threading.Thread(target=self.commit, daemon=True)
-        self.thread.start()
-
-    def commit(self) -> None:
-        number = 0
-        while not self.has_ended.wait(0.1):
-            number += 1
-            if self.login.attempt(f"INSERT INTO ledger VALUES ({number})").returncode == 0:
-                self.acknowledged.append(number)
-
-    def advance(self) -> None:
-        count = len(self.acknowledged)
-        wait_until("another commit is acknowledged", lambda: len(self.acknowledged) > count + 1)
-
-    def end(self) -> None:
-        self.has_ended.set()
-        self.thread.join()
-
-    def check(self, login: Login, count: int | None = None) -> None:
-        """Expects the first `count` acknowledged rows, or all, to be in a database."""
-        expected = set(self.acknowledged[:count])
-        equal(expected - {int(row) for row in login.sql("SELECT n FROM ledger").split()}, set())
 
 
 def service_killed(service: Service) -> None:
@@ -70,7 +42,7 @@ def service_killed(service: Service) -> None:
     step(rds.create_db_cluster, Engine=POSTGRESQL, Port=port, **account | shop)
     step(service.add_instance, cluster="shop", name="shop-1")
     service.wait("shop")
-    ledger = Ledger(service.login("shop"))
+    ledger = LoginLedger(service.login("shop"))
     service.stop(signal.SIGKILL)
     ledger.advance()
     service.start()
@@ -94,7 +66,7 @@ def service_killed(service: Service) -> None:
     )
     step(service.add_instance, cluster="clone", name="clone-1")
     service.wait("clone")
-    ledger.check(service.login("clone"), before_snapshot)
+    ledger.verify(service.login("clone"), before_snapshot)
     delete("clone", SkipFinalSnapshot=True)
 
     step(rds.stop_db_cluster, **shop)
@@ -104,13 +76,13 @@ def service_killed(service: Service) -> None:
     service.wait("shop")
     ledger.advance()
     ledger.end()
-    ledger.check(ledger.login)
+    ledger.verify(ledger.login)
 
     delete("shop", FinalDBSnapshotIdentifier="final")
     step(rds.restore_db_cluster_from_snapshot, SnapshotIdentifier="final", Engine=POSTGRESQL, Port=port, **shop)
     step(service.add_instance, cluster="shop", name="shop-1")
     service.wait("shop")
-    ledger.check(service.login("shop"))
+    ledger.verify(service.login("shop"))
     delete("shop", SkipFinalSnapshot=True)
     for name in ("middle", "final"):
         step(rds.delete_db_cluster_snapshot, DBClusterSnapshotIdentifier=name)
@@ -137,7 +109,7 @@ def cluster_killed(service: Service) -> None:
     kill_cluster(service)
     service.wait("shop")
     service.login("shop").sees("SELECT 1", "1")
-    ledger = Ledger(service.login("shop"))
+    ledger = LoginLedger(service.login("shop"))
     ledger.advance()
     kill_cluster(service)
     ledger.advance()
@@ -147,7 +119,7 @@ def cluster_killed(service: Service) -> None:
     ledger.advance()
     ledger.end()
     service.wait("shop")
-    ledger.check(ledger.login)
+    ledger.verify(ledger.login)
     expect(service.events(SourceType="db-cluster", SourceIdentifier="shop"), "the cluster has no events")
     kill_cluster(service)
     service.delete("shop")
@@ -156,4 +128,4 @@ def cluster_killed(service: Service) -> None:
 
 if __name__ == "__main__":
     print(f"SEED={SEED}", flush=True)
-    run_scenarios(service_killed, cluster_killed)
+    run_scenarios(service_killed, cluster_killed, setup=Service)

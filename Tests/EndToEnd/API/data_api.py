@@ -7,20 +7,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from service import (
-    DATABASE,
-    MYSQL,
-    PASSWORD,
-    POSTGRESQL,
-    USER,
-    Description,
-    Service,
-    equal,
-    expect,
-    refused,
-    run_scenarios,
-    wait_until,
-)
+from support.checks import equal, expect
+from support.login import DATABASE, MYSQL, PASSWORD, POSTGRESQL, USER
+from support.scenarios import run_scenarios
+from support.service import Description, Service, refused
+from support.waiting import wait_until
 
 NULL = {"isNull": True}
 DATABASE_ERROR, NO_TRANSACTION = "DatabaseErrorException", "TransactionNotFoundException"
@@ -347,4 +338,4 @@ def master_secret(service: Service) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(secrets, postgresql, mysql, master_secret)
+    run_scenarios(secrets, postgresql, mysql, master_secret, setup=Service)

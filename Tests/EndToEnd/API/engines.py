@@ -8,23 +8,14 @@ import subprocess
 import threading
 
 import psycopg
-from service import (
-    MYSQL,
-    PASSWORD,
-    POSTGRESQL,
-    REGION,
-    SMALL,
-    TIMEOUT,
-    USER,
-    Login,
-    Service,
-    equal,
-    expect,
-    run_scenarios,
-    wait_until,
-)
+from support.checks import equal, expect
+from support.credentials import REGION
+from support.login import MYSQL, PASSWORD, POSTGRESQL, USER
+from support.scenarios import run_scenarios
+from support.service import SHOP, SMALL, Service
+from support.waiting import TIMEOUT, wait_until
+from support.workload import connect_as
 
-SHOP = {"DBClusterIdentifier": "shop"}
 OWN_INSTANCE = {POSTGRESQL: "SELECT aurora_db_instance_identifier()", MYSQL: "SELECT @@aurora_server_id"}
 TOPOLOGY = {POSTGRESQL: "aurora_replica_status()", MYSQL: "information_schema.replica_host_status"}
 
@@ -119,7 +110,7 @@ def postgresql_topology(service: Service) -> None:
     service.add_instance("shop", "shop-3")
     service.wait("shop")
     successor = dataclasses.replace(shop, host=service.instance("shop-3")["Endpoint"]["Address"])
-    with connect(shop) as busy:
+    with connect_as(shop) as busy:
         busy.execute("BEGIN; SELECT pg_current_xact_id()")
         service.rds.failover_db_cluster(**SHOP)
         wait_until("the failover has begun", lambda: sum("has started" in one for one in service.events()) == 2, 0.02)
@@ -129,10 +120,10 @@ def postgresql_topology(service: Service) -> None:
     service.wait("shop")
     successor = dataclasses.replace(shop, host=service.instance("shop-2")["Endpoint"]["Address"])
     successor.sees("SELECT pg_is_in_recovery()", "t")
-    with connect(shop) as busy, contextlib.suppress(psycopg.OperationalError):
+    with connect_as(shop) as busy, contextlib.suppress(psycopg.OperationalError):
         kill = subprocess.Popen([service.binary, "chaos", *service.cluster_directories(), "kill-writer"])
         busy.execute("SELECT pg_sleep(%s)", [TIMEOUT])
-    with connect(successor) as promoted:
+    with connect_as(successor) as promoted:
         equal(promoted.execute("SELECT pg_is_in_recovery()").fetchone(), (False,))
     equal(kill.wait(), 0)
     shop.sql("CREATE DATABASE other TEMPLATE template0")
@@ -188,11 +179,6 @@ def master_user(service: Service) -> None:
     equal(shop.sql("SELECT rolsuper FROM pg_roles WHERE rolname = current_user"), "f")
 
 
-def connect(login: Login) -> psycopg.Connection:
-    account = {"user": login.user, "password": login.password, "dbname": login.database}
-    return psycopg.connect(host=login.host, port=login.port, autocommit=True, connect_timeout=TIMEOUT, **account)
-
-
 def replication(service: Service) -> None:
     """A subscription migrates a database into a cluster, and a slot captures its changes across a failover."""
     group = logical_group(service)
@@ -208,7 +194,7 @@ def replication(service: Service) -> None:
     last, is_done, captured = [0], threading.Event(), set[int]()
 
     def write() -> None:
-        with connect(source) as connection:
+        with connect_as(source) as connection:
             while not is_done.wait(0.01):
                 connection.execute("INSERT INTO t VALUES (%s)", [last[0] + 1])
                 last[0] += 1
@@ -236,4 +222,4 @@ def replication(service: Service) -> None:
 
 if __name__ == "__main__":
     scenarios = (names, postgresql_topology, mysql_topology, master_user, replication)
-    run_scenarios(*scenarios, options=(*SMALL, "--memory", "4GiB"))
+    run_scenarios(*scenarios, setup=lambda binary: Service(binary, *SMALL, "--memory", "4GiB"))

@@ -19,10 +19,14 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from machine_fleet import Fleet, Ledger, Machine, isolate, run
-from machines import settle
-from service import PASSWORD, POSTGRESQL, Login, expect, run_chosen, wait_until
 from service_targets import writer_machine
+from support.checks import expect
+from support.ledger import StreamLedger
+from support.login import PASSWORD, POSTGRESQL, Login
+from support.machines import Fleet, Machine, isolate, settle
+from support.scenarios import run_scenarios
+from support.system import run
+from support.waiting import wait_until
 
 ROUNDS = 5
 # These are the lowest values that current versions of Patroni accept. Its defaults are 30, 10 and 10 seconds.
@@ -124,7 +128,7 @@ def kill_server(machine: Machine) -> None:
 def outage(side: Side, fault: Callable[[Machine], None]) -> float:
     machine, login = side.healthy_writer()
     machine.fleet.route(avoiding=machine.name)
-    ledger = Ledger(login, 0.01)
+    ledger = StreamLedger(login, 0.01)
     command = pgbench(login, "--no-vacuum", "--client=4", "--rate=200", "--time=600")
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as load:
         try:
@@ -168,4 +172,4 @@ def compare(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(compare, setup=lambda binary: Fleet(binary, has_key=False))
+    run_scenarios(compare, setup=lambda binary: Fleet(binary, has_key=False))

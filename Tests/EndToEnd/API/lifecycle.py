@@ -9,30 +9,19 @@ import stat
 import subprocess
 import time
 from dataclasses import replace
-from pathlib import Path
 from unittest import mock
 
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from service import (
-    MYSQL,
-    PASSWORD,
-    POSTGRESQL,
-    REGION,
-    TIMEOUT,
-    USER,
-    Description,
-    Login,
-    Service,
-    equal,
-    expect,
-    refused,
-    run_scenarios,
-    wait_until,
-)
+from support import ROOT
+from support.checks import equal, expect
+from support.credentials import REGION
+from support.login import MYSQL, PASSWORD, POSTGRESQL, USER, Login
+from support.scenarios import run_scenarios
+from support.service import Description, Service, open_copy, refused, restore_snapshot, take_snapshot
+from support.waiting import TIMEOUT, wait_until
 
-ROOT = Path(__file__).resolve().parents[3]
 TABLE = "CREATE TABLE t (n int PRIMARY KEY); INSERT INTO t VALUES (1)"
 ROWS = "SELECT count(*) FROM t"
 IS_READER = "SELECT pg_is_in_recovery()"
@@ -54,25 +43,6 @@ def moment() -> datetime.datetime:
 def at_instance(service: Service, login: Login, name: str) -> Login:
     endpoint = service.instance(name)["Endpoint"]
     return replace(login, host=endpoint["Address"], port=endpoint["Port"])
-
-
-def take_snapshot(service: Service, cluster: str, name: str) -> None:
-    service.rds.create_db_cluster_snapshot(DBClusterIdentifier=cluster, DBClusterSnapshotIdentifier=name)
-    service.rds.get_waiter("db_cluster_snapshot_available").wait(DBClusterSnapshotIdentifier=name)
-
-
-def open_copy(service: Service, name: str) -> Login:
-    """Gives a restored cluster an instance."""
-    service.add_instance(name, f"{name}-1")
-    service.wait(name)
-    return service.login(name)
-
-
-def restore_snapshot(service: Service, snapshot: str, name: str, engine: str = POSTGRESQL) -> Login:
-    service.rds.restore_db_cluster_from_snapshot(
-        DBClusterIdentifier=name, SnapshotIdentifier=snapshot, Engine=engine, Port=service.database_port
-    )
-    return open_copy(service, name)
 
 
 def commands(service: Service) -> None:
@@ -537,4 +507,5 @@ if __name__ == "__main__":
     run_scenarios(
         *(smoke, authentication, refusals, listing, manual, commands),
         *(postgresql, history, scaling, mysql, regions, isolation, storage_limit),
+        setup=Service,
     )

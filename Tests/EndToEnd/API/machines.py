@@ -18,21 +18,15 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from machine_fleet import CLIENT, Fleet, Ledger, Machine, isolate, ledgers, run
-from service import (
-    DATABASE,
-    MYSQL,
-    PASSWORD,
-    POSTGRESQL,
-    REGION,
-    USER,
-    Login,
-    equal,
-    expect,
-    refused,
-    run_chosen,
-    wait_until,
-)
+from support.checks import equal, expect
+from support.credentials import REGION
+from support.ledger import ledgers, report
+from support.login import DATABASE, MYSQL, PASSWORD, POSTGRESQL, USER, Login
+from support.machines import CLIENT, Fleet, Machine, isolate, settle
+from support.scenarios import run_scenarios
+from support.service import refused
+from support.system import run
+from support.waiting import wait_until
 
 PAUSING = {"ServerlessV2ScalingConfiguration": {"MinCapacity": 0, "MaxCapacity": 1, "SecondsUntilAutoPause": 3}}
 # Every local user can read these files, which have no data and no secret.
@@ -40,20 +34,10 @@ PUBLIC_FILES = (".crt", ".so", ".record", "/aws-config", "/up.inode", "/up.pid",
 PUBLIC_FILES += ("/user-id", "/.topology", "/usage.json", "/data-mount/collation")
 
 
-def report(what: str, running: list[Ledger]) -> None:
-    print(f"{what}: the longest pauses were {[ledger.pause() for ledger in running]} s", flush=True)
-
-
 def three_clusters(fleet: Fleet) -> list[Login]:
     """PostgreSQL with a reader, MySQL with a reader, and PostgreSQL alone."""
     first = fleet.create("orders", instances=2, StorageEncrypted=True)
     return [first, fleet.create("shop", MYSQL, instances=2), fleet.create("alone")]
-
-
-def settle(fleet: Fleet) -> None:
-    fleet.wait_for_copies()
-    for cluster in fleet.rds.describe_db_clusters()["DBClusters"]:
-        fleet.wait(cluster["DBClusterIdentifier"])
 
 
 def lost_machine(fleet: Fleet) -> None:
@@ -405,7 +389,7 @@ def neighbors(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(
+    run_scenarios(
         lost_machine, lost_requests, maintenance, paused, rebuilt, features, single_faults, neighbors,
         setup=lambda binary: Fleet(binary, "--replace-after", "30s"),
     )  # fmt: skip

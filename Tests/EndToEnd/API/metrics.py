@@ -9,7 +9,11 @@ from typing import Any
 from unittest import mock
 
 from botocore.model import ServiceModel
-from service import MYSQL, POSTGRESQL, TIMEOUT, Login, Service, equal, expect, refused, run_scenarios, wait_until
+from support.checks import equal, expect
+from support.login import MYSQL, POSTGRESQL, Login
+from support.scenarios import run_scenarios
+from support.service import Service, refused
+from support.waiting import TIMEOUT, wait_until
 
 START = datetime.now(timezone.utc).replace(second=0, microsecond=0) - timedelta(minutes=10)
 TIMES = {"StartTime": START, "EndTime": START + timedelta(hours=2)}
@@ -124,4 +128,4 @@ def mysql(service: Service) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(postgresql, mysql)
+    run_scenarios(postgresql, mysql, setup=Service)

@@ -14,9 +14,13 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from machine_fleet import Fleet, isolate, ledgers, run
-from machines import pausing, report, settle
-from service import equal, expect, run_chosen, wait_until
+from machines import pausing
+from support.checks import equal, expect
+from support.ledger import ledgers, report
+from support.machines import Fleet, isolate, settle
+from support.scenarios import run_scenarios
+from support.system import run
+from support.waiting import wait_until
 
 START_TIME = "SELECT pg_postmaster_start_time()"
 CLONES = int(os.environ.get("BOREALIS_CLONES", "8"))
@@ -140,4 +144,4 @@ def clones(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(expired_lease, unwritable_disk, broken_link, clones, setup=Fleet)
+    run_scenarios(expired_lease, unwritable_disk, broken_link, clones, setup=Fleet)

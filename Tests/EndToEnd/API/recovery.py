@@ -10,25 +10,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import boto3
-from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
-from lifecycle import moment, now, open_copy, restore_snapshot, take_snapshot
-from service import (
-    MYSQL,
-    POSTGRESQL,
-    REGION,
-    SMALL,
-    TIMEOUT,
-    Login,
-    Service,
-    equal,
-    expect,
-    free_port,
-    refused,
-    run_chosen,
-    wait_until,
-)
+from lifecycle import moment, now
+from support.checks import equal, expect
+from support.login import MYSQL, POSTGRESQL, Login
+from support.object_store import object_store
+from support.scenarios import run_scenarios
+from support.service import SMALL, Service, open_copy, refused, restore_snapshot, take_snapshot
+from support.system import free_port
+from support.waiting import TIMEOUT, wait_until
 
 ROWS = "SELECT count(*) FROM t"
 SHOP = {"DBClusterIdentifier": "shop"}
@@ -309,31 +298,6 @@ def lost_mysql(service: Service) -> None:
     equal(shop.sql(ROWS), "1")
 
 
-@contextlib.contextmanager
-def object_store(folder: Path, port: int) -> Iterator[dict[str, str]]:
-    """Runs MinIO with the bucket `backups`, and yields the environment of its clients."""
-    minio = shutil.which("minio", path=f"{Path(__file__).resolve().parents[3]}/.build-s3/bin:{os.environ['PATH']}")
-    expect(minio, "MinIO is not installed; run 'make setup-s3'")
-    key, secret, endpoint = "borealis-test", "secret-of-the-test", f"http://127.0.0.1:{port}"
-    settings = {"MINIO_ROOT_USER": key, "MINIO_ROOT_PASSWORD": secret, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
-    settings |= {"MINIO_SITE_REGION": REGION, "HOME": str(folder.parent)}
-    command = [str(minio), "server", "--quiet", "--address", f"127.0.0.1:{port}", str(folder)]
-    config = Config(retries={"total_max_attempts": 1}, proxies={})
-    client = boto3.Session(key, secret, region_name=REGION).client("s3", endpoint_url=endpoint, config=config)
-
-    def has_bucket() -> bool:
-        with contextlib.suppress(BotoCoreError, ClientError):
-            return bool(client.list_buckets()["Buckets"] or client.create_bucket(Bucket="backups"))
-        return False
-
-    with subprocess.Popen(command, env=settings, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
-        try:
-            wait_until("the bucket exists", has_bucket)
-            yield {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_ENDPOINT_URL": endpoint}
-        finally:
-            server.kill()
-
-
 def lost_with_s3(service: Service) -> None:
     """Requests succeed while the object store is down, and are in the backup once it is back."""
     folder, port = service.work / "minio", free_port()
@@ -385,4 +349,4 @@ def in_ceph(service: Service) -> None:
 
 if __name__ == "__main__":
     scenarios = (times, headless, lost_disk, lost_files, lost_regions, lost_mysql, lost_with_s3, in_ceph)
-    run_chosen(*scenarios, setup=backed_up)
+    run_scenarios(*scenarios, setup=backed_up)

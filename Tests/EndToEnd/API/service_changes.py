@@ -11,18 +11,20 @@ import os
 import shlex
 import shutil
 import subprocess
-import sys
 import urllib.error
 from pathlib import Path
 
 from botocore.exceptions import ClientError
-from machine_fleet import Fleet, Machine, isolate, ledgers
-from machines import console, report, settle
-from service import POSTGRESQL, TIMEOUT, Description, equal, expect, refused, run_chosen, wait_until
+from machines import console
 from service_regions import CHECKSUM, load
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "Upgrade"))
-from commands import SYSTEMCTL, ends
+from support.checks import equal, expect
+from support.ledger import ledgers, report
+from support.login import POSTGRESQL
+from support.machines import Fleet, Machine, isolate, settle
+from support.scenarios import run_scenarios
+from support.service import Description, refused
+from support.systemd import SYSTEMCTL, ends
+from support.waiting import TIMEOUT, wait_until
 
 
 def logical_group(fleet: Fleet) -> Description:
@@ -241,4 +243,4 @@ def upgrade(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(blue_green, settings, resource_settings, upgrade, setup=Fleet)
+    run_scenarios(blue_green, settings, resource_settings, upgrade, setup=Fleet)

@@ -9,10 +9,15 @@ import signal
 import subprocess
 import time
 
-from machine_fleet import Fleet, isolate, ledgers
-from machines import etcdctl, pausing, scrape, settle
+from machines import etcdctl, pausing, scrape
 from partial_faults import suspended
-from service import DATABASE, PASSWORD, REGION, USER, equal, expect, run_chosen, wait_until
+from support.checks import equal, expect
+from support.credentials import REGION
+from support.ledger import ledgers
+from support.login import DATABASE, PASSWORD, USER
+from support.machines import Fleet, isolate, settle
+from support.scenarios import run_scenarios
+from support.waiting import wait_until
 
 IDENTIFIER = "SELECT aurora_db_instance_identifier()"
 
@@ -142,4 +147,4 @@ def two_disks(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(monitoring, reader_scaling, two_disks, setup=Fleet)
+    run_scenarios(monitoring, reader_scaling, two_disks, setup=Fleet)

@@ -8,9 +8,13 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from machine_fleet import Fleet, isolate, ledgers
-from machines import settle
-from service import DATABASE, PASSWORD, POSTGRESQL, USER, Service, equal, expect, run_chosen, wait_until
+from support.checks import equal, expect
+from support.ledger import ledgers
+from support.login import DATABASE, PASSWORD, POSTGRESQL, USER
+from support.machines import Fleet, isolate, settle
+from support.scenarios import run_scenarios
+from support.service import Service
+from support.waiting import wait_until
 
 
 def choose(service: Service) -> None:
@@ -73,13 +77,13 @@ def three_machines(binary: str) -> None:
         expect(offers_global_clusters(fleet), "the API hides global clusters")
         with ledgers(fleet.login("shop")) as (ledger,):
             fleet.machines["a"].lose(with_disk=True)
-            ledger.pause()
+            ledger.measure_pause()
             fleet.machines["a"].boot()
             wait_until("the new node uses the backend", lambda: len(logs(fleet, "shop")) == 4)
             settle(fleet)
             fleet.route(avoiding="b")
             fleet.machines["b"].stop()
-            ledger.pause()
+            ledger.measure_pause()
             syncs = max(int(file.read_text()) for file in fleet.work.glob("nodes/shop-*/*/syncs"))
             expect(syncs > len(ledger.acknowledged) / 2, f"the backend has counted only {syncs} syncs")
             fleet.machines["b"].start()
@@ -115,4 +119,4 @@ def one_machine(binary: str) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(three_machines, one_machine, setup=contextlib.nullcontext)
+    run_scenarios(three_machines, one_machine, setup=contextlib.nullcontext)

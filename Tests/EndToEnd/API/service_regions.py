@@ -16,21 +16,15 @@ from collections.abc import Iterator
 from typing import Any
 
 from botocore.exceptions import ClientError
-from machine_fleet import Fleet, Ledger, isolate, ledgers, run
-from machines import report, settle
-from service import (
-    DATABASE,
-    MYSQL,
-    POSTGRESQL,
-    REGION,
-    Description,
-    Login,
-    equal,
-    expect,
-    refused,
-    run_chosen,
-    wait_until,
-)
+from support.checks import equal, expect
+from support.credentials import REGION
+from support.ledger import StreamLedger, ledgers, report
+from support.login import DATABASE, MYSQL, POSTGRESQL, Login
+from support.machines import Fleet, isolate, settle
+from support.scenarios import run_scenarios
+from support.service import Description, refused
+from support.system import run
+from support.waiting import wait_until
 
 WORLD = {"GlobalClusterIdentifier": "world"}
 SECONDARY = {"MasterUsername": None, "MasterUserPassword": None, "DatabaseName": None, **WORLD}
@@ -100,7 +94,7 @@ def load(login: Login) -> str:
     return login.sql(CHECKSUM)
 
 
-def switch(asked: Site, old: Site, new: Site, running: list[Ledger]) -> None:
+def switch(asked: Site, old: Site, new: Site, running: list[StreamLedger]) -> None:
     asked.rds.switchover_global_cluster(**WORLD, TargetDbClusterIdentifier=new.arn)
     for site in (new, old):
         site.await_members(new, old)
@@ -121,7 +115,7 @@ def lose_service(lost: Site, other: Site) -> Login:
     """Loses the primary's service, and then the survivor's leader, before the failover."""
     with ledgers(lost.login("orders")) as (ledger,):
         time.sleep(2)
-    other.login("orders", "ReaderEndpoint").sees(f"SELECT 1 FROM ledger WHERE n = {ledger.acknowledged[-1]}", "1")
+    other.login("orders", "ReaderEndpoint").sees(f"SELECT 1 FROM ledger WHERE n = {max(ledger.acknowledged)}", "1")
     for machine in lost.machines.values():
         machine.lose()
     leader = other.leader()
@@ -174,7 +168,7 @@ def postgresql(sites: tuple[Site, Site]) -> None:
         for machine in lost:
             machine.lose()
         report("each Region has lost a machine", running)
-        reader.sees(f"SELECT 1 FROM ledger WHERE n = {running[0].acknowledged[-1]}", "1")
+        reader.sees(f"SELECT 1 FROM ledger WHERE n = {max(running[0].acknowledged)}", "1")
         for machine in lost:
             machine.boot()
         for site in sites:
@@ -273,4 +267,4 @@ def partition(sites: tuple[Site, Site]) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(postgresql, mysql, partition, setup=two_services)
+    run_scenarios(postgresql, mysql, partition, setup=two_services)

@@ -9,10 +9,16 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from machine_fleet import Fleet, Machine, isolate, ledgers, run
-from machines import PAUSING, report, settle, usage, writers
+from machines import PAUSING, usage, writers
 from partial_faults import START_TIME
-from service import DATABASE, PASSWORD, REGION, USER, Login, equal, run_chosen, wait_until
+from support.checks import equal
+from support.credentials import REGION
+from support.ledger import ledgers, report
+from support.login import DATABASE, PASSWORD, USER, Login
+from support.machines import Fleet, Machine, isolate, settle
+from support.scenarios import run_scenarios
+from support.system import run
+from support.waiting import wait_until
 
 
 def seconds(action: Callable[[], object]) -> float:
@@ -152,4 +158,4 @@ def thousand(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(overload, failover, resume, thousand, setup=lambda binary: Fleet(binary, has_key=False))
+    run_scenarios(overload, failover, resume, thousand, setup=lambda binary: Fleet(binary, has_key=False))

@@ -16,7 +16,11 @@ from pathlib import Path
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from service import REGION, TIMEOUT, Service, equal, run_scenarios, wait_until
+from support.checks import equal
+from support.credentials import REGION
+from support.scenarios import run_scenarios
+from support.service import Service
+from support.waiting import TIMEOUT, wait_until
 
 PAUSE_SECONDS = 5
 
@@ -86,4 +90,4 @@ def paused(service: Service) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(first_query, describe, paused, options=("--replication", "aurora"))
+    run_scenarios(first_query, describe, paused, setup=lambda binary: Service(binary, "--replication", "aurora"))

@@ -10,9 +10,12 @@ import subprocess
 from dataclasses import replace
 from pathlib import Path
 
-from service import PASSWORD, POSTGRESQL, Service, equal, expect, run_scenarios
+from support import ROOT
+from support.checks import equal, expect
+from support.login import PASSWORD, POSTGRESQL
+from support.scenarios import run_scenarios
+from support.service import Service
 
-ROOT = Path(__file__).resolve().parents[3]
 PREFIX = Path(os.environ.get("BOREALIS_TOFU") or ROOT / ".build-tofu").resolve()
 COMMAND_TIMEOUT = 900  # seconds
 
@@ -65,4 +68,4 @@ def example(service: Service) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(example)
+    run_scenarios(example, setup=Service)

@@ -6,18 +6,20 @@ It needs root. No scenario fails for being slow: each waits for less than the de
 
 import dataclasses
 import itertools
-import sys
 import time
-from pathlib import Path
 
-import machine_fleet
 import psycopg
 import pymysql
-from machine_fleet import isolate, run
-from service import MYSQL, PASSWORD, POSTGRESQL, SMALL, USER, Login, equal, wait_until
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Security"))
-import sites
+from support import machines, places
+from support.checks import equal
+from support.credentials import without_account
+from support.hosts import Fleet, Namespaces
+from support.login import MYSQL, PASSWORD, POSTGRESQL, USER, Login
+from support.machines import isolate
+from support.scenarios import run_scenarios
+from support.service import SMALL
+from support.system import run
+from support.waiting import wait_until
 
 SERVER = "10.77.0.9"
 SHORT = {
@@ -96,21 +98,21 @@ def local_ports() -> set[str]:
 
 
 def one_machine(binary: str, engine: str, kind: str) -> None:
-    network = sites.Namespaces("a")
+    network = Namespaces("a")
     run("ip", "link", "add", engine, "type", "veth", "peer", "eth1", "netns", network.holders["a"].pid)
     run("ip", "link", "set", engine, "master", "hub", "up")
     run("ip", "neighbor", "flush", "dev", "hub")
     network.run("a", "ip -batch -", f"address add {SERVER}/24 dev eth1\nlink set eth1 up\n")
-    with sites.Fleet(binary, engine, lambda: network) as fleet:
+    with Fleet(binary, engine, lambda: network) as fleet:
         place = fleet.place("shop", network.inside("a"))
-        sites.start(place, "--engine", engine, *SMALL, "--readers", "0", "--port", "5432", "--listen", SERVER)
+        places.start(place, "--engine", engine, *SMALL, "--readers", "0", "--port", "5432", "--listen", SERVER)
         place.ask("set", *(f"parameters.{name}={value}" for name, value in SHORT[kind].items()))
         if kind == POSTGRESQL:
-            sites.sql(place, f"CREATE USER {USER} PASSWORD '{PASSWORD}'")
+            places.sql(place, f"CREATE USER {USER} PASSWORD '{PASSWORD}'")
             place.ask("proxy add", "--port", "6432")
             vanish(*(Login(kind, SERVER, port, database="postgres") for port in (5432, 6432)))
         else:
-            sites.sql(place, f"CREATE USER {USER} IDENTIFIED BY '{PASSWORD}'")
+            places.sql(place, f"CREATE USER {USER} IDENTIFIED BY '{PASSWORD}'")
             place.ask("set", "parameters.net_write_timeout=3600")
             vanish(Login(kind, SERVER, 5432, database=""))
         run("ip", "link", "delete", engine)
@@ -127,7 +129,7 @@ def mariadb(binary: str) -> None:
 
 def service(binary: str) -> None:
     """A machine with a gateway and a proxy is lost. Another gateway then follows the parameter group."""
-    with machine_fleet.Fleet(binary) as fleet:
+    with machines.Fleet(binary) as fleet:
         group = {"DBClusterParameterGroupName": "times"}
         family = fleet.rds.describe_db_engine_versions(Engine=POSTGRESQL, DefaultOnly=True)["DBEngineVersions"][0]
         fleet.rds.create_db_cluster_parameter_group(
@@ -170,4 +172,4 @@ def service(binary: str) -> None:
 
 if __name__ == "__main__":
     isolate()
-    sites.run_scenarios(postgresql, mariadb, service)
+    run_scenarios(postgresql, mariadb, service, setup=without_account)

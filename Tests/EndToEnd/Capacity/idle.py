@@ -6,15 +6,15 @@ The test fails if the cluster keeps waking up often. CPU time is only reported, 
 
 import argparse
 import contextlib
-import os
 import sys
 import time
 from pathlib import Path
 from typing import Any
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../Time"))
-from workspace import Workspace, contains, expect, wait_until
+from support.checks import contains, expect
+from support.directory import Workspace
+from support.waiting import wait_until
 
 # Release 0.2.0 woke up about 1,000 times a second.
 WAKEUPS_MAX = 200

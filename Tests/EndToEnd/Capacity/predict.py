@@ -9,24 +9,21 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
+
+from support.waiting import wait_until
 
 TOOL = str(Path(sys.argv[1]).resolve())
 SIZE = "predictive 0.5-16 lead 900"
 STEPS = "step 1-2 cpu above 0.7 add 1 below 0.3 remove 1"
+until = partial(wait_until, interval=0.1, patience=120)
 
 
 def borealis(*arguments: str | Path) -> str:
     return subprocess.run([TOOL, *arguments], check=True, stdout=subprocess.PIPE, text=True, timeout=300).stdout
-
-
-def until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.1)
 
 
 @contextmanager

@@ -4,6 +4,8 @@
 ROUNDS clients come at random moments while the cluster pauses and wakes, led by the kernel where it can and by the relay.
 """
 import json, os, random, shutil, socket, subprocess, sys, tempfile, time
+from functools import partial
+from support.waiting import wait_until
 
 tool, rounds = os.path.abspath(sys.argv[1]), int(sys.argv[2]) if len(sys.argv) > 2 else 4
 fixtures = os.path.join(os.path.dirname(os.path.abspath(__file__)), "Fixtures")
@@ -11,6 +13,7 @@ work = tempfile.mkdtemp(prefix="borealis-capacity-")
 os.chmod(work, 0o755)
 cluster, trace, server = work + "/cluster", work + "/load.csv", None
 size = "serverless 0-4 pause 1"
+until = partial(wait_until, interval=0.1)
 
 
 def borealis(*arguments):
@@ -23,13 +26,6 @@ def status():
 
 def states():
     return [instance["state"] for instance in status()["instances"]]
-
-
-def until(what, condition):
-    deadline = time.monotonic() + 300
-    while not condition():
-        assert time.monotonic() < deadline, "it did not happen that " + what
-        time.sleep(0.1)
 
 
 def up(*options):

@@ -5,6 +5,9 @@ A "host" is a directory with its own `borealis up`. Nothing that was acknowledge
 proofs run but `silence`, which measures. Exit code 1 where one fails.
 """
 import hashlib, json, os, shutil, signal, subprocess, sys, tempfile, threading, time
+from functools import partial
+from support.checks import expect as check
+from support.waiting import wait_until
 
 tool, here = os.path.abspath(sys.argv[1]), os.path.dirname(os.path.abspath(__file__))
 ceph = os.environ.get("CEPH_TEST_DIRECTORY") or sys.exit("run this under 'Tests/EndToEnd/Ceph/cluster.sh run'")
@@ -13,18 +16,7 @@ os.chmod(work, 0o711)  # PostgreSQL's servers run as another user where this is 
 children = []
 # Seconds after which something is taken to hang; nothing here has to be quick.
 PATIENCE = 240
-
-
-def check(is_so, what):
-    if not is_so:
-        raise SystemExit(f"FAILED: {what}")
-
-
-def until(what, is_so):
-    deadline = time.monotonic() + PATIENCE
-    while not is_so():
-        check(time.monotonic() < deadline, f"waited in vain until {what}")
-        time.sleep(0.05)
+until = partial(wait_until, interval=0.05, patience=PATIENCE)
 
 
 def run(*command, code=0, **options):

@@ -9,9 +9,8 @@ from command_line import CREDENTIALS, RESTRICTION, CommandLine, operation
 from deployment import CLIENT_ADDRESS, NEW_VERSION, OLD_VERSION, OUTSIDE_ADDRESS, PATIENCE, pick
 from history import Point, require
 from sessions import connected
-
-from fleet import Machine, Place  # isort: skip
-from workload import install  # isort: skip
+from support.hosts import Machine, Place
+from support.workload import install
 
 
 def is_whole(d: CommandLine) -> bool:

@@ -12,8 +12,7 @@ import sql_operations
 from deployment import CLIENT_ADDRESS, OUTSIDE_ADDRESS, PATIENCE, Deployment, Operation, Refused, pick, registering
 from history import Point, require
 from sessions import Target, create_schema, is_admitted, query, read_state
-
-from fleet import Machine, Place  # isort: skip
+from support.hosts import Machine, Place
 
 LAYOUTS = ("single", "nodes", "hosts", "regions")
 OPERATIONS: dict[str, Operation] = dict(sql_operations.OPERATIONS)

@@ -14,14 +14,13 @@ from typing import Any, TypeVar
 
 from history import PREPARED, Epoch, Point, State, Violation, differences, require, summary
 from sessions import Refusal, Target, connected, is_admitted, query, read_state
+from support import ROOT
+from support.credentials import token
+from support.hosts import Fleet, Namespaces
+from support.workload import UPGRADE_SOURCE, install, path_with_package
 from writers import Writers
 
-from fleet import Fleet, Namespaces  # isort: skip
-from sites import token  # isort: skip
-from workload import UPGRADE_SOURCE, install, path_with_package  # isort: skip
-
 T = TypeVar("T")
-ROOT = Path(__file__).resolve().parents[3]
 # No step asserts a speed. This is the time after which a condition that has not come true counts as a violation.
 PATIENCE = float(os.environ.get("BOREALIS_PATIENCE") or 240)
 COMMAND_SECONDS = 600

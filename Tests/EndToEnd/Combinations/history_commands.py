@@ -11,8 +11,7 @@ from command_line import CommandLine, operation, reported_time
 from deployment import NEW_VERSION, pick
 from history import PRECISION, PREPARED, Point, differences, require
 from sessions import Refusal, query
-
-from fleet import Place  # isort: skip
+from support.hosts import Place
 
 # A copy that lacks one of these settings must say so with this word.
 REPORTED_SETTINGS = {"proxy": "proxy", "allow": "allow-list", "tokens": "IAM", "key": "key", "window": "retention"}

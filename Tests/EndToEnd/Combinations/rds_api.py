@@ -16,9 +16,10 @@ from botocore.exceptions import ClientError
 from deployment import CLIENT_ADDRESS, Deployment, Operation, Refused, registering
 from history import Point, require
 from sessions import DATABASE, Target, create_schema, query, read_state
-
-from fleet import family, send  # isort: skip
-from service import MYSQL, POSTGRESQL, REGION, Service  # isort: skip
+from support.credentials import REGION
+from support.login import MYSQL, POSTGRESQL
+from support.service import Service
+from support.system import family, send
 
 OPERATIONS: dict[str, Operation] = dict(sql_operations.OPERATIONS)
 operation = registering(OPERATIONS)

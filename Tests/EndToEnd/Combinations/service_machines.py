@@ -15,7 +15,7 @@ from rds_api import API, NETWORK, OPERATIONS, Cluster, Description
 from sessions import Target, read_state
 
 from api_operations import REGIONS, await_restorable, is_snapshot  # isort: skip
-from fleet import family, send  # isort: skip
+from support.system import family, send
 
 NAMES = "abc"
 SERVICE_OPERATIONS = dict(OPERATIONS)

@@ -2,19 +2,15 @@
 
 import contextlib
 import os
-import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import psycopg
 import pymysql
 from history import PREPARED, State
-
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("API", "Machines", "Operations", "Security")]
-from clients import Refusal, SocketSession
+from support.sessions import Refusal, SocketSession
 
 __all__ = ["Refusal"]
 USER, PASSWORD, DATABASE = "app", "app-password", "shop"

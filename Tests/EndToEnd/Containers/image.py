@@ -17,7 +17,12 @@ from urllib.parse import unquote, urlsplit
 
 import boto3
 from sandbox import IMAGE, ROOT, attempt, enter, run, work
-from service import MYSQL, PASSWORD, POSTGRESQL, REGION, USER, Login, equal, expect, refused, run_chosen, wait_until
+from support.checks import equal, expect
+from support.credentials import REGION
+from support.login import MYSQL, PASSWORD, POSTGRESQL, USER, Login
+from support.scenarios import run_scenarios
+from support.service import refused
+from support.waiting import wait_until
 
 NAME, API = "borealis", "http://127.0.0.1:7480"
 MANUAL = (ROOT / "Documentation/Start/Container.md").read_text().replace("\\\n", "")
@@ -226,4 +231,4 @@ def cleanup(_: str) -> Iterator[None]:
 
 if __name__ == "__main__":
     enter()
-    run_chosen(first_run, versions, further_packages, more_clusters, memory_limit, mistakes, compose, setup=cleanup)
+    run_scenarios(first_run, versions, further_packages, more_clusters, memory_limit, mistakes, compose, setup=cleanup)

@@ -13,11 +13,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sandbox import IMAGE, ROOT, attempt, run, work
-
 import boto3
-import machine_fleet
-from service import POSTGRESQL, REGION, TIMEOUT, Login, equal, wait_until
+from sandbox import IMAGE, ROOT, attempt, run, work
+from support.checks import equal
+from support.credentials import REGION
+from support.ledger import StreamLedger
+from support.login import POSTGRESQL, Login
+from support.waiting import TIMEOUT, wait_until
 
 TOFU = Path(os.environ.get("BOREALIS_TOFU") or ROOT / ".build-tofu").resolve()
 Object = dict[str, Any]
@@ -44,7 +46,7 @@ class PodLogin(Login):
         return attempt(*self.command(), text=statement)
 
 
-class Ledger(machine_fleet.Ledger):
+class PodLedger(StreamLedger):
     login: PodLogin
 
     def client(self) -> subprocess.Popen[bytes]:
@@ -59,7 +61,7 @@ class Installation:
         self.values: Object = {"image": IMAGE, "imagePullPolicy": "Never", "backup": {"claim": "backups"}}
         self.values["resources"] = {"requests": {"cpu": "350m", "memory": "1Gi"}, "limits": {"memory": "4Gi"}}
         self.values["clusters"] = {"shop": {}}
-        self.ledgers: list[Ledger] = []
+        self.ledgers: list[PodLedger] = []
 
     def __enter__(self) -> "Installation":
         self.kubectl("create", "namespace", self.namespace)
@@ -177,17 +179,16 @@ class Installation:
     @contextlib.contextmanager
     def writing(self, step: str) -> Iterator[None]:
         """Writes to every declared cluster during a step, and checks that no acknowledged row is missing."""
-        ledgers = [Ledger(self.login(name), 0.1) for name in self.values["clusters"]]
+        ledgers = [PodLedger(self.login(name), 0.1) for name in self.values["clusters"]]
         self.ledgers += ledgers
         for ledger in ledgers:
-            ledger.pause()
+            ledger.measure_pause()
         began = time.monotonic()
         yield
         self.settle()
-        pauses = ", ".join(f"{ledger.pause()} s for {ledger.login.database}" for ledger in ledgers)
+        pauses = ", ".join(f"{ledger.measure_pause()} s for {ledger.login.database}" for ledger in ledgers)
         for ledger in ledgers:
-            ledger.is_stopped = True
-            ledger.join(TIMEOUT)
+            ledger.end(TIMEOUT)
         self.verify()
         count = sum(len(ledger.acknowledged) for ledger in ledgers)
         print(f"{step} took {time.monotonic() - began:.0f} s and kept {count} commits. The longest pause was {pauses}.")

@@ -12,7 +12,11 @@ from dataclasses import replace
 import boto3
 from installation import Installation, PodLogin
 from sandbox import HERE, ROOT, attempt, enter, run, work
-from service import MYSQL, PASSWORD, POSTGRESQL, REGION, USER, equal, expect, run_chosen, wait_until
+from support.checks import equal, expect
+from support.credentials import REGION
+from support.login import MYSQL, PASSWORD, POSTGRESQL, USER
+from support.scenarios import run_scenarios
+from support.waiting import wait_until
 
 STORE = ("10.87.0.1", 9000)
 SCRAPE = """
@@ -260,4 +264,4 @@ def opentofu(release: Installation) -> None:
 if __name__ == "__main__":
     enter()
     subprocess.run([HERE / "start-kubernetes.sh"], stdout=subprocess.DEVNULL, check=True)
-    run_chosen(access, failures, dead_node, drain, upgrade, resize, rebuild, opentofu, setup=Installation)
+    run_scenarios(access, failures, dead_node, drain, upgrade, resize, rebuild, opentofu, setup=Installation)

@@ -1,4 +1,4 @@
-"""What the tests of the image and the chart share: the sandbox, the image and the helpers of the API tests."""
+"""What the tests of the image and the chart share: the sandbox and the image."""
 
 import os
 import subprocess
@@ -8,9 +8,8 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 IMAGE = "localhost/borealis"
-sys.path.append(str(ROOT / "Tests/EndToEnd/API"))
 
-from service import expect
+from support.checks import expect
 
 
 def attempt(*command: object, text: str = "") -> subprocess.CompletedProcess[str]:

@@ -9,10 +9,12 @@ import signal
 import sys
 
 sys.dont_write_bytecode = True
-sys.path[1:1] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", name) for name in ("Time", "API")]
 from backups import DIGESTS, SHOP, Destination, Trial
-from service import DATABASE, NO_ACCOUNT, equal
-from workspace import Workspace, contains, wait_until
+from support.checks import contains, equal
+from support.credentials import NO_ACCOUNT
+from support.directory import Workspace
+from support.login import DATABASE
+from support.waiting import wait_until
 
 
 def interrupted(trial: Trial) -> None:

@@ -20,11 +20,14 @@ import boto3
 from botocore.config import Config
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", name) for name in ("Time", "API")]
-from lifecycle import open_copy, restore_snapshot, take_snapshot
-from recovery import object_store
-from service import DATABASE, NO_ACCOUNT, POSTGRESQL, REGION, SMALL, Service, equal, free_port, refused
-from workspace import TIMEOUT, Workspace, contains, expect, wait_until
+from support.checks import contains, equal, expect
+from support.credentials import NO_ACCOUNT, REGION
+from support.directory import Workspace
+from support.login import DATABASE, POSTGRESQL
+from support.object_store import object_store
+from support.service import SMALL, Service, open_copy, refused, restore_snapshot, take_snapshot
+from support.system import free_port
+from support.waiting import TIMEOUT, wait_until
 
 DIGESTS = {
     "sqlite": "SELECT count(*) || '-' || sum(g) || '-' || sum(id * unicode(hex(substr(b, 500, 1)))) FROM a",

@@ -11,12 +11,12 @@ import argparse
 import re
 import shutil
 import signal
-import sys
 from collections import Counter
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "Time"))
-from workspace import Workspace, expect, wait_until
+from support.checks import expect
+from support.directory import Workspace
+from support.waiting import wait_until
 
 # The MiB that the writer's process may use beyond the memory that `status` reports.
 BUSY_MEMORY, IDLE_MEMORY = 512, 192

@@ -15,10 +15,11 @@ from pathlib import Path
 from typing import Any
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Machines"))
-from clients import Refusal, session, sql
-from fleet import PATIENCE, Fleet, Place, expect
-from lost_copies import LOST, OPTIONS, contents, create, folder, rewrite, run_scenarios, wait_for
+from lost_copies import LOST, OPTIONS, contents, create, folder, main, rewrite, wait_for
+from support.checks import expect
+from support.hosts import Fleet, Place
+from support.sessions import Refusal, session, sql
+from support.waiting import PATIENCE
 
 
 def start(fleet: Fleet, megabytes: int, *options: str) -> tuple[Place, object]:
@@ -268,7 +269,7 @@ def corrupt(fleet: Fleet, megabytes: int) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(
+    main(
         __doc__,
         zone_returns, zone_and_one, three_zones, three_full, four, outcomes, one_or_two, three_tails, outage, replaced,
         abandoned, spare_lost, promoted, corrupt,

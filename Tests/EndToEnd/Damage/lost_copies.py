@@ -5,15 +5,13 @@ import argparse
 import os
 import re
 import shutil
-import sys
-import traceback
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Machines"))
-from clients import sql  # noqa: E402
-from fleet import Fleet, Place, expect  # noqa: E402
+from support.checks import expect
+from support.hosts import Fleet, Place
+from support.scenarios import run_in_parallel
+from support.sessions import sql
 
 OPTIONS = ("--readers", "0", "--backup-to", "none")
 LOST = ("n0", "n1", "n3")
@@ -160,7 +158,7 @@ def regions(fleet: Fleet, megabytes: int) -> None:
     replicate(secondary, primary)
 
 
-def run_scenarios(description: str, *functions: Callable[[Fleet, int], None]) -> None:
+def main(description: str, *functions: Callable[[Fleet, int], None]) -> None:
     """Runs the scenarios that the command line selects, and fails afterward if any of them has failed."""
     scenarios = {one.__name__.replace("_", "-"): one for one in functions}
     parser = argparse.ArgumentParser(description=description)
@@ -171,21 +169,13 @@ def run_scenarios(description: str, *functions: Callable[[Fleet, int], None]) ->
     if unknown := set(options.scenarios) - set(scenarios):
         parser.error(f"unknown scenarios: {', '.join(sorted(unknown))}")
 
-    def passes(name: str) -> bool:
-        try:
-            with Fleet(os.path.realpath(options.binary), "sqlite") as fleet:
-                scenarios[name](fleet, options.megabytes)
-        except Exception:
-            print(f"{name}: FAILED\n{traceback.format_exc()}", flush=True)
-            return False
-        print(f"{name}: passed", flush=True)
-        return True
+    def run(name: str) -> None:
+        with Fleet(os.path.realpath(options.binary), "sqlite") as fleet:
+            scenarios[name](fleet, options.megabytes)
 
     # Small scenarios mostly wait for timeouts, so they run at the same time.
-    with ThreadPoolExecutor(5 if options.megabytes <= 100 else 1) as pool:
-        results = list(pool.map(passes, options.scenarios or scenarios))
-    sys.exit(0 if all(results) else 1)
+    run_in_parallel(run, options.scenarios or scenarios, 5 if options.megabytes <= 100 else 1)
 
 
 if __name__ == "__main__":
-    run_scenarios(__doc__, zone_and_one, spares, two_full_copies, hosts, regions)
+    main(__doc__, zone_and_one, spares, two_full_copies, hosts, regions)

@@ -7,13 +7,12 @@ With a backup, the page must return to all copies. Without one, only the reads o
 import argparse
 import mmap
 import shutil
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Time"))
-
-from workspace import Workspace, contains, expect, wait_until
+from support.checks import contains, expect
+from support.directory import Workspace
+from support.waiting import wait_until
 
 MARKER = b"pQ7x-Kd2Zr9_Wm4T"
 FULL_COPIES = ["zone-a/node-0", "zone-b/node-1", "zone-c/node-2"]

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import Any
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../Time"))
-from workspace import Workspace, contains, expect, wait_until
+from support.checks import contains, expect
+from support.directory import Workspace
+from support.waiting import wait_until
 
 CHUNK = 16 << 20
 FULL_COPIES = {"n0": "zone-a/node-0", "n1": "zone-b/node-1", "n2": "zone-c/node-2"}
@@ -84,7 +85,7 @@ def restarted(workspace: Workspace, digest: str) -> None:
     """A crash interrupts the repair, which then continues without a command."""
     zero_pages()
     workspace.launch("scrub", workspace.binary, "scrub", "db", "n0")
-    wait_until("n0 finds damage", lambda: status(workspace)["nodes"][0]["damageRepaired"])
+    wait_until("n0 finds damage", lambda: status(workspace)["nodes"][0]["damageRepaired"], 0.1)
     workspace.stop("scrub")
     workspace.stop("db", signal.SIGKILL)
     workspace.up("db")

@@ -8,9 +8,12 @@ import sys
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "API"))
-from machine_fleet import Fleet, Machine, isolate, ledgers
-from service import REGION, TIMEOUT, equal, run_chosen, wait_until
+from support.checks import equal
+from support.credentials import REGION
+from support.ledger import ledgers
+from support.machines import Fleet, Machine, isolate
+from support.scenarios import run_scenarios
+from support.waiting import TIMEOUT, wait_until
 
 
 def on_a_host(fleet: Fleet, command: str, *arguments: str) -> str:
@@ -53,7 +56,7 @@ def recover(fleet: Fleet, writer: str) -> None:
         b.boot()
         # The command is refused until the remaining node of machine b runs again.
         print(wait_until("the copies are declared lost", lambda: on_a_host(fleet, "declare-lost", *names, "--yes"), 5))
-        print(f"Commits have paused for {ledger.pause()} s.", flush=True)
+        print(f"Commits have paused for {ledger.measure_pause()} s.", flush=True)
         a.boot()
         wait_for_copies(fleet, 5)
         wait_until("the missing copy is reported", lambda: "lack a copy" in fleet.listing())
@@ -64,7 +67,7 @@ def recover(fleet: Fleet, writer: str) -> None:
         fleet.wait("orders")
         # Only new copies remain for the final check of the rows.
         fleet.machines["c"].lose()
-        ledger.pause()
+        ledger.measure_pause()
 
 
 def writer_survives(fleet: Fleet) -> None:
@@ -79,4 +82,4 @@ def writer_lost(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_chosen(writer_survives, writer_lost, setup=Fleet)
+    run_scenarios(writer_survives, writer_lost, setup=Fleet)

@@ -10,11 +10,10 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 from store import Store
+from support.waiting import wait_until
 
 BINARY = os.path.realpath(sys.argv[1])
 UNITS = Path(__file__).resolve().parents[3] / "Modules/Server/Debian"
@@ -42,13 +41,6 @@ def tool(*arguments: str, fails: bool = False, **variables: str) -> str:
     return done.stdout + done.stderr if fails else done.stdout
 
 
-def until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out while waiting until {what}"
-        time.sleep(0.2)
-
-
 def log(name: str) -> str:
     return Path(f"{name}.log").read_text()
 
@@ -59,7 +51,7 @@ def up(name: str, *options: str, **variables: str) -> None:
     with open(f"{name}.log", "w") as output:
         command = [BINARY, "up", name, *options]
         running[name] = subprocess.Popen(command, env=environment(variables), stdout=output, stderr=output)
-    until(f"{name} runs", lambda: "Ctrl-C stops it" in log(name) or running[name].poll() is not None)
+    wait_until(f"{name} runs", lambda: "Ctrl-C stops it" in log(name) or running[name].poll() is not None)
     assert running[name].poll() is None, log(name)
 
 
@@ -77,11 +69,11 @@ def backup(name: str) -> dict[str, object]:
 
 
 def stalls(name: str, reason: str) -> None:
-    until(f"the backup reports '{reason}'", lambda: reason in str(backup(name).get("trouble")))
+    wait_until(f"the backup reports '{reason}'", lambda: reason in str(backup(name).get("trouble")))
 
 
 def resumes(name: str) -> None:
-    until("the backup works", lambda: not (status := backup(name)).get("trouble") and status.get("latest"))
+    wait_until("the backup works", lambda: not (status := backup(name)).get("trouble") and status.get("latest"))
 
 
 def credentials() -> None:

@@ -3,30 +3,19 @@
 
 import signal
 import subprocess
-import sys
 import threading
 from pathlib import Path
 
 import psycopg
 from model_server import KEY, ModelServer, vector
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Operations"))
-from workload import (
-    PASSWORD,
-    SINGLE,
-    USER,
-    Fleet,
-    Place,
-    connect,
-    equal,
-    expect,
-    settle,
-    shop,
-    sites,
-    sql,
-    start,
-    value,
-)
+from support import places
+from support.checks import equal, expect
+from support.credentials import without_account
+from support.hosts import Fleet, Place
+from support.places import settle, sql, start
+from support.scenarios import run_scenarios
+from support.waiting import TIMEOUT
+from support.workload import PASSWORD, SINGLE, USER, connect, shop, value
 
 
 def options(fleet: Fleet, mock: ModelServer) -> list[str]:
@@ -96,7 +85,7 @@ def postgresql(binary: str) -> None:
         place = shop(fleet, *SINGLE, "--readers=1", *options(fleet, mock))
         table = "CREATE TABLE t AS SELECT 'text ' || i AS body, NULL::real[] AS vector FROM generate_series(1, 10000) i"
         sql(place, "CREATE EXTENSION aws_ml CASCADE", table, f"GRANT ALL ON t TO {USER}")
-        client = connect(sites.address(place))
+        client = connect(places.address(place))
         expect(error_of(client, "SELECT aws_ml.embed('search', 'a')").startswith("42501"), "no grant is needed")
         equal(mock.requests, 0)
         for model in ("search", "hasty", "comprehend", "churn"):
@@ -110,7 +99,7 @@ def postgresql(binary: str) -> None:
         fleet.until("the model is called", lambda: mock.requests or errors)
         sql(place, "UPDATE t SET body = body WHERE body = 'text 1'")
         client.cancel()
-        waiting.join(sites.TIMEOUT)
+        waiting.join(TIMEOUT)
         expect(errors and errors[0].startswith("57014"), errors)
         expect("has not replied within" in error_of(client, "SELECT aws_ml.embed('hasty', 'a')"), "no timeout")
         mock.answering.set()
@@ -127,7 +116,7 @@ def postgresql(binary: str) -> None:
         place.ask("failover")
         settle(place)
         for endpoint in ("cluster", "reader"):
-            client = connect(sites.address(place, endpoint), USER, PASSWORD)
+            client = connect(places.address(place, endpoint), USER, PASSWORD)
             equal(value(client, "SELECT sentiment FROM aws_comprehend.detect_sentiment('I love it', 'en')"), "POSITIVE")
         equal(value(client, "SELECT aws_sagemaker.invoke_endpoint('churn', NULL, 12, 3.5)"), "5")
         arguments = """'search', 'application/json', 'embedding', '{"inputText": "größer"}'"""
@@ -137,4 +126,4 @@ def postgresql(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(sqlite, postgresql)
+    run_scenarios(sqlite, postgresql, setup=without_account)

@@ -12,8 +12,12 @@ import threading
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Operations"))
-from workload import IS_FULL_SIZE, SINGLE, Fleet, Place, equal, expect, settle, sites, sql, start
+from support.checks import equal, expect
+from support.credentials import without_account
+from support.hosts import Fleet, Namespaces, Place
+from support.places import settle, sql, start
+from support.scenarios import run_scenarios
+from support.workload import IS_FULL_SIZE, SINGLE
 
 REPORT = """SELECT count(*), round(sum(price * discount)) FROM items
 WHERE shipped >= '2024-01-01' AND shipped < '2025-01-01' AND discount BETWEEN 0.05 AND 0.07 AND quantity < 24"""
@@ -44,7 +48,7 @@ def report(place: Place, mode: str) -> tuple[str, float, int]:
 
 
 def machines(binary: str) -> None:
-    with Fleet(binary, "sqlite", lambda: sites.Namespaces("abcd")) as fleet:
+    with Fleet(binary, "sqlite", lambda: Namespaces("abcd")) as fleet:
         addresses = fleet.network.addresses
         del addresses["d"]
         fleet.join()
@@ -97,4 +101,4 @@ def postgresql(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(machines, postgresql)
+    run_scenarios(machines, postgresql, setup=without_account)

@@ -12,8 +12,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "Time"))
-from workspace import Workspace, expect, wait_until
+from support.checks import expect
+from support.directory import Workspace
+from support.waiting import wait_until
 
 SUITES = Path(__file__).resolve().parents[3] / ".build-postgresql-suites"
 VERSION = "15"

@@ -3,13 +3,16 @@
 
 import itertools
 import random
-import sys
 import threading
 import time
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Operations"))
-from workload import IS_FULL_SIZE, Fleet, Place, equal, expect, sites, sql
+from support.checks import equal, expect
+from support.credentials import without_account
+from support.hosts import Fleet, Place
+from support.places import sql
+from support.scenarios import run_scenarios
+from support.waiting import TIMEOUT
+from support.workload import IS_FULL_SIZE
 
 
 class Client(threading.Thread):
@@ -54,7 +57,7 @@ def killed_writers(binary: str) -> None:
             for client in clients:
                 client.is_over = True
             for client in clients:
-                client.join(sites.TIMEOUT)
+                client.join(TIMEOUT)
                 expect(not client.is_alive(), "a client hangs")
                 equal(client.errors, [])
                 acknowledged += client.acknowledged
@@ -67,4 +70,4 @@ def killed_writers(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(killed_writers)
+    run_scenarios(killed_writers, setup=without_account)

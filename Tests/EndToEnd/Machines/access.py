@@ -16,7 +16,9 @@ import sys
 import time
 from pathlib import Path
 
-from fleet import PATIENCE, Fleet, Place, expect
+from support.checks import expect
+from support.hosts import Fleet, Place
+from support.waiting import PATIENCE
 
 AS_STRANGER = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
 SAME_USER = "run both as the same user"

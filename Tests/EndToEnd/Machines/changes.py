@@ -19,8 +19,10 @@ import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from clients import Ledger
-from fleet import PATIENCE, Fleet, Machine, Place, expect
+from support.checks import expect
+from support.hosts import Fleet, Machine, Place
+from support.ledger import HostLedger
+from support.waiting import PATIENCE
 
 CERTIFICATE = r"(?s)-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\n"
 
@@ -35,13 +37,13 @@ def on(machine: Machine, command: str, *options: str, file: str = "", fails: boo
     return machine.fleet.tool(*command.split(), file, "--root", machine.root, *options, fails=fails)
 
 
-def started(fleet: Fleet) -> Ledger:
+def started(fleet: Fleet) -> HostLedger:
     """Starts three machines, and clients on machine c, which no section takes away."""
     fleet.join()
     for machine in fleet.machines:
         machine.start()
     fleet.whole()
-    return Ledger(fleet, fleet.machines[2:])
+    return HostLedger(fleet, fleet.machines[2:])
 
 
 def etcd(machine: Machine, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -67,7 +69,7 @@ def wait_for_copies(fleet: Fleet, place: Place) -> None:
     fleet.until("six copies are complete", is_complete)
 
 
-def survives_loss(fleet: Fleet, ledger: Ledger, lost: Machine) -> None:
+def survives_loss(fleet: Fleet, ledger: HostLedger, lost: Machine) -> None:
     """Makes a machine the writer, cuts its power, and expects a failover without a lost commit."""
 
     def is_writer() -> bool:

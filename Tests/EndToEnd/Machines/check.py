@@ -13,7 +13,9 @@ import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from fleet import PATIENCE, Failure, Fleet, Place, expect
+from support.checks import Failure, expect
+from support.hosts import Fleet, Place
+from support.waiting import PATIENCE
 
 EXIT_CODES = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
 

@@ -10,8 +10,10 @@ import sys
 import time
 
 sys.dont_write_bytecode = True
-from clients import Ledger, PSQLSession, login, sql
-from fleet import Fleet, Place, expect
+from support.checks import expect
+from support.hosts import Fleet, Place
+from support.ledger import HostLedger
+from support.sessions import PSQLSession, login, sql
 
 TYPES = {
     "sqlite": "BLOB, j TEXT, at TEXT, g REAL",
@@ -79,7 +81,7 @@ def run(fleet: Fleet) -> None:
             "\\c other\nSELECT 1",
         ] + statements
     sql(place, *statements)
-    ledger = Ledger(fleet, [place] * 2)
+    ledger = HostLedger(fleet, [place] * 2)
     for _ in range(options.rounds):
         ledger.goes_on([place])
         expect(not (found := settled(place)), f"equal readers have the findings {found}")

@@ -13,8 +13,9 @@ import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from clients import sql
-from fleet import Fleet, Loopback, Machine, Namespaces, Place, expect
+from support.checks import expect
+from support.hosts import Fleet, Loopback, Machine, Namespaces, Place
+from support.sessions import sql
 
 MEBIBYTE = 1 << 20
 ROW_BYTES = 4000

@@ -16,8 +16,9 @@ from collections.abc import Callable
 from typing import Any
 
 sys.dont_write_bytecode = True
-from clients import sql
-from fleet import Fleet, Place, expect
+from support.checks import expect
+from support.hosts import Fleet, Place
+from support.sessions import sql
 
 SLOT = """SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')
 WHERE NOT EXISTS (SELECT FROM pg_replication_slots)"""

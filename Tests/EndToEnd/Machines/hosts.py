@@ -1,7 +1,9 @@
 """Scenarios for three machines with all four services. Each gets a cluster that is whole and under load, and leaves it so."""
 import concurrent.futures, datetime, os, random, re, signal, subprocess, time
-from clients import Refusal, session, sql
-from fleet import SERVICES, expect, family, send
+from support.checks import expect
+from support.hosts import SERVICES, fail_over
+from support.sessions import Refusal, session, sql
+from support.system import family, send
 
 
 def commit_fails_or_stays(ledger, line, place, number):
@@ -24,14 +26,6 @@ def open_transaction(ledger, place):
             return line and line.close()
 
     return place.fleet.until("a transaction is open", begun)
-
-
-def fail_over(fleet, target=None):
-    old = fleet.writer()
-    target = target or random.choice(fleet.others(old))
-    if target is not old:
-        random.choice(fleet.machines).ask("failover", f"orders-{target.name}-1")
-    return fleet.writer()
 
 
 def planned(fleet, ledger):

@@ -2,8 +2,8 @@
 """Uses a MySQL or MariaDB cluster as its users do. The scenarios run in the given order on one cluster."""
 
 import argparse
-import contextlib
 import concurrent.futures
+import contextlib
 import glob
 import itertools
 import os
@@ -19,8 +19,11 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 import pymysql
 import sqlalchemy
-from clients import Ledger, MySQLSession, Refusal, login, session, sql
-from fleet import Fleet, Place, expect, family, send
+from support.checks import expect
+from support.hosts import Fleet, Place
+from support.ledger import HostLedger
+from support.sessions import MySQLSession, Refusal, login, session, sql
+from support.system import family, send
 
 NUMBERS = "WITH RECURSIVE s(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM s WHERE i < 999)"
 JAVA = """
@@ -437,7 +440,7 @@ def writer_process(place: Place) -> int | None:
 
 def kills(place: Place) -> None:
     """No acknowledged commit is lost, and no reader has shown a commit that the next writer lacks."""
-    ledger, seen, is_over = Ledger(fleet, [place] * 4), set(), threading.Event()
+    ledger, seen, is_over = HostLedger(fleet, [place] * 4), set(), threading.Event()
 
     def watch() -> None:
         while not is_over.wait(0.01):

@@ -1,7 +1,7 @@
 """Scenarios for `borealis up --nodes`, which reaches the storage nodes of three machines through proxies."""
 import os, shutil, time
-from clients import sql
-from fleet import expect
+from support.checks import expect
+from support.sessions import sql
 from hosts import backtrack, replace_disk, restored
 
 

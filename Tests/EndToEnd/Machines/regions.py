@@ -7,8 +7,11 @@ lose what was acknowledged within one recovery point, and the old primary's snap
 import argparse, glob, json, os, re, signal, sys, time
 
 sys.dont_write_bytecode = True
-from clients import Ledger, sql
-from fleet import PATIENCE, Failure, Fleet, expect
+from support.checks import Failure, expect
+from support.hosts import Fleet
+from support.ledger import HostLedger
+from support.sessions import sql
+from support.waiting import PATIENCE
 from hosts import commit_fails_or_stays, open_transaction
 
 BOUND = 1  # The recovery point, in seconds.
@@ -130,7 +133,7 @@ def run(engine):
         common = ["--replication", options.replication] + ([] if fleet.has_backup else ["--backup-to", "none"])
         regions[0].up("--engine", engine, "--region", "a", "--listen", addresses["a"] + ":7401", *common)
         fill(regions[0], options.mebibytes)
-        ledger, begin = Ledger(fleet, regions[:1]), time.monotonic()
+        ledger, begin = HostLedger(fleet, regions[:1]), time.monotonic()
         for region, other in zip(regions[1:], "ab"):
             region.up("--follow", addresses[other] + ":7401", "--listen", addresses[region.name] + ":7401", *common)
         settled(fleet, regions)

@@ -13,8 +13,10 @@ import sys
 import time
 
 sys.dont_write_bytecode = True
-from clients import Ledger, sql
-from fleet import Fleet, Machine, expect
+from support.checks import expect
+from support.hosts import Fleet, Machine
+from support.ledger import HostLedger
+from support.sessions import sql
 
 
 class Region:
@@ -63,7 +65,7 @@ def settled(primary: Region, secondary: Region) -> None:
             )
 
 
-def check(ledger: Ledger, primary: Region, secondary: Region, what: str, begin: float) -> None:
+def check(ledger: HostLedger, primary: Region, secondary: Region, what: str, begin: float) -> None:
     settled(primary, secondary)
     ledger.check(primary.running() + secondary.running())
     # A reader endpoint without readers would route to the writer.
@@ -93,7 +95,7 @@ def run(first: Fleet, second: Fleet) -> None:
     us = Region(second, "us", keys, "--follow", first.others(first.writer())[0].address + ":7500")
     settled(eu, us)
     us.machines[0].ask("global recovery-point", "0s")
-    ledger = Ledger(first, eu.machines + us.machines)
+    ledger = HostLedger(first, eu.machines + us.machines)
     second.endings.append(ledger.pause)
     check(ledger, eu, us, "two Regions", time.monotonic())
     expect(

@@ -8,9 +8,11 @@ import argparse, os, signal, subprocess, sys, time
 
 sys.dont_write_bytecode = True
 import hosts, nodes
-from clients import Ledger, sql
-from fleet import Fleet, Loopback, Namespaces, expect
-from proxy import Proxy
+from support.checks import expect
+from support.hosts import Fleet, Loopback, Namespaces
+from support.ledger import HostLedger
+from support.relay import Proxy
+from support.sessions import sql
 
 # Kinds of clusters, and their scenarios.
 KINDS = {
@@ -55,7 +57,7 @@ def run(engine, kind, names):
         fleet.seconds_without_etcd, fleet.mebibytes = options.seconds_without_etcd, options.mebibytes
         places, whole = set_up(fleet, kind)
         whole()
-        ledger = Ledger(fleet, places)
+        ledger = HostLedger(fleet, places)
         ledger.check()
         for name in names * options.rounds:
             begin = time.monotonic()

@@ -11,8 +11,10 @@ from pathlib import Path
 from typing import Any
 
 sys.dont_write_bytecode = True
-from clients import Ledger, sql
-from fleet import Fleet, Loopback, Namespaces, Place, expect
+from support.checks import expect
+from support.hosts import Fleet, Loopback, Namespaces, Place
+from support.ledger import HostLedger
+from support.sessions import sql
 
 
 def stored(place: Place) -> dict[str, Any]:
@@ -72,7 +74,7 @@ def hosts(fleet: Fleet) -> None:
     for machine in fleet.machines:
         machine.start()
     writer = fleet.whole()
-    ledger, (first, second) = Ledger(fleet, [writer]), fleet.others(writer)
+    ledger, (first, second) = HostLedger(fleet, [writer]), fleet.others(writer)
     changes = ["backupDays=9", "auditDays=30", "balancing=least-connections", "readerScaling=0-1 cpu 0.99"]
     said = first.ask("set", *changes)
     expect("backupDays is applied; all hosts" in said and "readerScaling is applied on this host" in said, said)

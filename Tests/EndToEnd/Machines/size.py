@@ -21,8 +21,10 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 from changes import certs, on, started
-from clients import Ledger, session, sql
-from fleet import Fleet, Machine, Place, expect
+from support.checks import expect
+from support.hosts import Fleet, Machine, Place
+from support.ledger import HostLedger
+from support.sessions import session, sql
 
 PATIENCE = 3600
 ROWS_PER_GIBIBYTE = 3_100_000
@@ -113,7 +115,7 @@ def standby(place: Place) -> Iterator[list[str]]:
 
 
 @contextlib.contextmanager
-def lags(ledger: Ledger, replicas: dict[str, Callable[[], int]]) -> Iterator[dict[str, float]]:
+def lags(ledger: HostLedger, replicas: dict[str, Callable[[], int]]) -> Iterator[dict[str, float]]:
     """Samples the age of the oldest commit that each replica lacks, and yields the maxima."""
     worst, is_over = dict.fromkeys(replicas, 0.0), threading.Event()
 
@@ -138,7 +140,7 @@ def lags(ledger: Ledger, replicas: dict[str, Callable[[], int]]) -> Iterator[dic
 def readers(fleet: Fleet, options: argparse.Namespace) -> None:
     """A reader and an open report on it survive COPY, VACUUM, VACUUM FULL and CREATE INDEX."""
     place = on_nodes(fleet, "--readers", "1", "--replication", options.replication, "--backup-to", "none")
-    ledger, newest = Ledger(fleet, [place]), "SELECT coalesce(max(n), 0) FROM ledger"
+    ledger, newest = HostLedger(fleet, [place]), "SELECT coalesce(max(n), 0) FROM ledger"
     sql(place, "CREATE TABLE report AS SELECT 1 AS n")
     ledger.check()
     report, probe = session(place, "reader"), session(place, "reader")
@@ -173,7 +175,7 @@ def readers(fleet: Fleet, options: argparse.Namespace) -> None:
 def operations(fleet: Fleet, options: argparse.Namespace) -> None:
     """Load, failover, a new reader, a snapshot, a clone, a restore and the repair of a lost disk."""
     place = on_nodes(fleet, "--readers", "0", "--replication", options.replication)
-    ledger, began = Ledger(fleet, [place]), time.monotonic()
+    ledger, began = HostLedger(fleet, [place]), time.monotonic()
     with timed("load"):
         wanted = load(place, options.gibibytes, freeze=True)
     size = sql(place, "SELECT pg_size_pretty(pg_database_size(current_database()))")[0][0]
@@ -280,7 +282,7 @@ def stale(fleet: Fleet, _: argparse.Namespace) -> None:
         machine.start("etcd", "node", "control")
         machine.start("host", options=["--max-reader-lag", "2s"])
     writer = fleet.whole()
-    ledger, (paused, other) = Ledger(fleet, [writer]), fleet.others(writer)
+    ledger, (paused, other) = HostLedger(fleet, [writer]), fleet.others(writer)
     name = "SHOW cluster_name"
     line = session(paused, "reader")
     expect(line.run(name) == [[f"orders-{paused.name}-1"]], "a host does not prefer its own reader")

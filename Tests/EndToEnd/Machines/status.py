@@ -16,7 +16,9 @@ import sys
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from fleet import PATIENCE, Failure, Fleet, Loopback, Machine, Namespaces, Place, expect
+from support.checks import Failure, expect
+from support.hosts import Fleet, Loopback, Machine, Namespaces, Place
+from support.waiting import PATIENCE
 
 
 def lacks(place: Place) -> dict[str, set[str]]:

@@ -13,7 +13,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from running import TIMEOUT, Cluster, background, expect, wait_until
+from running import Cluster, background
+from support.checks import expect
+from support.waiting import TIMEOUT, wait_until
 
 KEYS = {"Tab": 9, "Enter": 13, "Escape": 27, "ArrowLeft": 37, "ArrowRight": 39}
 

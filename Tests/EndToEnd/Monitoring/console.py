@@ -9,7 +9,11 @@ import subprocess
 import time
 
 from browser import Browser, console
-from running import TIMEOUT, Cluster, Service, background, equal, expect, fetch, run_scenarios, wait_until
+from running import Cluster, background, fetch
+from support.checks import equal, expect
+from support.scenarios import run_scenarios
+from support.service import Service
+from support.waiting import TIMEOUT, wait_until
 
 MARKUP = "<img src=x onerror=alert(1)><b id=injected>"
 PAGES = ("Overview", "Load", "Metrics", "Backups", "Query", "Events", "Logs", "Regions", "Cost", "Settings")

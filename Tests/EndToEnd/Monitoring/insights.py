@@ -10,7 +10,12 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from running import Cluster, Service, background, equal, expect, free_port, refused, run_scenarios, wait_until
+from running import Cluster, background
+from support.checks import equal, expect
+from support.scenarios import run_scenarios
+from support.service import Service, refused
+from support.system import free_port
+from support.waiting import wait_until
 
 SECRET = "s3cret-literal"
 SLOW = {

@@ -7,19 +7,13 @@ import subprocess
 import urllib.parse
 from typing import Any
 
-from running import (
-    ROOT,
-    TIMEOUT,
-    Cluster,
-    Service,
-    background,
-    equal,
-    expect,
-    fetch,
-    free_port,
-    run_scenarios,
-    wait_until,
-)
+from running import Cluster, background, fetch
+from support import ROOT
+from support.checks import equal, expect
+from support.scenarios import run_scenarios
+from support.service import Service
+from support.system import free_port
+from support.waiting import TIMEOUT, wait_until
 
 EXAMPLE = ROOT / "Examples/Monitoring"
 # These need a service, a second Region, or the process of a machine's storage nodes.

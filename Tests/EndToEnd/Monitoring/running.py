@@ -1,4 +1,4 @@
-"""A `borealis up` in a temporary directory, and the helpers that the monitoring tests share with those of the API."""
+"""A `borealis up` in a temporary directory, and the other helpers that the monitoring tests share."""
 
 import contextlib
 import json
@@ -10,15 +10,12 @@ import sys
 import tempfile
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(ROOT / "Tests/EndToEnd/API"))
-from service import TIMEOUT, Service, equal, expect, free_port, refused, run_chosen, wait_until
-
-__all__ = ["ROOT", "TIMEOUT", "Cluster", "Service", "equal", "expect", "free_port", "refused", "wait_until"]
+from support.checks import expect
+from support.waiting import TIMEOUT, wait_until
 
 
 def fetch(url: str, body: object = None, **headers: str) -> tuple[int, str]:
@@ -103,8 +100,3 @@ class Cluster:
         done = self.attempt(*self.sql_command(*statements, name=name)[1:])
         expect(done.returncode == 0, f"{statements} failed: {done.stderr}")
         return done.stdout.strip().split("\n")[-1]
-
-
-def run_scenarios(*scenarios: Callable[[str], None]) -> None:
-    """Runs each chosen scenario with the path of the program."""
-    run_chosen(*scenarios, setup=contextlib.nullcontext)

@@ -14,7 +14,8 @@ from pathlib import Path
 
 from browser import Browser, console
 from console import PAGES
-from running import Cluster, background, wait_until
+from running import Cluster, background
+from support.waiting import wait_until
 
 
 def main(binary: str, file: str, folder: str = "") -> None:

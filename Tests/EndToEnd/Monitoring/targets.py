@@ -9,7 +9,9 @@ import time
 from pathlib import Path
 
 from browser import Browser, console
-from running import Cluster, background, run_scenarios, wait_until
+from running import Cluster, background
+from support.scenarios import run_scenarios
+from support.waiting import wait_until
 
 INSTANCES = ("writer.shop-1", "reader.shop-2", "reader.shop-3")
 WAITS = (("CPU", "CPU"), ("IO", "WALSync"), ("Lock", "transactionid"), ("IO", "DataFileRead"))

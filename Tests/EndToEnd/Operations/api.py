@@ -6,9 +6,14 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from workload import UPGRADE_SOURCE, connect, environment, equal, expect, installation, path_with_package, sites, value
-
-from service import DATABASE, PASSWORD, USER, Service, refused, wait_until, window  # isort: skip
+from support.checks import equal, expect
+from support.credentials import without_account
+from support.login import DATABASE, PASSWORD, USER
+from support.scenarios import run_scenarios
+from support.service import Service, refused, window
+from support.system import environment
+from support.waiting import wait_until
+from support.workload import UPGRADE_SOURCE, connect, installation, path_with_package, value
 
 ROLE = "arn:aws:iam::000000000000:role/proxy"
 
@@ -93,4 +98,4 @@ def engine_versions(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(proxies, engine_versions)
+    run_scenarios(proxies, engine_versions, setup=without_account)

@@ -10,9 +10,14 @@ import time
 from collections.abc import Iterator
 
 import psycopg
-from workload import UPGRADE_SOURCE, connect, environment, equal, expect, installation, path_with_package, sites
-
-from service import DATABASE, PASSWORD, SMALL, USER, Description, Login, Service, refused, wait_until  # isort: skip
+from support.checks import equal, expect
+from support.credentials import without_account
+from support.login import DATABASE, PASSWORD, USER, Login
+from support.scenarios import run_scenarios
+from support.service import SMALL, Description, Service, refused
+from support.system import environment
+from support.waiting import wait_until
+from support.workload import UPGRADE_SOURCE, connect, installation, path_with_package
 
 SHOP = {"DBClusterIdentifier": "shop"}
 OPTIONS = (*SMALL, "--memory", "8GiB")
@@ -199,4 +204,4 @@ def crashes(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(upgrade, refusals, crashes)
+    run_scenarios(upgrade, refusals, crashes, setup=without_account)

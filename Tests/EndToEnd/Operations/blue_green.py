@@ -9,25 +9,24 @@ from collections.abc import Iterator
 from typing import Any
 
 from psycopg import Connection
-from workload import (
+from support import places
+from support.checks import equal, expect
+from support.credentials import new_key, without_account
+from support.hosts import Fleet, Place
+from support.places import sql, start
+from support.scenarios import run_scenarios
+from support.system import free_port
+from support.workload import (
     IS_FULL_SIZE,
     SINGLE,
-    Fleet,
     Load,
-    Place,
     add_proxy,
     checksum,
     connect,
-    equal,
-    expect,
     fill,
     fleet_with_package,
-    free_port,
     install,
     shop,
-    sites,
-    sql,
-    start,
     value,
 )
 
@@ -37,7 +36,7 @@ def clusters(binary: str, *options: str, is_encrypted: bool = False) -> Iterator
     """A running blue cluster with logical WAL, and the place for green."""
     with fleet_with_package(binary) as fleet:
         install(fleet, "17.10")
-        options += ("--key", sites.new_key(fleet)) if is_encrypted else ()
+        options += ("--key", new_key(fleet)) if is_encrypted else ()
         options += () if "--engine-version" in options else ("--engine-version", "16")
         blue, green = shop(fleet, *SINGLE, "--port", str(free_port()), *options), fleet.place("green")
         try:
@@ -60,7 +59,7 @@ def superuser(place: Place, database: str = "postgres", **options: Any) -> Conne
     """A connection that can write, even to a standby."""
     password = place.ask("secrets password").strip()
     options |= {"dbname": database, "options": "-c default_transaction_read_only=off"}
-    return connect(sites.address(place), "postgres", password, **options)
+    return connect(places.address(place), "postgres", password, **options)
 
 
 def execute(place: Place, *statements: str, database: str = "postgres") -> None:
@@ -71,7 +70,7 @@ def execute(place: Place, *statements: str, database: str = "postgres") -> None:
 
 def expect_refusal(place: Place, *words: str, command: str = "blue-green switch") -> None:
     """Expects a refusal that has all the words, and that has not disturbed a client of production."""
-    with connect(sites.address(place)) as client:
+    with connect(places.address(place)) as client:
         said = place.ask(command, fails=True)
         equal((value(client, "SHOW transaction_read_only"), [word for word in words if word not in said]), ("off", []))
 
@@ -91,7 +90,7 @@ def switches(binary: str) -> None:
         said = blue.ask("blue-green create", green.directory, fails=True)
         equal([name for name in tables if name in said], ["documents", "derived"])
         sql(blue, "DROP TABLE documents, derived", "CREATE DATABASE second")
-        address, proxy, before = sites.address(blue), add_proxy(blue), checksum(blue)
+        address, proxy, before = places.address(blue), add_proxy(blue), checksum(blue)
         old = major(address)
         with Load(fleet, [address, proxy], 8) as load:
             blue.ask("blue-green create", green.directory, "--engine-version", "17")
@@ -195,7 +194,7 @@ def agreement(binary: str) -> None:
         sql(blue, "INSERT INTO ledger VALUES (-1)")
         sql(blue, f"SELECT pg_replication_slot_advance(slot_name, pg_current_wal_flush_lsn()) FROM {SLOT}")
         execute(green, *as_guard("ALTER SUBSCRIPTION borealis_blue_green ENABLE"), "INSERT INTO parts VALUES (1)")
-        with Load(fleet, [sites.address(blue)], 2) as load:
+        with Load(fleet, [places.address(blue)], 2) as load:
             expect_refusal(blue, "other rows in public.ledger", "other rows in public.part ")
         load.check(blue, without_errors=True)
         sql(blue, "DELETE FROM ledger WHERE n = -1")
@@ -273,7 +272,7 @@ def passwords(binary: str) -> None:
             return place.ask("secrets password").strip()
 
         def accepted(place: Place) -> list[bool]:
-            return [sites.client("postgresql", sites.address(place), "postgres", one) is None for one in known]
+            return [places.client("postgresql", places.address(place), "postgres", one) is None for one in known]
 
         known = [blue.ask("secrets password").strip()]
         blue.ask("blue-green create", green.directory)
@@ -305,7 +304,7 @@ def placement(binary: str) -> None:
 def interruptions(binary: str) -> None:
     """The command and then a cluster are killed during switches, and no commit is lost."""
     with clusters(binary) as (fleet, blue, green):
-        address = sites.address(blue)
+        address = places.address(blue)
         blue.ask("blue-green create", green.directory, "--engine-version", "17")
         with Load(fleet, [address], 4) as load:
             for number in range(12 if IS_FULL_SIZE else 4):
@@ -333,4 +332,4 @@ def is_switching(record: str) -> bool:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(switches, agreement, remains, passwords, placement, interruptions)
+    run_scenarios(switches, agreement, remains, passwords, placement, interruptions, setup=without_account)

@@ -13,26 +13,24 @@ from pathlib import Path
 import asyncpg
 import psycopg
 from proxy_wire import speed_up_logins
-from workload import (
+from support import places
+from support.checks import equal, expect
+from support.credentials import credentials_file, new_key, token, without_account
+from support.hosts import Fleet, Namespaces, Place
+from support.places import settle, sql, start
+from support.scenarios import run_scenarios
+from support.system import free_port
+from support.workload import (
     IS_FULL_SIZE,
     PASSWORD,
     SINGLE,
     USER,
-    Fleet,
     Load,
-    Place,
     add_proxy,
     connect,
     create_ledger,
-    equal,
-    expect,
-    free_port,
     proxy_address,
-    settle,
     shop,
-    sites,
-    sql,
-    start,
     value,
 )
 
@@ -141,8 +139,8 @@ def failovers(binary: str) -> None:
 
 def supervision(binary: str) -> None:
     with Fleet(binary, "postgresql") as fleet:
-        place = shop(fleet, *SINGLE, "--key", sites.new_key(fleet))
-        taken = sites.address(place).split(":")[1]
+        place = shop(fleet, *SINGLE, "--key", new_key(fleet))
+        taken = places.address(place).split(":")[1]
         expect("cannot listen" in place.ask("proxy add", "--port", taken, fails=True), "a used port was taken")
         address = add_proxy(place, "--reader-port", str(free_port()))
         expect("already has" in place.ask("proxy add", fails=True), "a second proxy was added")
@@ -150,7 +148,7 @@ def supervision(binary: str) -> None:
             equal(value(reader, "SELECT pg_is_in_recovery()"), True)
 
         def works(user: str = USER, password: str = PASSWORD) -> bool:
-            return sites.client("postgresql", address, user, password) is None
+            return places.client("postgresql", address, user, password) is None
 
         equal((works(), works(password="wrong"), works("unknown")), (True, False, False))
         sql(place, f"ALTER USER {USER} PASSWORD 'second'")
@@ -168,15 +166,15 @@ def supervision(binary: str) -> None:
 
 def tokens(binary: str) -> None:
     with Fleet(binary, "postgresql") as fleet:
-        place = shop(fleet, *SINGLE, "--iam-credentials", sites.credentials_file(fleet))
+        place = shop(fleet, *SINGLE, "--iam-credentials", credentials_file(fleet))
         sql(place, "CREATE USER other IN ROLE rds_iam", "CREATE USER third IN ROLE rds_iam")
         address = add_proxy(place, "--iam")
-        good = sites.token(address, "other")
+        good = token(address, "other")
         with connect(address, "other", good) as connection:
             equal(value(connection, "SELECT current_user"), "other")
             for user, bad in [("third", good), ("other", good[:-1] + "x"), (USER, PASSWORD), ("other", "")]:
-                expect(sites.client("postgresql", address, user, bad), f"{user} has logged in with {bad[-9:]!r}")
-            expect(sites.client("postgresql", address, "other", good, tls=False), "a token was taken without TLS")
+                expect(places.client("postgresql", address, user, bad), f"{user} has logged in with {bad[-9:]!r}")
+            expect(places.client("postgresql", address, "other", good, tls=False), "a token was taken without TLS")
             place.ask("failover")
             equal(value(connection, "SELECT current_user"), "other")
 
@@ -184,11 +182,11 @@ def tokens(binary: str) -> None:
 def revocations(binary: str) -> None:
     """A client that the cluster endpoint would refuse is refused, although another one keeps its pool busy."""
     with Fleet(binary, "postgresql") as fleet:
-        place = shop(fleet, *SINGLE, "--readers", "0", "--iam-credentials", sites.credentials_file(fleet))
+        place = shop(fleet, *SINGLE, "--readers", "0", "--iam-credentials", credentials_file(fleet))
         sql(place, 'CREATE DATABASE "H R"', "CREATE ROLE staff", "CREATE ROLE tokens IN ROLE rds_iam")
         for options in [(), ("--iam",)]:
             address = add_proxy(place, *options)
-            secret = sites.token(address, "ann") if options else PASSWORD
+            secret = token(address, "ann") if options else PASSWORD
             membership = ("GRANT tokens TO ann", "REVOKE tokens FROM ann")
             create = f"CREATE USER ann PASSWORD '{PASSWORD}' IN ROLE {'tokens' if options else 'staff'}"
 
@@ -223,18 +221,18 @@ def revocations(binary: str) -> None:
 
 def allow_list(binary: str) -> None:
     """A change of the allow-list applies to the proxy when the command returns, with passwords and with tokens."""
-    with Fleet(binary, "postgresql", sites.Namespaces) as fleet:
+    with Fleet(binary, "postgresql", Namespaces) as fleet:
         place = fleet.place("shop", fleet.network.inside("a"))
         listen = ("--region", "one", "--listen", "192.0.2.1:7500", "--insecure")
-        start(place, "--engine", "postgresql", *SINGLE, *listen, "--iam-credentials", sites.credentials_file(fleet))
+        start(place, "--engine", "postgresql", *SINGLE, *listen, "--iam-credentials", credentials_file(fleet))
         sql(place, f"CREATE USER {USER} PASSWORD '{PASSWORD}'", "CREATE USER other IN ROLE rds_iam")
 
         def is_admitted(address: str, user: str, secret: str) -> bool:
-            return sites.client("postgresql", address, user, secret, prefix=fleet.network.inside("c")) is None
+            return places.client("postgresql", address, user, secret, prefix=fleet.network.inside("c")) is None
 
         for options in [(), ("--iam",)]:
             address = add_proxy(place, *options)
-            login = ("other", sites.token(address, "other")) if options else (USER, PASSWORD)
+            login = ("other", token(address, "other")) if options else (USER, PASSWORD)
             for _ in range(3):
                 expect(is_admitted(address, *login), "an allowed client is refused")
                 place.ask("allow", "192.0.2.2")
@@ -284,7 +282,7 @@ def throughput(binary: str) -> None:
     """Prints the rates of pgbench through the writer endpoint and through the proxy, which take turns."""
     with Fleet(binary, "postgresql") as fleet:
         place = shop(fleet, *SINGLE, "--readers", "0")
-        addresses = {"direct": sites.address(place), "proxy": add_proxy(place)}
+        addresses = {"direct": places.address(place), "proxy": add_proxy(place)}
 
         def pgbench(address: str, *options: str) -> str:
             url = f"postgresql://{USER}:{PASSWORD}@{address}/postgres?sslmode=disable"
@@ -324,7 +322,7 @@ def hosts(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(
+    run_scenarios(
         drivers,
         session_roles,
         failovers,
@@ -336,4 +334,5 @@ if __name__ == "__main__":
         many_clients,
         throughput,
         hosts,
+        setup=without_account,
     )

@@ -6,28 +6,26 @@ import subprocess
 import time
 from pathlib import Path
 
-from workload import (
+from support import places
+from support.checks import equal, expect
+from support.credentials import new_key, without_account
+from support.hosts import Fleet, Place
+from support.places import settle, sql, start
+from support.scenarios import run_scenarios
+from support.system import free_port
+from support.workload import (
     IS_FULL_SIZE,
     SINGLE,
-    Fleet,
     Load,
-    Place,
     add_proxy,
     checksum,
     connect,
     create_ledger,
-    equal,
-    expect,
     fill,
     fleet_with_package,
-    free_port,
     install,
     proxy_address,
-    settle,
     shop,
-    sites,
-    sql,
-    start,
     value,
     versions,
 )
@@ -62,7 +60,7 @@ def refused_patch(binary: str) -> None:
     with fleet_with_package(binary) as fleet:
         install(fleet, "17.9")
         place = shop(fleet, *SINGLE)
-        with connect(sites.address(place)) as client:
+        with connect(places.address(place)) as client:
             programs, real = Path(fleet.work, "pg/bin"), Path(fleet.work, "pg/bin").resolve()
             programs.parent.unlink()
             programs.mkdir(parents=True)
@@ -103,7 +101,7 @@ def mysql_patch(binary: str) -> None:
 
 def upgrade(binary: str) -> None:
     with fleet_with_package(binary) as fleet:
-        place = shop(fleet, *SINGLE, "--class", "local.medium", "--key", sites.new_key(fleet))
+        place = shop(fleet, *SINGLE, "--class", "local.medium", "--key", new_key(fleet))
         fill(place, 5120 if IS_FULL_SIZE else 20)
         old, before, address = majors(place), checksum(place), add_proxy(place)
 
@@ -218,4 +216,4 @@ def regions(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(patch, refused_patch, mysql_patch, upgrade, killed_upgrade, hosts, regions)
+    run_scenarios(patch, refused_patch, mysql_patch, upgrade, killed_upgrade, hosts, regions, setup=without_account)

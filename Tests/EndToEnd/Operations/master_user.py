@@ -8,10 +8,13 @@ import subprocess
 from collections.abc import Callable, Iterator
 
 from api_blue_green import Deployment
-from workload import environment, equal, expect, installation
-
-from engines import SHOP, connect  # isort: skip
-from service import POSTGRESQL, SMALL, TIMEOUT, USER, Login, Service, refused, run_chosen, wait_until  # isort: skip
+from support.checks import equal, expect
+from support.login import POSTGRESQL, USER, Login
+from support.scenarios import run_scenarios
+from support.service import SHOP, SMALL, Service, refused
+from support.system import environment
+from support.waiting import TIMEOUT, wait_until
+from support.workload import connect_as, installation
 
 NEWER = f"{installation('17.10')}/bin"
 BASIC = {"rds.logical_replication": "1", "shared_preload_libraries": "pg_stat_statements"}
@@ -35,7 +38,7 @@ def account(shop: Login, name: str, options: str = "") -> Login:
 def check_parallel_roles(shop: Login) -> None:
     """Two transactions are open together, so any wait ends in a lock timeout."""
     reader = account(shop, "capture", "IN ROLE rds_replication")
-    with connect(shop) as first, connect(shop) as second:
+    with connect_as(shop) as first, connect_as(shop) as second:
         for session in (first, second):
             session.execute("SET lock_timeout = '20s'")
             session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
@@ -278,4 +281,4 @@ def service_with_versions(binary: str) -> Iterator[Service]:
 
 
 if __name__ == "__main__":
-    run_chosen(privileges, newer_privileges, extensions, earlier_release, upgrade, setup=service_with_versions)
+    run_scenarios(privileges, newer_privileges, extensions, earlier_release, upgrade, setup=service_with_versions)

@@ -15,7 +15,14 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 from proxy_grammar import Grammar, Script
 from proxy_wire import SYNC, Request, Session, message, occupied, outcome, parse, query, run, small_proxy
-from workload import PASSWORD, SINGLE, USER, Fleet, Place, add_proxy, connect, equal, expect, shop, sites, sql, value
+from support import places
+from support.checks import equal, expect
+from support.credentials import without_account
+from support.hosts import Fleet, Place
+from support.places import sql
+from support.scenarios import run_scenarios
+from support.system import family
+from support.workload import PASSWORD, SINGLE, USER, add_proxy, connect, shop, value
 
 SEED = int(os.environ.get("BOREALIS_PROXY_SEED", 12))
 
@@ -93,7 +100,7 @@ def failover(binary: str) -> None:
                 equal(value(locking, "SELECT pg_try_advisory_lock(42)"), True)
                 fleet.until("the lock has pinned its client", lambda: place.status()["proxy"]["pinnedClients"] == 1)
                 place.ask(*change)
-                sites.settle(place)
+                places.settle(place)
                 equal(value(moving, "SELECT current_setting('app.tenant')"), "7")
                 try:
                     expect(False, f"a client continues without its lock: {value(locking, 'SELECT 1')}")
@@ -129,7 +136,7 @@ def malformed(binary: str) -> None:
 
 def idle_in_crash(binary: str) -> None:
     """Clients keep their settings through a crash that follows their last answer at once."""
-    with pool(binary, 6, readers=1) as (place, address), connect(sites.address(place)) as witness:
+    with pool(binary, 6, readers=1) as (place, address), connect(places.address(place)) as witness:
         witness.execute("CREATE FUNCTION unused() RETURNS void LANGUAGE sql AS 'SET LOCAL work_mem = 100'")
         cases = {
             "SELECT 1": "",
@@ -137,16 +144,16 @@ def idle_in_crash(binary: str) -> None:
             "SELECT set_config('app.' || 'tenant', '8', false)": "8",
         }
         connections = [connect(address) for _ in cases]
-        processes = sites.family(place.running["up"].pid)
-        writer = [tree for tree in map(sites.family, processes) if witness.info.backend_pid in tree[1:]][-1][0]
+        processes = family(place.running["up"].pid)
+        writer = [tree for tree in map(family, processes) if witness.info.backend_pid in tree[1:]][-1][0]
         for connection, statement in [*zip(connections, cases, strict=True)] * 2:
             connection.execute(statement)
         # `borealis chaos` takes so long to start that a proxy could ask for the settings in the meantime.
-        for process in sites.family(writer):
+        for process in family(writer):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(process, signal.SIGKILL)
-        endpoint = sites.address(place)
-        place.fleet.until("there is a new writer", lambda: not sites.client("postgresql", endpoint, USER, PASSWORD))
+        endpoint = places.address(place)
+        place.fleet.until("there is a new writer", lambda: not places.client("postgresql", endpoint, USER, PASSWORD))
         tenant = "SELECT coalesce(current_setting('app.tenant', true), '')"
         equal([value(one, tenant) for one in connections], list(cases.values()))
 
@@ -203,7 +210,7 @@ def same_password(binary: str) -> None:
         for execute in (client.execute, lambda statement: sql(place, statement)):
             execute(f"ALTER ROLE {USER} PASSWORD '{PASSWORD}'")
             place.ask("failover")
-            sites.settle(place)
+            places.settle(place)
             equal(value(client, "SELECT 7"), 7)
 
 
@@ -350,8 +357,9 @@ def pin_reasons(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(
+    run_scenarios(
         clients, failover, malformed, idle_in_crash, pipelined_failover, cached_sequences, current_values,
         same_password, temp_buffers, harmless_texts, application_names, role_defaults, idle_connections,
         unset_settings, string_syntax, domain_checks, extension_variables, direct_tls, pin_reasons,
+        setup=without_account,
     )  # fmt: skip

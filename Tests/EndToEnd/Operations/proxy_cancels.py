@@ -14,11 +14,17 @@ from typing import Any
 import psycopg
 from proxy_answers import pool, take_turn
 from proxy_wire import SYNC, Request, Session, occupied, outcome, parse, query, run
-from workload import PASSWORD, Fleet, add_proxy, connect, create_ledger, equal, proxy_address, settle, sites, sql, value
-
-import machine_fleet  # isort: skip
-import service  # isort: skip
-from proxy import Proxy as Relay  # isort: skip
+from support import places
+from support.checks import equal
+from support.credentials import without_account
+from support.hosts import Fleet
+from support.machines import Fleet as ServiceFleet
+from support.machines import isolate
+from support.places import settle, sql
+from support.relay import Proxy as Relay
+from support.scenarios import run_scenarios
+from support.waiting import wait_until
+from support.workload import PASSWORD, add_proxy, connect, create_ledger, proxy_address, value
 
 Connection = psycopg.Connection[Any]
 CANCELED = "57014"
@@ -29,7 +35,7 @@ def interrupt(client: Connection, observer: Connection, cancel: Callable[[], obj
     """Expects that `cancel` ends a running statement, and leaves its session usable."""
     with ThreadPoolExecutor() as threads:
         statement = threads.submit(client.execute, "SELECT pg_sleep(60)")
-        service.wait_until("the statement runs", lambda: value(observer, SLEEPERS))
+        wait_until("the statement runs", lambda: value(observer, SLEEPERS))
         cancel()
         equal(type(statement.exception()), psycopg.errors.QueryCanceled)
     equal(value(client, "SELECT 7"), 7)
@@ -62,7 +68,7 @@ def process_ids(binary: str) -> None:
         cancel = f"SELECT pg_cancel_backend({client.info.backend_pid})"
         sql(place, f"CREATE USER stranger PASSWORD '{PASSWORD}'")
         for _ in range(2):
-            with connect(sites.address(place)) as direct:
+            with connect(places.address(place)) as direct:
                 for one in (other, direct):
                     take_turn(address, 2)
                     interrupt(client, direct, lambda one=one: equal(value(one, cancel), True))
@@ -70,7 +76,7 @@ def process_ids(binary: str) -> None:
             place.ask("failover")
             settle(place)
 
-        with connect(sites.address(place)) as direct, connect(sites.address(place), "stranger") as stranger:
+        with connect(places.address(place)) as direct, connect(places.address(place), "stranger") as stranger:
             with occupied(address, 1):
                 value(client, "SELECT 1")
                 blocked = Session(address)
@@ -120,7 +126,7 @@ def hosts(binary: str) -> None:
 
 def machines(binary: str) -> None:
     """In a service, a client stays on the former writer's host after a failover, but its cancel requests do not."""
-    with machine_fleet.Fleet(binary) as fleet:
+    with ServiceFleet(binary) as fleet:
         login = fleet.create("orders", instances=2)
         settings = {"RoleArn": "arn:aws:iam::000000000000:role/proxy", "VpcSubnetIds": ["a"]}
         settings |= {"EngineFamily": "POSTGRESQL", "Auth": [{"IAMAuth": "DISABLED"}]}
@@ -130,7 +136,7 @@ def machines(binary: str) -> None:
         account = (f"{host}:{login.port}", login.user, login.password)
         with connect(*account, dbname=login.database) as earlier:
             fleet.rds.failover_db_cluster(DBClusterIdentifier="orders")
-            service.wait_until("the writer has moved", lambda: fleet.members("orders")[0] == "orders-2")
+            wait_until("the writer has moved", lambda: fleet.members("orders")[0] == "orders-2")
             fleet.wait("orders")
             with connect(*account, dbname=login.database) as later:
                 interrupt(later, earlier, later.cancel_safe)
@@ -141,5 +147,5 @@ def machines(binary: str) -> None:
 
 if __name__ == "__main__":
     if "machines" in sys.argv[2:] or len(sys.argv) == 2:
-        machine_fleet.isolate()
-    sites.run_scenarios(waiting, process_ids, notifications, hosts, machines)
+        isolate()
+    run_scenarios(waiting, process_ids, notifications, hosts, machines, setup=without_account)

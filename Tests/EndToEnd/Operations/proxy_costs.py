@@ -13,7 +13,12 @@ import statistics
 import subprocess
 
 from proxy_wire import speed_up_logins
-from workload import PASSWORD, SINGLE, USER, Fleet, add_proxy, connect, expect, shop, sites, sql
+from support.checks import expect
+from support.credentials import without_account
+from support.hosts import Fleet
+from support.places import sql
+from support.scenarios import run_scenarios
+from support.workload import PASSWORD, SINGLE, USER, add_proxy, connect, shop
 
 ROUNDS, SECONDS = int(os.environ.get("BOREALIS_PROXY_ROUNDS", 5)), os.environ.get("BOREALIS_PROXY_SECONDS", "3")
 SELECT = "\\set n random(1, 10000)\nSELECT serial FROM ledger WHERE n = :n;\n"
@@ -66,4 +71,4 @@ def patterns(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(patterns)
+    run_scenarios(patterns, setup=without_account)

@@ -26,21 +26,14 @@ from typing import NamedTuple
 
 from proxy_grammar import CLIENTS, EVERYTHING, RELEASE, Grammar, Script
 from proxy_wire import Reply, Request, Session, kill_writer, outcome, query, small_proxy, speed_up_logins
-from workload import (
-    SINGLE,
-    USER,
-    Fleet,
-    Place,
-    connect,
-    environment,
-    expect,
-    installation,
-    settle,
-    shop,
-    sites,
-    sql,
-    value,
-)
+from support import places
+from support.checks import expect
+from support.credentials import without_account
+from support.hosts import Fleet, Place
+from support.places import settle, sql
+from support.scenarios import run_scenarios
+from support.system import environment
+from support.workload import SINGLE, USER, connect, installation, shop, value
 
 SEED = int(os.environ.get("BOREALIS_PROXY_SEED", 12))
 STEPS = int(os.environ.get("BOREALIS_PROXY_STEPS", 3000))
@@ -60,7 +53,7 @@ class Side(NamedTuple):
     database: str
 
     def administer(self, statements: str) -> None:
-        with connect(sites.address(self.place), dbname=self.database) as connection:
+        with connect(places.address(self.place), dbname=self.database) as connection:
             connection.execute(f"SET synchronous_commit = on; {statements}")
 
 
@@ -174,7 +167,7 @@ class Comparison:
             if self.clients[slot].script.may_seed:
                 self.replace(slot)
         until = self.place.fleet.until
-        with connect(sites.address(self.place)) as observer:
+        with connect(places.address(self.place)) as observer:
             locks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'"
             until("the locks of former clients are released", lambda: value(observer, locks) == 0)
         if not self.shares:
@@ -246,7 +239,7 @@ def cluster(fleet: Fleet, name: str = "shop", readers: int = 0) -> Place:
 
 def side(place: Place, database: str, address: str = "") -> Side:
     sql(place, f"CREATE DATABASE {database} OWNER {USER}")
-    return Side(place, address or sites.address(place), database)
+    return Side(place, address or places.address(place), database)
 
 
 def sessions(binary: str) -> None:
@@ -308,4 +301,4 @@ def known_faults(_: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(sessions, failovers, without_library, endpoints, known_faults)
+    run_scenarios(sessions, failovers, without_library, endpoints, known_faults, setup=without_account)

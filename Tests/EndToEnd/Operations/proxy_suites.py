@@ -17,9 +17,15 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 from proxy_wire import small_proxy, speed_up_logins
-from workload import PASSWORD, SINGLE, USER, Fleet, connect, equal, expect, shop, sites, sql, value
+from support import ROOT, places
+from support.checks import equal, expect
+from support.credentials import without_account
+from support.hosts import Fleet
+from support.places import sql
+from support.scenarios import run_scenarios
+from support.workload import PASSWORD, SINGLE, USER, connect, shop, value
 
-PREFIX = sites.ROOT / ".build-drivers"
+PREFIX = ROOT / ".build-drivers"
 CONNECTIONS, COMPETITORS = 4, 7
 # The other files need no server, start servers of their own, connect to other addresses, or only convert values.
 PSYCOPG = "copy cursor cursor_common cursor_server notify pipeline prepared tpc transaction"
@@ -81,10 +87,10 @@ def compare(binary: str, driver: str, *arguments: str) -> None:
             place = shop(fleet, *SINGLE, "--readers", "0")
             place.stop()
             place.ask("set", "parameters.max_prepared_transactions=10")
-            sites.start(place)
+            places.start(place)
             sql(place, f"ALTER ROLE {USER} SUPERUSER", f"ALTER ROLE {USER} SET jit = off")
             speed_up_logins(place)
-            address = small_proxy(place, CONNECTIONS) if has_proxy else sites.address(place)
+            address = small_proxy(place, CONNECTIONS) if has_proxy else places.address(place)
             # Clients share connections only if they have the same startup options.
             options = {"client_encoding": "'utf-8'"} if driver == "asyncpg" else {}
             with competition(address, options) if has_proxy else contextlib.nullcontext():
@@ -109,4 +115,4 @@ def asyncpg(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(psycopg, asyncpg)
+    run_scenarios(psycopg, asyncpg, setup=without_account)

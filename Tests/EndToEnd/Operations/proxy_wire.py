@@ -12,7 +12,10 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 import psycopg
-from workload import PASSWORD, USER, Place, add_proxy, connect, settle, sites, sql, value
+from support import places
+from support.hosts import Place
+from support.places import settle, sql
+from support.workload import PASSWORD, USER, add_proxy, connect, value
 
 Reply = tuple[bytes, object]
 HEADER = struct.Struct("!ci")
@@ -158,7 +161,7 @@ def occupied(address: str, connections: int, database: str = "postgres") -> Iter
 
 def kill_writer(place: Place) -> None:
     """Returns when the writer's sessions have ended, and the cluster has recovered."""
-    with connect(sites.address(place)) as witness:
+    with connect(places.address(place)) as witness:
         place.ask("chaos", "kill-writer")
         with contextlib.suppress(psycopg.OperationalError):
             witness.execute("SELECT pg_sleep(600)")

@@ -16,9 +16,11 @@ import struct
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
+from functools import partial
 from pathlib import Path
+
+from support.checks import equal
+from support.waiting import wait_until
 
 HERE = Path(__file__).resolve().parent
 IDS = itertools.count(1 << 23)
@@ -37,18 +39,7 @@ $$ BEGIN RETURN extract(hour FROM '2026-01-01'::timestamptz AT TIME ZONE 'UTC');
 CREATE FUNCTION eastern_hour() RETURNS int SET timezone = 9 LANGUAGE sql AS 'SELECT hour()';
 CREATE DOMAIN own AS text CHECK (VALUE = tenant()); RESET ROLE
 """
-
-
-def equal(actual: object, expected: object) -> None:
-    if actual != expected:
-        raise AssertionError(f"expected {expected!r}, got {actual!r}")
-
-
-def wait_until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 300
-    while not condition():
-        equal(time.monotonic() < deadline, True)
-        time.sleep(0.02)
+until = partial(wait_until, interval=0.02)
 
 
 def message(kind: str, *parts: str | bytes) -> bytes:
@@ -213,7 +204,10 @@ def idle_timeout(one: Server, two: Server, a: Client, b: Client) -> None:
         return idle_timeout(Server(), two, Client(), b)
     process = two(b, "LISTEN x; SELECT pg_backend_pid()")
     two(b, "SET idle_session_timeout = 600")
-    wait_until(lambda: administer(f"SELECT count(*) FROM pg_stat_activity WHERE pid = {process}") == "0")
+    until(
+        "the process has exited",
+        lambda: administer(f"SELECT count(*) FROM pg_stat_activity WHERE pid = {process}") == "0",
+    )
     return equal(one(Client(), "SHOW idle_session_timeout"), "0")
 
 
@@ -283,7 +277,7 @@ def late_signal(one: Server, two: Server, a: Client, b: Client) -> None:
     process = int(one(a, "SELECT pg_backend_pid()"))
     equal(two(b, f"SELECT pg_cancel_backend({a.id}), pg_advisory_lock(2)"), "t")
     one.send(a, "SELECT 1 FROM pg_advisory_xact_lock(2)")
-    wait_until(lambda: two(b, "SELECT count(*) FROM pg_locks WHERE NOT granted") == "1")
+    until("a session waits for a lock", lambda: two(b, "SELECT count(*) FROM pg_locks WHERE NOT granted") == "1")
     os.kill(process, signal.SIGWINCH)
     two(b, "SELECT pg_advisory_unlock(2)")
     equal(one.receive(), "1")
@@ -342,15 +336,18 @@ def statements(one: Server, two: Server, a: Client, b: Client) -> None:
 def process_ids(one: Server, two: Server, a: Client, b: Client) -> None:
     def sleep(client: Client) -> None:
         one.send(client, "SELECT pg_sleep(600)")
-        wait_until(lambda: administer("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1")
+        until(
+            "the statement runs",
+            lambda: administer("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1",
+        )
 
     listener = Client()
     two(listener, "LISTEN x; NOTIFY x")
     one(b, "NOTIFY x, 'b'")
     # The next notification can replace this one's entry in the table of senders.
-    wait_until(lambda: two(listener, "") == "" and len(two.senders) == 2)
+    until("the second notification has arrived", lambda: two(listener, "") == "" and len(two.senders) == 2)
     one(a, "SELECT pg_notify('x', 'a')")
-    wait_until(lambda: two(listener, "") == "" and len(two.senders) == 3)
+    until("the third notification has arrived", lambda: two(listener, "") == "" and len(two.senders) == 3)
     equal(two.senders, [listener.id, b.id, a.id])
     equal(administer(f"SELECT pg_terminate_backend({a.id}, 300000)"), "t")
     sleep(b)
@@ -419,7 +416,7 @@ def check_server(library: Path, programs: Path) -> None:
     with log.open("w") as file:
         server = subprocess.Popen(command, user=user, env={"LD_PRELOAD": "./library.so"}, stderr=file)
     try:
-        wait_until(lambda: "ready to accept" in log.read_text() or server.poll() is not None)
+        until("the server has started", lambda: "ready to accept" in log.read_text() or server.poll() is not None)
         equal(administer(SCHEMA), "")
         for test in TESTS:
             test(Server(), Server(), Client("a"), Client("b"))

@@ -14,23 +14,14 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import psycopg
-from workload import (
-    PASSWORD,
-    SINGLE,
-    USER,
-    Fleet,
-    Place,
-    checksum,
-    connect,
-    create_ledger,
-    environment,
-    equal,
-    expect,
-    fill,
-    settle,
-    sites,
-    start,
-)
+from support import places
+from support.checks import equal, expect
+from support.credentials import without_account
+from support.hosts import Fleet, Place
+from support.places import settle, start
+from support.scenarios import run_scenarios
+from support.system import environment
+from support.workload import PASSWORD, SINGLE, USER, checksum, connect, create_ledger, fill
 
 SPIN = "SELECT count(*) FROM generate_series(1, 100) a, generate_series(1, 1000) b"
 
@@ -89,7 +80,7 @@ class Container:
 def pgbench(place: Place, clients: int, seconds: int) -> subprocess.Popen[str]:
     script = Path(place.fleet.work, "spin.sql")
     script.write_text(SPIN)
-    target = f"postgresql://{USER}:{PASSWORD}@{sites.address(place)}/postgres"
+    target = f"postgresql://{USER}:{PASSWORD}@{places.address(place)}/postgres"
     command = ["pgbench", "-n", "-f", str(script), "-c", str(clients), "-T", str(seconds), target]
     return subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
 
@@ -127,7 +118,7 @@ def enforced(binary: str) -> None:
         box = Container(fleet, "sized")
         place = box.start(fleet, "shop", "local.small", is_delegated=True, readers=1)
         expect("not enforced" not in place.ask("status"), place.ask("status"))
-        with connect(sites.address(place)) as client:
+        with connect(places.address(place)) as client:
             backend = client.execute("SELECT pg_backend_pid()").fetchall()[0][0]
             expect("server-shop.shop-1" in Path(f"/proc/{backend}/cgroup").read_text(), "the server has no group")
             fleet.until("the CPU is limited", lambda: box.processors() == 1)
@@ -177,4 +168,4 @@ def benchmark(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(container, enforced, benchmark)
+    run_scenarios(container, enforced, benchmark, setup=without_account)

@@ -10,8 +10,14 @@ from pathlib import Path
 from typing import Any
 
 from marks import MARK, marked
-from sites import MYSQL, POSTGRESQL, Namespaces, Service, client, equal, expect, refused, run_scenarios, token
-from service import PASSWORD, wait_until
+from support.checks import equal, expect
+from support.credentials import token, without_account
+from support.hosts import Namespaces
+from support.login import MYSQL, PASSWORD, POSTGRESQL
+from support.places import client
+from support.scenarios import run_scenarios
+from support.service import Service, refused
+from support.waiting import wait_until
 
 SINGLE = ("--replication", "single")
 
@@ -295,4 +301,4 @@ def security_groups(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(encryption, snapshot_copies, postgresql, mysql, security_groups)
+    run_scenarios(encryption, snapshot_copies, postgresql, mysql, security_groups, setup=without_account)

@@ -8,7 +8,11 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from sites import Fleet, Place, equal, expect, run_scenarios, settle, sql, start
+from support.checks import equal, expect
+from support.credentials import without_account
+from support.hosts import Fleet, Place
+from support.places import settle, sql, start
+from support.scenarios import run_scenarios
 
 SINGLE = ("--replication", "single")
 
@@ -99,4 +103,4 @@ def mariadb(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(requests, postgresql, mariadb)
+    run_scenarios(requests, postgresql, mariadb, setup=without_account)

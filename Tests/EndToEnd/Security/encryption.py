@@ -11,22 +11,14 @@ import time
 from pathlib import Path
 from unittest import mock
 
+from key_services import kms_server, vault, vault_server
 from marks import MARK, contains, digests, files, marked, unlinked
-from sites import (
-    Fleet,
-    Place,
-    equal,
-    expect,
-    free_port,
-    kms_server,
-    new_key,
-    run_scenarios,
-    settle,
-    sql,
-    start,
-    vault,
-    vault_server,
-)
+from support.checks import equal, expect
+from support.credentials import new_key, without_account
+from support.hosts import Fleet, Place
+from support.places import settle, sql, start
+from support.scenarios import run_scenarios
+from support.system import free_port
 
 SINGLE = ("--replication", "single")
 ROWS = 60000
@@ -384,4 +376,17 @@ def ceph(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(sqlite, postgresql, mariadb, mysql, wrong_keys, copies, rotation, services, machines, formats, ceph)
+    run_scenarios(
+        sqlite,
+        postgresql,
+        mariadb,
+        mysql,
+        wrong_keys,
+        copies,
+        rotation,
+        services,
+        machines,
+        formats,
+        ceph,
+        setup=without_account,
+    )

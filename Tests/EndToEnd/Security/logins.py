@@ -12,23 +12,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from unittest import mock
 
-from sites import (
-    Fleet,
-    Namespaces,
-    Place,
-    address,
-    client,
-    credentials_file,
-    equal,
-    expect,
-    free_port,
-    new_key,
-    run_scenarios,
-    settle,
-    sql,
-    start,
-    token,
-)
+from support.checks import equal, expect
+from support.credentials import credentials_file, new_key, token, without_account
+from support.hosts import Fleet, Namespaces, Place
+from support.places import address, client, settle, sql, start
+from support.scenarios import run_scenarios
+from support.system import free_port
 
 SINGLE = ("--replication", "single")
 ROTATIONS = int(os.environ.get("BOREALIS_ROTATIONS", "4"))
@@ -356,4 +345,6 @@ def for_engine(scenario: Callable[[str, str], None], engine: str) -> Callable[[s
 
 if __name__ == "__main__":
     for_each_engine = (tokens, rotations, rewinds, allow_list)
-    run_scenarios(*(for_engine(one, engine) for engine in SUPERUSERS for one in for_each_engine), hosts)
+    run_scenarios(
+        *(for_engine(one, engine) for engine in SUPERUSERS for one in for_each_engine), hosts, setup=without_account
+    )

@@ -8,7 +8,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from sites import Place, family
+from support.hosts import Place
+from support.system import family
 
 MARK = "Plaintext-Mark-5f1c"
 ZSTD = ctypes.CDLL("libzstd.so.1")

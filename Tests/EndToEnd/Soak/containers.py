@@ -10,8 +10,11 @@ import subprocess
 import time
 from pathlib import Path
 
-from fleet import PATIENCE, Failure, Fleet, Namespaces, Place, expect, send
 from packages import Package, output
+from support.checks import Failure, expect
+from support.hosts import Fleet, Namespaces, Place
+from support.system import send
+from support.waiting import PATIENCE
 
 DIRECTORY = "/var/lib/borealis/orders"
 DEPENDENCIES = "etcd-server postgresql fuse3 iproute2 openssl tzdata libcurl4 libsqlite3-0 librados2 libmariadb3"

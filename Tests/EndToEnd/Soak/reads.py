@@ -3,11 +3,12 @@
 import threading
 import time
 
-from clients import Ledger, Refusal, session
-from fleet import Place
+from support.hosts import Place
+from support.ledger import HostLedger
+from support.sessions import Refusal, session
 
 
-class ReadLedger(Ledger):
+class ReadLedger(HostLedger):
     """On each machine, one more client asks the writer endpoint for the commit that was acknowledged last."""
 
     def __init__(self, *arguments: object) -> None:

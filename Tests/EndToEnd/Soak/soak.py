@@ -15,12 +15,11 @@ import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path.insert(1, str(Path(__file__).resolve().parents[1] / "Machines"))
 import packages
 from containers import Site, prepare_image
-from fleet import expect
 from reads import ReadLedger
 from steps import DEPLOYMENTS, Deployment, Step, Trial
+from support.checks import expect
 
 STEPS = {name: step for deployment in DEPLOYMENTS for name, step in deployment.steps.items()}
 DEFAULT_STEPS = (

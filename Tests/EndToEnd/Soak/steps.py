@@ -5,11 +5,11 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from clients import Refusal, session
 from containers import DIRECTORY, Container, Site, finish
-from fleet import expect
 from packages import Package
 from reads import ReadLedger
+from support.checks import expect
+from support.sessions import Refusal, session
 
 TARGET = "borealis-machine@orders.target"
 # The package keeps this copy of the newer program when release 0.2.0 is installed over it.

@@ -8,7 +8,9 @@ import signal
 import sys
 from pathlib import Path
 
-from workspace import Workspace, contains, expect, wait_until
+from support.checks import contains, expect
+from support.directory import Workspace
+from support.waiting import wait_until
 
 SMALL = ("--replication", "single", "--readers", "0")
 ROWS = "SELECT count(*) FROM t"

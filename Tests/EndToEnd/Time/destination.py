@@ -17,24 +17,22 @@ import time
 import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
+from support.checks import Failure
+from support.waiting import wait_until
+
 BINARY = os.path.realpath(sys.argv[1])
 TIMEOUT_SECONDS = 300
+until = partial(wait_until, interval=0.5)
 
 
 def tool(*arguments: str | Path) -> str:
     done = subprocess.run([BINARY, *arguments], capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
     assert done.returncode == 0, f"borealis {arguments}: {done.stdout}{done.stderr}"
     return done.stdout
-
-
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.5)
 
 
 def now() -> str:
@@ -55,7 +53,7 @@ class Shop:
         with self.log.open("w") as log:
             arguments = [BINARY, "up", str(self.directory), "--readers", "0", "--backup-to", str(self.destination)]
             process = self.process = subprocess.Popen(arguments, stdout=log, stderr=log)
-        wait_until("it runs", lambda: "Ctrl-C stops it" in self.log.read_text() or process.poll() is not None)
+        until("it runs", lambda: "Ctrl-C stops it" in self.log.read_text() or process.poll() is not None)
         assert process.poll() is None, self.log.read_text()
         self.sql("CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, v BLOB)")
 
@@ -76,7 +74,7 @@ class Shop:
 
     def wait_until_archived(self) -> None:
         time_ns = time.time_ns()
-        wait_until("the present is restorable", lambda: self.backup().get("latest", 0) >= time_ns)
+        until("the present is restorable", lambda: self.backup().get("latest", 0) >= time_ns)
 
     def has_event(self, text: str) -> bool:
         return text in self.log.read_text()
@@ -93,9 +91,9 @@ def emptied(shop: Shop) -> None:
     before = time.time_ns()
     for entry in shop.destination.iterdir():
         shutil.rmtree(entry)
-    wait_until("the loss is reported", lambda: shop.has_event("are missing or unreadable"))
+    until("the loss is reported", lambda: shop.has_event("are missing or unreadable"))
     print(f"emptied: reported after {(time.time_ns() - before) // 10**9} s")
-    wait_until("the repair is reported", lambda: shop.has_event("was repaired"))
+    until("the repair is reported", lambda: shop.has_event("was repaired"))
     assert shop.backup()["earliest"] > before
     shop.end(signal.SIGKILL)
     assert shop.rows(shop.destination) == 1
@@ -149,7 +147,7 @@ def outage(shop: Shop) -> None:
         shop.up()
         shop.insert()
         # The nodes have time to coalesce their logs before this is reported.
-        wait_until("the outage is reported", lambda: shop.has_event("the backup is stalled"))
+        until("the outage is reported", lambda: shop.has_event("the backup is stalled"))
     assert "latest" not in shop.backup()
     shop.destination.unlink()
     (shop.folder / "original").rename(shop.destination)
@@ -188,7 +186,7 @@ def run(scenario: Callable[[Shop], None]) -> bool:
     shop = Shop(Path(tempfile.mkdtemp(prefix=f"destination-{scenario.__name__}.")))
     try:
         scenario(shop)
-    except (AssertionError, KeyError, OSError, subprocess.SubprocessError):
+    except (AssertionError, Failure, KeyError, OSError, subprocess.SubprocessError):
         print(f"{scenario.__name__} failed in {shop.folder}:\n{traceback.format_exc()}")
         return False
     finally:

@@ -18,9 +18,11 @@ import sys
 import urllib.parse
 from pathlib import Path
 
-from workspace import TIMEOUT, Workspace, contains, expect, wait_until
+from support import ROOT
+from support.checks import contains, expect
+from support.directory import Workspace
+from support.waiting import TIMEOUT, wait_until
 
-ROOT = Path(__file__).resolve().parents[3]
 REGION, DESTINATION = "eu-test-1", "s3://backups/prod"
 WRITER = {"AWS_ACCESS_KEY_ID": "borealis-test", "AWS_SECRET_ACCESS_KEY": "secret-of-the-test"}
 READ_ONLY = {

@@ -17,6 +17,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from support.waiting import wait_until
 
 BINARY, ENGINE, ROUNDS = os.path.realpath(sys.argv[1]), sys.argv[2], int(sys.argv[3])
 SEED = int(sys.argv[4]) if len(sys.argv) > 4 else random.randrange(10**6)
@@ -63,11 +64,10 @@ def wait_within(command, process):
 
 def up(name, *options):
     launch(name, *options)
-    deadline = time.monotonic() + PATIENCE
-    while "Ctrl-C stops it" not in (said := open(f"{name}.log").read()):
-        if running[name].poll() is not None or time.monotonic() > deadline:
-            fail(f"{name} does not come to run: {said[-2000:]}")
-        time.sleep(0.02)
+    what = f"{name} runs ({ENGINE}, seed {SEED}, in {folder})"
+    wait_until(what, lambda: "Ctrl-C stops it" in open(f"{name}.log").read() or running[name].poll() is not None, 0.02)
+    if "Ctrl-C stops it" not in (said := open(f"{name}.log").read()):
+        fail(f"{name} does not come to run: {said[-2000:]}")
 
 
 def end(name, how):

@@ -14,21 +14,12 @@ import sys
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../Machines"))
-from clients import Ledger
-from fleet import PATIENCE, Fleet, Place, expect
 from mixed import global_status, primary_of, terminate
-
-# It answers from the files that `Services` writes, and leaves the restarts to that class.
-SYSTEMCTL = """#!/bin/sh
-case "$1 $3" in
-"show --property=MainPID") cat "$UNITS/$4" ;;
-"show --property=ExecStart") echo "{ path=$UNITS/../borealis ; argv[]=borealis }" ;;
-restart*) shift 2; echo "$@" >"$UNITS/request"; mv "$UNITS/request" "$UNITS/restart" ;;
-"daemon-reload ") ;;
-*) exit 1 ;;
-esac
-"""
+from support.checks import expect
+from support.hosts import Fleet, Place
+from support.ledger import HostLedger
+from support.systemd import SYSTEMCTL, ends
+from support.waiting import PATIENCE
 
 
 class Services:
@@ -91,13 +82,6 @@ class Services:
         return places[0]
 
 
-def ends(run: subprocess.Popen[str], code: int, text: str) -> None:
-    said, _ = run.communicate(timeout=PATIENCE)
-    expect(
-        run.returncode == code and text in said, f"{run.args}: expected {code} and '{text}': {run.returncode} {said}"
-    )
-
-
 def maintenance(place: Place, code: int, text: str, *options: str) -> None:
     """Expects an answer. A positive one is waited for, and so is a negative one's reason."""
     words = [place.fleet.binary, "maintenance", place.directory, *options]
@@ -118,7 +102,7 @@ def three_machines(binary: str, old: str) -> None:
             machine.start()
         writer = fleet.whole()
         first, second = fleet.others(writer)
-        ledger = Ledger(fleet, fleet.machines)
+        ledger = HostLedger(fleet, fleet.machines)
 
         maintenance(first, 0, "reserved until", "--wait", "2m", "--reserve", "1h")
         maintenance(second, 1, f"machine {first.name} is reserved")
@@ -165,7 +149,7 @@ def two_regions(binary: str, old: str) -> None:
         a.up("--region", "a", "--listen", address["a"], "--replication", "single")
         b.up("--follow", address["a"], "--listen", address["b"], "--replication", "single")
         primary_of(regions)
-        ledger, services = Ledger(fleet, regions), Services(fleet, regions)
+        ledger, services = HostLedger(fleet, regions), Services(fleet, regions)
         maintenance(a, 1, "it runs the primary Region")
         a.ask("global recovery-point", "1s")
         fleet.until("the objective arrives", lambda: global_status(binary, b).get("recoveryPointMilliseconds"))

@@ -17,10 +17,10 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../Machines"))
-from clients import Ledger
-from fleet import PATIENCE, SERVICES, Fleet, Machine, Place, expect
-from hosts import fail_over
+from support.checks import expect
+from support.hosts import SERVICES, Fleet, Machine, Place, fail_over
+from support.ledger import HostLedger
+from support.waiting import PATIENCE
 
 ENGINES = ["sqlite", "postgresql"]
 
@@ -47,7 +47,7 @@ def run(binary: str, *words: str) -> str:
 
 
 @contextmanager
-def step(ledger: Ledger, name: str, settle: Callable[[], object]) -> Iterator[None]:
+def step(ledger: HostLedger, name: str, settle: Callable[[], object]) -> Iterator[None]:
     """Runs a step, waits for the cluster to settle, and checks the ledger."""
     begin = time.monotonic()
     try:
@@ -81,7 +81,7 @@ class Machines:
     def switch_over(self, target: Machine) -> None:
         expect(fail_over(self.fleet, target) is target, f"the writer did not move to {target.name}")
 
-    def kill_writer(self, ledger: Ledger, successor: Build) -> None:
+    def kill_writer(self, ledger: HostLedger, successor: Build) -> None:
         lost = self.fleet.writer()
         lost.kill("host")
         rest = self.fleet.others(lost)
@@ -134,7 +134,7 @@ def three_machines(engine: str, new: Build, old: Build) -> None:
         for machine in (b, c):
             machines.start(machine, "host", new)
         fleet.whole()
-        ledger = Ledger(fleet, fleet.machines)
+        ledger = HostLedger(fleet, fleet.machines)
         with step(ledger, "old writer on new nodes", fleet.whole):
             machines.switch_over(a)
             machines.check_status(b, new, old)
@@ -177,7 +177,7 @@ def primary_of(regions: list[Place]) -> Place:
     return regions[0].fleet.until("both Regions agree on a primary", agreed)
 
 
-def fail_region(ledger: Ledger, lost: Place, survivor: Place) -> None:
+def fail_region(ledger: HostLedger, lost: Place, survivor: Place) -> None:
     """Kills the primary under load. Only commits that the secondary did not show yet may be lost."""
     fleet = lost.fleet
     replicated = ledger.numbers_on(survivor, "reader")
@@ -227,7 +227,7 @@ def two_regions(engine: str, new: Build, old: Build, is_upgraded: bool) -> None:
             b.binary = new.path
             b.up()
             primary_is(a)()
-        ledger = Ledger(fleet, regions)
+        ledger = HostLedger(fleet, regions)
         with step(ledger, f"old primary Region, {'upgraded' if is_upgraded else 'new'} secondary", primary_is(a)):
             check_global_status(regions, new, old, level=(old if is_upgraded else new).level)
         for region, direction in [(b, "old to new"), (a, "new to old")]:

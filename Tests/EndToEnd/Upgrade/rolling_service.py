@@ -15,10 +15,13 @@ import sys
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "API"))
-from machine_fleet import Fleet, Ledger, Machine, isolate, ledgers, run
-from machines import report, settle
-from service import NO_ACCOUNT, POSTGRESQL, equal, expect, wait_until
+from support.checks import equal, expect
+from support.credentials import NO_ACCOUNT
+from support.ledger import StreamLedger, ledgers, report
+from support.login import POSTGRESQL
+from support.machines import Fleet, Machine, isolate, settle
+from support.system import run
+from support.waiting import wait_until
 
 
 class InstalledFleet(Fleet):
@@ -62,7 +65,7 @@ def replaced_processes(machine: Machine) -> list[list[str]]:
     return found
 
 
-def replace(fleet: InstalledFleet, machine: Machine, binary: Path, running: list[Ledger]) -> None:
+def replace(fleet: InstalledFleet, machine: Machine, binary: Path, running: list[StreamLedger]) -> None:
     """Installs a program on one machine and restarts its service, as the manual describes."""
     resource = {"ResourceName": fleet.cluster("orders")["DBClusterArn"]}
     tags = [{"Key": "answered", "Value": os.urandom(8).hex()}]
@@ -83,7 +86,7 @@ def replace(fleet: InstalledFleet, machine: Machine, binary: Path, running: list
     report(f"{machine.name} runs {fleet.releases[machine.name]}, and {fleet.leader().name} leads", running)
 
 
-def lose_leader(fleet: InstalledFleet, running: list[Ledger]) -> None:
+def lose_leader(fleet: InstalledFleet, running: list[StreamLedger]) -> None:
     lost = fleet.leader()
     lost.lose()
     report(f"the leader {lost.name} is lost, and {fleet.leader().name} leads", running)

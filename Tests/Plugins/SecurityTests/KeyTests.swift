@@ -79,8 +79,8 @@ final class TestKey: KeyProvider {
 }
 
 #if KeyServices
-  /// `Tests/EndToEnd/Security/sites.py` runs these beside moto and Vault, and directs the providers to them.
-  @Suite(.enabled(if: getenv("BOREALIS_KEY_SERVICES") != nil, "needs the servers of Tests/EndToEnd/Security/sites.py"))
+  /// `Tests/EndToEnd/Security/key_services.py` runs these beside moto and Vault, and directs the providers to them.
+  @Suite(.enabled(if: getenv("BOREALIS_KEY_SERVICES") != nil, "needs Tests/EndToEnd/Security/key_services.py"))
   struct KeyServiceTests {
     @Test(arguments: KeyProviderConformance.checks)
     func kmsConforms(check: KeyProviderConformance.Check) throws {

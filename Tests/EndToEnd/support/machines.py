@@ -7,17 +7,17 @@ virtual router would.
 import configparser
 import contextlib
 import os
-import select
 import shutil
 import signal
 import subprocess
 import sys
-import threading
-import time
-from collections.abc import Iterator
 from pathlib import Path
 
-from service import POSTGRESQL, REGION, TIMEOUT, Login, Service, equal, expect, wait_until
+from support.checks import equal
+from support.credentials import REGION
+from support.service import Service
+from support.system import run
+from support.waiting import TIMEOUT, wait_until
 
 CLIENT, ENDPOINTS = "10.77.0.254", "10.88.0.0/13"
 ADDRESSES = {name: f"10.77.0.{number}" for number, name in enumerate("abcde", 1)}
@@ -31,12 +31,6 @@ def isolate() -> None:
     run("ip", "link", "set", "lo", "up")
     run("ip", "link", "add", "hub", "up", "type", "bridge")
     run("ip", "address", "add", f"{CLIENT}/24", "dev", "hub")
-
-
-def run(*command: object) -> str:
-    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=1800, check=False)
-    expect(done.returncode == 0, f"{command} failed: {done.stdout}{done.stderr}")
-    return done.stdout
 
 
 class Machine:
@@ -228,72 +222,7 @@ class Fleet(Service):
         return [one.name for one in up for words in one.processes().values() if "--existing" in words]
 
 
-class Ledger(threading.Thread):
-    """Inserts numbered rows through the writer endpoint, and records which were acknowledged, and the longest pause."""
-
-    def __init__(self, login: Login, interval: float) -> None:
-        super().__init__(daemon=True)
-        self.login, self.interval = login, interval
-        self.acknowledged: list[int] = []
-        self.longest, self.last, self.is_stopped = 0.0, time.monotonic(), False
-        login.sql("CREATE TABLE IF NOT EXISTS ledger (n bigint PRIMARY KEY)")
-        self.start()
-
-    def client(self) -> subprocess.Popen[bytes]:
-        login, environment = self.login, {"PATH": os.environ["PATH"], "PGCONNECT_TIMEOUT": "40"}
-        if login.engine == POSTGRESQL:
-            target = f"host={login.host} port={login.port} user={login.user} dbname={login.database}"
-            command = ["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", target]
-        else:
-            command = ["mariadb", "--no-defaults", "-BNn", "--skip-reconnect", f"-h{login.host}", f"-P{login.port}"]
-            command += [f"-u{login.user}", login.database]
-        environment |= {"PGPASSWORD": login.password, "MYSQL_PWD": login.password}
-        pipe = subprocess.PIPE
-        return subprocess.Popen(command, env=environment, stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL, bufsize=0)
-
-    def run(self) -> None:
-        number = time.time_ns() // 1000
-        while not self.is_stopped:
-            with self.client() as client, contextlib.suppress(BrokenPipeError):
-                assert client.stdin and client.stdout
-                while not self.is_stopped:
-                    number += 1
-                    client.stdin.write(f"INSERT INTO ledger VALUES ({number});\nSELECT 1;\n".encode())
-                    # A client whose gateway has moved learns of it only when it sends again.
-                    if not select.select([client.stdout], [], [], 45)[0] or not client.stdout.readline():
-                        break
-                    self.acknowledged.append(number)
-                    if (waited := time.monotonic() - self.last) > 5:
-                        print(f"{time.strftime('%X')} {self.login.host} has waited {waited:.1f} s", flush=True)
-                    self.longest, self.last = max(self.longest, time.monotonic() - self.last), time.monotonic()
-                    time.sleep(self.interval)
-                client.kill()
-            time.sleep(0.1)
-
-    def pause(self) -> float:
-        """Waits for the next commit, and returns the longest pause since the last call."""
-        count = len(self.acknowledged)
-        wait_until(f"{self.login.host} commits again", lambda: len(self.acknowledged) > count + 1)
-        longest, self.longest = self.longest, 0.0
-        return round(longest, 1)
-
-    def verify(self, login: Login | None = None) -> None:
-        stored = set(map(int, (login or self.login).sql("SELECT n FROM ledger").split()))
-        expect(self.acknowledged, "no commit was acknowledged")
-        equal([number for number in self.acknowledged if number not in stored], [])
-
-
-@contextlib.contextmanager
-def ledgers(*logins: Login, interval: float = 0.1) -> Iterator[list[Ledger]]:
-    """Writes to the clusters during the block, and then checks that no acknowledged row is missing."""
-    started = [Ledger(login, interval) for login in logins]
-    try:
-        for ledger in started:
-            ledger.pause()
-        yield started
-    finally:
-        for ledger in started:
-            ledger.is_stopped = True
-    for ledger in started:
-        ledger.join(TIMEOUT)
-        ledger.verify()
+def settle(fleet: Fleet) -> None:
+    fleet.wait_for_copies()
+    for cluster in fleet.rds.describe_db_clusters()["DBClusters"]:
+        fleet.wait(cluster["DBClusterIdentifier"])

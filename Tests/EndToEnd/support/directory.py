@@ -7,29 +7,11 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-TIMEOUT = 300  # seconds
-
-
-def expect(condition: object, message: str) -> None:
-    if not condition:
-        sys.exit(f"FAILED in {Path.cwd()}: {message}")
-
-
-def contains(text: str, *parts: str) -> None:
-    for part in parts:
-        expect(part in text, f"'{part}' is missing from:\n{text}")
-
-
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        expect(time.monotonic() < deadline, f"timed out while waiting until {what}")
-        time.sleep(0.1)
+from support.checks import contains, expect
+from support.waiting import TIMEOUT, wait_until
 
 
 class Workspace:
@@ -56,6 +38,8 @@ class Workspace:
             subprocess.run(["umount", mount], check=True)
         if failure is None:
             shutil.rmtree(self.path)
+        else:
+            print(f"The files are kept in {self.path}.", file=sys.stderr)
 
     def run(self, *command: str, code: int = 0) -> subprocess.CompletedProcess[str]:
         done = subprocess.run(
@@ -99,7 +83,9 @@ class Workspace:
 
     def up(self, name: str, *options: str) -> None:
         self.launch(name, self.binary, "up", name, *options)
-        wait_until(f"{name} runs", lambda: "Ctrl-C stops it" in self.log(name) or self.running[name].poll() is not None)
+        wait_until(
+            f"{name} runs", lambda: "Ctrl-C stops it" in self.log(name) or self.running[name].poll() is not None, 0.1
+        )
         contains(self.log(name), "Ctrl-C stops it")
 
     def log(self, name: str) -> str:

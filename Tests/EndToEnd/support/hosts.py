@@ -1,37 +1,12 @@
 """Three machines on this one, set up as a user does: `borealis certs`, `borealis join`, and the command lines of the units."""
-import contextlib, glob, json, os, random, re, shutil, signal, socket, subprocess, sys, tempfile, time
+import json, os, random, re, shutil, signal, socket, subprocess, sys, tempfile
+from support import ROOT
+from support.checks import expect
+from support.system import family, send
+from support.waiting import PATIENCE, wait_until
 
-UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../Modules/Server/Debian")
+UNITS = ROOT / "Modules/Server/Debian"
 SERVICES = ["etcd", "node", "host", "control"]
-PATIENCE = 120  # Seconds for anything; no scenario asserts a speed.
-
-
-class Failure(Exception):
-    pass
-
-
-def expect(condition, what):
-    if not condition:
-        raise Failure(what)
-
-
-def family(pid):
-    """A process and its descendants."""
-    found = [pid]
-    for one in found:
-        for path in glob.glob(f"/proc/{one}/task/*/children"):
-            # A thread that has just ended must not hide the children of the others.
-            with contextlib.suppress(OSError), open(path) as children:
-                found += map(int, children.read().split())
-    return found
-
-
-def send(pids, number):
-    for pid in pids:
-        try:
-            os.kill(pid, number)
-        except ProcessLookupError:
-            pass
 
 
 class Loopback:
@@ -235,8 +210,10 @@ class Fleet:
 
     def until(self, what, condition, patience=PATIENCE):
         """Waits for a true value, and gives it. No service may crash meanwhile."""
-        deadline = time.monotonic() + patience
-        while not (value := condition()):
+
+        def checked():
+            if value := condition():
+                return value
             for place in self.places:
                 for service, process in list(place.running.items()):
                     if service == "host" and process.poll() == 1:
@@ -244,9 +221,8 @@ class Fleet:
                         place.launch(service, *place.commands[service])
                         continue
                     expect(process.poll() is None, f"{service} of {place.name} has ended with {process.returncode}, before: {what}")
-            expect(time.monotonic() < deadline, f"waited in vain until {what}")
-            time.sleep(0.1)
-        return value
+
+        return wait_until(what, checked, 0.1, patience)
 
     def others(self, machine):
         return [other for other in self.machines if other is not machine]
@@ -277,3 +253,11 @@ class Fleet:
 
         self.until("nothing is amiss", lambda: all(is_well(machine.status()) for machine in self.machines))
         return self.writer()
+
+
+def fail_over(fleet, target=None):
+    old = fleet.writer()
+    target = target or random.choice(fleet.others(old))
+    if target is not old:
+        random.choice(fleet.machines).ask("failover", f"orders-{target.name}-1")
+    return fleet.writer()

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import itertools
 import os
-import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -14,11 +13,15 @@ from typing import Any
 import asyncpg
 import psycopg
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Security"))
-import sites
-from sites import ROOT, Fleet, Place, equal, expect, free_port, settle, sql, start
+from support import ROOT, places
+from support.checks import equal, expect
+from support.hosts import Fleet, Place
+from support.ledger import Ledger
+from support.login import Login
+from support.places import settle, sql, start
+from support.system import environment, free_port
+from support.waiting import TIMEOUT
 
-__all__ = ["Fleet", "Place", "equal", "expect", "free_port", "settle", "sites", "sql", "start"]
 USER, PASSWORD = "app", "app-password"
 SINGLE = ("--replication", "single")
 # The targets of the manual need larger runs than every commit can afford.
@@ -34,17 +37,6 @@ def installation(version: str) -> str:
     found = [path for path in found if (path / "bin/postgres").exists()]
     expect(found, f"PostgreSQL {version} is missing; run Tests/install-dependencies.sh postgresql17")
     return str(found[0])
-
-
-@contextlib.contextmanager
-def environment(**values: str) -> Iterator[None]:
-    before = dict(os.environ)
-    os.environ.update(values)
-    try:
-        yield
-    finally:
-        os.environ.clear()
-        os.environ.update(before)
 
 
 @contextlib.contextmanager
@@ -92,6 +84,11 @@ def connect(address: str, user: str = USER, password: str = PASSWORD, **options:
     return psycopg.connect(host=host, port=port, user=user, password=password, **defaults | options)
 
 
+def connect_as(login: Login) -> psycopg.Connection:
+    account = {"user": login.user, "password": login.password, "dbname": login.database}
+    return psycopg.connect(host=login.host, port=login.port, autocommit=True, connect_timeout=TIMEOUT, **account)
+
+
 def value(connection: psycopg.Connection[Any], statement: str) -> Any:
     return connection.execute(statement).fetchall()[0][0]
 
@@ -112,7 +109,7 @@ def checksum(place: Place, endpoint: str = "cluster") -> str:
     return sql(place, "SELECT count(*) || ' ' || sum(hashtext(n || filling)) FROM bulk", endpoint=endpoint)
 
 
-class Load:
+class Load(Ledger):
     """Clients that insert numbers, each with one connection, from the start of a `with` block to its end.
 
     A client whose statement fails records the error, and connects again.
@@ -121,9 +118,9 @@ class Load:
     numbers = itertools.count(1)
 
     def __init__(self, fleet: Fleet, addresses: list[str], clients: int, statement: str | None = None) -> None:
+        super().__init__()
         self.fleet, self.statement = fleet, statement
         self.addresses = list(itertools.islice(itertools.cycle(addresses), clients))
-        self.acknowledged: set[int] = set()
         self.errors: list[str] = []
         self.counts = [0] * clients
         # The longest time that one client has waited between two of its commits.
@@ -141,7 +138,7 @@ class Load:
         if failure is None:
             self.goes_on()
         self.is_over = True
-        self.thread.join(5 if failure else sites.TIMEOUT)
+        self.thread.join(5 if failure else TIMEOUT)
 
     def goes_on(self) -> None:
         """Waits until every client has committed again."""
@@ -155,9 +152,9 @@ class Load:
     def check(self, place: Place, *, without_errors: bool) -> None:
         """Expects every acknowledged number exactly once; the primary key would report a repeated statement."""
         equal([error for error in self.errors if without_errors or "duplicate key" in error][:3], [])
-        with connect(sites.address(place)) as connection:
+        with connect(places.address(place)) as connection:
             stored = {row[0] for row in connection.execute("SELECT n FROM ledger")}
-        equal(sorted(self.acknowledged - stored)[:10], [])
+        self.expect_kept(stored, place.name)
 
     async def run_all(self) -> None:
         await asyncio.gather(*(self.run(index, address) for index, address in enumerate(self.addresses)))
@@ -168,7 +165,7 @@ class Load:
         while not self.is_over:
             try:
                 connection = connection or await asyncpg.connect(
-                    host=host, port=port, user=USER, password=PASSWORD, database="postgres", timeout=sites.TIMEOUT
+                    host=host, port=port, user=USER, password=PASSWORD, database="postgres", timeout=TIMEOUT
                 )
                 await self.commit(connection, index)
             except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError) as error:
@@ -188,7 +185,7 @@ class Load:
         if self.statement:
             await connection.fetch(self.statement)
             return
-        number = next(self.numbers)
+        number, begin = next(self.numbers), time.monotonic()
         async with connection.transaction() if index % 2 else contextlib.nullcontext():
             await connection.execute("INSERT INTO ledger VALUES ($1)", number)
-        self.acknowledged.add(number)
+        self.acknowledge(number, index, begin)

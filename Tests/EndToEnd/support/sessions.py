@@ -1,6 +1,7 @@
-"""Clients of all engines, and the ledger of what they were told."""
-import itertools, json, os, select, socket, subprocess, threading, time
-from fleet import PATIENCE, expect
+"""Sessions on the endpoints of a `Place`, for all engines."""
+import json, os, select, socket, subprocess, time
+from support.checks import expect
+from support.waiting import PATIENCE
 
 
 class Refusal(Exception):
@@ -148,94 +149,3 @@ def sql(place, *statements, endpoint="cluster"):
         except Refusal as error:
             expect(time.monotonic() < deadline, f"{statements} on {place.name}: {error}")
             time.sleep(0.1)
-
-
-class Ledger:
-    """On each place one client inserts numbers, and one reads. What was acknowledged must stay, and what was refused must not come."""
-
-    def __init__(self, fleet, places):
-        self.fleet, self.places, self.numbers = fleet, places, itertools.count(1)
-        self.acknowledged, self.refused, self.failures, self.threads = {}, set(), [], []
-        # By place and kind of client: when the last statement that has succeeded was begun.
-        self.succeeded = {}
-        self.reads = 0
-        sql(places[0], "CREATE TABLE IF NOT EXISTS ledger (n BIGINT PRIMARY KEY, filling TEXT)")
-        fleet.endings.append(self.pause)
-        self.resume()
-
-    def resume(self):
-        self.is_paused = False
-        self.threads = [
-            threading.Thread(target=self.work, args=(place, endpoint), daemon=True) for place in self.places for endpoint in ("cluster", "reader")
-        ]
-        for thread in self.threads:
-            thread.start()
-
-    def pause(self):
-        self.is_paused = True
-        for thread in self.threads:
-            thread.join()
-
-    def insert(self, line):
-        number = next(self.numbers)
-        line.run(f"INSERT INTO ledger VALUES ({number}, '{'x' * 200}')")
-        return number
-
-    def settle(self, line, place, number, statement):
-        """Runs the statement that commits a number, and notes what is said of it."""
-        begin = time.monotonic()
-        try:
-            line.run(statement)
-        except Refusal as error:
-            if error.is_known:
-                self.refused.add(number)
-            raise
-        self.acknowledged[number] = (place, begin, time.monotonic())
-
-    def work(self, place, endpoint):
-        line = None
-        while not self.is_paused:
-            begin = time.monotonic()
-            try:
-                line = line or session(place, endpoint)
-                if endpoint == "reader":
-                    line.run("SELECT max(n) FROM ledger")
-                    self.reads += 1
-                else:
-                    number = next(self.numbers)
-                    self.settle(line, place, number, f"INSERT INTO ledger VALUES ({number}, '{'x' * 200}')")
-                self.succeeded[place, endpoint] = begin
-                time.sleep(0.02)
-            except Refusal as error:
-                self.failures.append(f"{place.name}, {endpoint}: {error}")
-                line = line and line.close()
-                time.sleep(0.25)
-        if line:
-            line.close()
-
-    def goes_on(self, places=None):
-        """Waits until each client has succeeded with something that it began from now on."""
-        now, clients = time.monotonic(), [(place, endpoint) for place in places or self.places for endpoint in ("cluster", "reader")]
-        try:
-            self.fleet.until("all clients go on", lambda: all(self.succeeded.get(client, 0) > now for client in clients))
-        except Exception:
-            print("the last failures:", *self.failures[-8:], sep="\n   ")
-            raise
-
-    def numbers_on(self, place, endpoint="cluster"):
-        return {int(row[0]) for row in sql(place, "SELECT n FROM ledger", endpoint=endpoint)}
-
-    def check(self, places=None):
-        """The writer has all that was acknowledged and nothing that was refused, and so the readers come to have."""
-        self.goes_on(places)
-        wanted = set(self.acknowledged)
-        for place in places or self.places:
-            found = self.numbers_on(place)
-            expect(wanted <= found, f"{place.name} lacks commits that were acknowledged: {sorted(wanted - found)[:20]}")
-            expect(not found & self.refused, f"{place.name} has commits that were refused: {sorted(found & self.refused)[:20]}")
-            self.fleet.until(f"the reader of {place.name} has all", lambda: wanted <= self.numbers_on(place, "reader"))
-
-    def longest_wait(self, since):
-        """The most seconds without any commit."""
-        times = sorted([since] + [end for _, _, end in list(self.acknowledged.values()) if end > since])
-        return max((later - earlier for earlier, later in zip(times, times[1:])), default=0)

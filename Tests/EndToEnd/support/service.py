@@ -8,57 +8,26 @@ import os
 import shlex
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-TIMEOUT = 300 + int(os.environ.get("BOREALIS_MEBIBYTES", "0"))  # seconds; a large table adds to every copy
-REGION = "eu-west-1"
-POSTGRESQL, MYSQL = "aurora-postgresql", "aurora-mysql"
-USER, PASSWORD, DATABASE = "master", "first-Password-1", "shop"
+from support.checks import Failure, equal, expect
+from support.credentials import REGION
+from support.login import DATABASE, PASSWORD, POSTGRESQL, USER, Login
+from support.system import free_port
+from support.waiting import TIMEOUT, wait_until
+
 SMALL = ("--replication", "single")
-# With this environment, a program can reach neither an AWS account nor the instance metadata service.
-NO_ACCOUNT = {
-    "AWS_ENDPOINT_URL": "http://127.0.0.1:9",
-    "AWS_ACCESS_KEY_ID": "dummy",
-    "AWS_SECRET_ACCESS_KEY": "dummy",
-    "AWS_REGION": REGION,
-    "AWS_EC2_METADATA_DISABLED": "true",
-}
+SHOP = {"DBClusterIdentifier": "shop"}
 Description = dict[str, Any]
-T = TypeVar("T")
-
-
-class Failure(Exception):
-    """The product has not done what the test expects."""
-
-
-def expect(condition: object, message: object) -> None:
-    if not condition:
-        raise Failure(str(message))
-
-
-def equal(actual: object, expected: object) -> None:
-    expect(actual == expected, f"expected {expected!r}, but got {actual!r}")
-
-
-def wait_until(what: str, condition: Callable[[], T], interval: float = 0.2) -> T:
-    """Returns the first result of `condition` that is true."""
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := condition()):
-        expect(time.monotonic() < deadline, f"timed out while waiting until {what}")
-        time.sleep(interval)
-    return result
 
 
 def refused(code: str, operation: Callable[..., object], **arguments: object) -> str:
@@ -76,54 +45,6 @@ def window(hours: int) -> str:
     """Returns a maintenance window of two hours that begins after a number of hours."""
     start = datetime.datetime.now(datetime.UTC) + datetime.timedelta(hours=hours)
     return "-".join(f"{time:%a:%H:%M}" for time in (start, start + datetime.timedelta(hours=2)))
-
-
-def free_port() -> int:
-    """A port that is free on all addresses, below the range from which the kernel assigns ports to clients."""
-    while True:
-        port = 20000 + int.from_bytes(os.urandom(2), "big") % 7000
-        with socket.socket() as probe, contextlib.suppress(OSError):
-            probe.bind(("", port))
-            return port
-
-
-@dataclass(frozen=True)
-class Login:
-    """An endpoint and an account. `dataclasses.replace` derives the login of another endpoint or user."""
-
-    engine: str
-    host: str
-    port: int
-    user: str = USER
-    password: str = PASSWORD
-    database: str = DATABASE
-
-    def attempt(self, statement: str, options: str = "") -> subprocess.CompletedProcess[str]:
-        """Runs SQL with the engine's own client. `options` are further connection options of libpq."""
-        environment = {"PATH": os.environ["PATH"], "LC_ALL": "C.UTF-8", "HOME": "/nonexistent"}
-        if self.engine == POSTGRESQL:
-            environment |= {"PGPASSWORD": self.password, "PGCONNECT_TIMEOUT": str(TIMEOUT)}
-            target = f"host={self.host} port={self.port} user={self.user} dbname={self.database or 'postgres'}"
-            command = ["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", f"{target} {options}", "-c", statement]
-        else:
-            environment["MYSQL_PWD"] = self.password
-            command = [shutil.which("mariadb") or "mysql", "--no-defaults", "--protocol=tcp", "-BN", f"-h{self.host}"]
-            command += [f"-P{self.port}", f"-u{self.user}", "-e", statement, *filter(None, [self.database])]
-        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=TIMEOUT, check=False)
-
-    def sql(self, statement: str, options: str = "") -> str:
-        """Returns the rows of a statement that must succeed at the first attempt."""
-        done = self.attempt(statement, options)
-        expect(done.returncode == 0, f"`{statement}` failed at {self.host}:{self.port}: {done.stderr}")
-        return done.stdout.strip()
-
-    def denied(self, statement: str, reason: str) -> None:
-        done = self.attempt(statement)
-        expect(done.returncode != 0 and reason in done.stderr, f"`{statement}` gave: {done.stdout}{done.stderr}")
-
-    def sees(self, statement: str, rows: str) -> None:
-        """Waits for a result, as on a reader that may lag."""
-        wait_until(f"`{statement}` gives {rows} at {self.host}", lambda: self.attempt(statement).stdout.strip() == rows)
 
 
 class Service:
@@ -317,20 +238,20 @@ class Service:
         wait_until(f"{name} is gone", lambda: not rds.describe_db_clusters(Filters=selection)["DBClusters"])
 
 
-def run_chosen(*scenarios: Callable[[T], None], setup: Callable[[str], contextlib.AbstractContextManager[T]]) -> None:
-    """The main function of a script whose arguments are BINARY [SCENARIO...]. Each scenario gets `setup(BINARY)`."""
-    known = {scenario.__name__: scenario for scenario in scenarios}
-    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(known):
-        sys.exit(f"usage: {sys.argv[0]} BINARY [{' | '.join(known)}]...")
-    # The runner stops a part with SIGTERM. The clusters are outside its process group, so the cleanup must run.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("The test was stopped."))
-    for name in sys.argv[2:] or known:
-        began = time.monotonic()
-        with setup(os.path.realpath(sys.argv[1])) as argument:
-            known[name](argument)
-        print(f"ok {name} ({time.monotonic() - began:.0f} s)", flush=True)
+def take_snapshot(service: Service, cluster: str, name: str) -> None:
+    service.rds.create_db_cluster_snapshot(DBClusterIdentifier=cluster, DBClusterSnapshotIdentifier=name)
+    service.rds.get_waiter("db_cluster_snapshot_available").wait(DBClusterSnapshotIdentifier=name)
 
 
-def run_scenarios(*scenarios: Callable[[Service], None], options: tuple[str, ...] = SMALL) -> None:
-    """Runs each chosen scenario with a new service."""
-    run_chosen(*scenarios, setup=lambda binary: Service(binary, *options))
+def open_copy(service: Service, name: str) -> Login:
+    """Gives a restored cluster an instance."""
+    service.add_instance(name, f"{name}-1")
+    service.wait(name)
+    return service.login(name)
+
+
+def restore_snapshot(service: Service, snapshot: str, name: str, engine: str = POSTGRESQL) -> Login:
+    service.rds.restore_db_cluster_from_snapshot(
+        DBClusterIdentifier=name, SnapshotIdentifier=snapshot, Engine=engine, Port=service.database_port
+    )
+    return open_copy(service, name)
