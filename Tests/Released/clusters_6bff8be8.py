@@ -8,87 +8,46 @@ needs root. It also needs zstd, PostgreSQL, etcd and boto3.
 import contextlib
 import json
 import os
-import shutil
-import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
+from stored import TOTALS, WRITE, WRITTEN, private_place, query, running, unpack, value
 from support.checks import equal, expect
 from support.credentials import NO_ACCOUNT
 from support.login import POSTGRESQL, Login
 from support.machines import Fleet, Machine, isolate
 from support.scenarios import run_scenarios
 from support.system import run
-from support.waiting import TIMEOUT, wait_until
 
-PLACE = Path("/var/lib/borealis-released")
-TOTALS = "SELECT count(*) || ',' || sum(id) || ',' || sum(length(b)) FROM t"
-WRITE, WRITTEN = "CREATE TABLE later AS SELECT count(*) AS n FROM t", "SELECT n FROM later"
+COMMIT = "6bff8be8"
 SMALL, PASSWORD = "1000,500500,400000", "fixture-only"
-
-
-@contextlib.contextmanager
-def private_place(binary: str) -> Iterator[str]:
-    """Mounts an empty folder on PLACE, and keeps it only after a failure."""
-    folder = Path(tempfile.mkdtemp(prefix="released."))
-    folder.chmod(0o711)  # The database servers run as other users.
-    PLACE.mkdir(exist_ok=True)
-    run("mount", "--bind", folder, PLACE)
-    os.environ.update(NO_ACCOUNT)
-    try:
-        yield binary
-    except BaseException:
-        print(f"The files of {PLACE} are kept in {folder}.", file=sys.stderr)
-        raise
-    run("umount", "--lazy", PLACE)
-    shutil.rmtree(folder)
-
-
-def unpack(name: str) -> Path:
-    run("tar", "--use-compress-program=zstd --long=30", "-xSf", HERE / f"6bff8be8/{name}.tar.zst", "-C", PLACE)
-    return PLACE / name
-
-
-def value(*command: object) -> str:
-    """Runs a command that prints one value as CSV, below the name of its column."""
-    return run(*command).splitlines()[-1].strip('"')
 
 
 @contextlib.contextmanager
 def checked_cluster(binary: str, name: str, totals: str, **snapshots: str) -> Iterator[Path]:
     """Runs a cluster of one machine during the block, after checking its data, a new commit and its backup."""
-    directory, log = unpack(name), PLACE / "up.log"
-    with log.open("w") as output:
-        process = subprocess.Popen([binary, "up", directory], stdin=subprocess.DEVNULL, stdout=output, stderr=output)
-    try:
-        wait_until(f"{name} runs", lambda: process.poll() is not None or "Ctrl-C stops it" in log.read_text())
-        expect(process.poll() is None, f"{name} has not started: {log.read_text()}")
+    directory = unpack(COMMIT, name)
+    with running(binary, directory):
         status = json.loads(run(binary, "status", directory, "--json"))
         equal((status["formatLevel"], status["replication"]), (3, "full-and-tail"))
         equal(status["endpoints"][0]["members"], [f"{name}-2"])
         for endpoint in ("cluster", "reader"):
-            equal(value(binary, "sql", "--cluster", directory, "--endpoint", endpoint, "--mode", "csv", TOTALS), totals)
+            equal(query(binary, directory, TOTALS, endpoint), totals)
         run(binary, "sql", "--cluster", directory, WRITE)
         for snapshot, rows in snapshots.items():
             equal(value(binary, "at", directory, f"snapshot:{snapshot}", "--mode", "csv", TOTALS), rows)
         equal(value(binary, "at", directory, "latest", "--mode", "csv", WRITTEN), totals.split(",")[0])
         run(binary, "backups", "verify", directory)
         yield directory
-    finally:
-        process.terminate()
-        process.wait(TIMEOUT)
-    equal(process.returncode, 0)
 
 
 def packs(binary: str) -> None:
     """The snapshot `large` needs an incremental base backup."""
     large = "61000,1860530500,24400006"
     with checked_cluster(binary, "packs", "62000,1922031000,24800006", small=SMALL, large=large) as directory:
-        equal(value(binary, "sql", "--cluster", directory, "--mode", "csv", "PRAGMA integrity_check"), "ok")
+        equal(query(binary, directory, "PRAGMA integrity_check"), "ok")
 
 
 def pg(binary: str) -> None:
@@ -110,7 +69,7 @@ def machines(binary: str) -> None:
     """The service starts from the copies on its machines, and restores its snapshot."""
     fleet = Fleet(binary)
     fleet.work.rmdir()
-    fleet.work = unpack("machines")
+    fleet.work = unpack(COMMIT, "machines")
     fleet.environment |= NO_ACCOUNT | {"HOME": str(fleet.work)}
     run("mount", "--bind", fleet.work / "hosts", "/etc/hosts")
     os.environ["AWS_CA_BUNDLE"] = str(fleet.work / "api.crt")
