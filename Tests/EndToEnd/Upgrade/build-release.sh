@@ -7,9 +7,9 @@ commit=${1:?usage: build-release.sh COMMIT}
 # Each release gets the traits of its package. A test build optimizes only the storage path, and so compiles faster.
 case $commit in
 335734a) configuration=release is_test_build=0 traits=Etcd,Router,S3 ;;
-6bff8be8) configuration=debug is_test_build=1 traits=API,Etcd,KeyServices,ModelServices,MySQL,Router,S3 ;;
+6bff8be8 | d8bf3f08) configuration=debug is_test_build=1 traits=API,Etcd,KeyServices,ModelServices,MySQL,Router,S3 ;;
 *)
-  echo "build-release.sh: '$commit' is not a release that the upgrade tests use; specify 335734a or 6bff8be8" >&2
+  echo "build-release.sh: '$commit' is not a release that the upgrade tests use; specify 335734a, 6bff8be8 or d8bf3f08" >&2
   exit 1
   ;;
 esac

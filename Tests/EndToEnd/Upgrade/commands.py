@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from mixed import global_status, primary_of, terminate
+from mixed import Build, global_status, primary_of, terminate
 from support.checks import expect
 from support.hosts import Fleet, Place
 from support.ledger import HostLedger
@@ -135,7 +135,8 @@ def three_machines(binary: str, old: str) -> None:
             services.restart(previous := machine)
         ends(runs[previous], 0, "has caught up")
         ends(services.upgrade(previous), 0, "already runs")
-        finished = "already runs at format level 4" if old == binary else "The cluster runs at format level 4"
+        level = Build.at(binary).level
+        finished = f"{'already runs' if Build.at(old).level == level else 'The cluster runs'} at format level {level}"
         fleet.whole()
         expect(finished in previous.ask("upgrade finish"), f"`upgrade finish` did not say '{finished}'")
         ledger.check()

@@ -9,7 +9,7 @@ from pathlib import Path
 PRERM = (Path(__file__).resolve().parents[3] / "Modules/Server/Debian/prerm.sh").read_text()
 ACCEPTS, REFUSES = "#!/bin/sh\n", "#!/bin/sh\nexit 1\n"
 Package = tuple[str, str]  # This is a version and its prerm script, which is empty if the package has none.
-CURRENT: Package = ("0.5.0", PRERM)
+CURRENT: Package = ("0.6.0", PRERM)
 # The columns are the installed package, the format level of its storage, the next package, whether dpkg installs
 # that one, and whether the format level is reported. When a script fails, dpkg lets that of the next package decide.
 CASES: list[tuple[Package, int, Package, bool, bool]] = [
@@ -19,8 +19,8 @@ CASES: list[tuple[Package, int, Package, bool, bool]] = [
     (CURRENT, 3, ("0.3.0+914.1341bc83", ACCEPTS), True, True),
     (CURRENT, 3, ("0.3.0+1104.6bff8be8", ACCEPTS), True, False),
     (CURRENT, 4, ("0.3.0+1104.6bff8be8", ACCEPTS), True, True),
-    (CURRENT, 4, ("0.5.0+1", ACCEPTS), True, False),
-    (("0.6.0", REFUSES), 3, CURRENT, False, False),
+    (CURRENT, 4, ("0.5.0+1821.d8bf3f08", ACCEPTS), True, False),
+    (("0.7.0", REFUSES), 3, CURRENT, False, False),
     (("0.3.0+1104.6bff8be8", REFUSES), 3, CURRENT, True, False),
 ]
 

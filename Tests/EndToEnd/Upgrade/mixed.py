@@ -256,7 +256,7 @@ def terminate(*_: object) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("new", help="the current build of borealis")
-    parser.add_argument("old", help="release 0.2.0 or 0.4.0, as printed by build-release.sh")
+    parser.add_argument("old", help="release 0.2.0, 0.4.0 or a later one, as printed by build-release.sh")
     parser.add_argument("--engine", choices=ENGINES)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, terminate)
