@@ -151,7 +151,10 @@ int posix_fadvise(int descriptor, off_t offset, off_t size, int advice) {
     sio_found found;
     while (block <= last && sio_find(shared, file.object, block, &found)) block++;
     if (block > last) return 0;
-    NEXT(posix_fadvise)(descriptor, offset, size, POSIX_FADV_DONTNEED);
+    // The kernel drops only whole pages, which can be larger than the server's.
+    uint64_t mask = (uint64_t)getpagesize() - 1, start = (uint64_t)offset & ~mask;
+    uint64_t end = ((uint64_t)offset + (uint64_t)size + mask) & ~mask;
+    NEXT(posix_fadvise)(descriptor, (off_t)start, (off_t)(end - start), POSIX_FADV_DONTNEED);
   }
   return NEXT(posix_fadvise)(descriptor, offset, size, advice);
 }

@@ -51,7 +51,7 @@ static void read_topology(FILE *output) {
   fclose(file);
 }
 
-static int is_word(char byte) { return isalnum((unsigned char)byte) || byte == '_' || byte == '$' || byte < 0; }
+static int is_word(char byte) { return isalnum((unsigned char)byte) || byte == '_' || byte == '$' || (unsigned char)byte >= 0x80; }
 
 // Returns the end of the string, the comment, the word or the single byte at the start of a text.
 static const char *skip(const char *at, const char *end) {
