@@ -1,31 +1,20 @@
 // Gives the members of rds_superuser their privileges in the PostgreSQL servers of a managed cluster. This file has the
 // hooks that dispatch statements, and the means to run them as the superuser. MasterUser.md describes the design.
-//
-// The library is preloaded, and serves several major versions without their headers. On a version that is not in
-// `layouts`, no hook is installed.
 #include "postgresql.h"
-
-static const struct layout layouts[] = {
-  {15, 112, 45, 334, 335, 346, 348, 349, 286, 287, 297, 288, 250, 296, 265, 259, 281, 249},
-  {16, 120, 45, 147, 148, 242, 244, 245, 166, 167, 168, 169, 136, 216, 196, 180, 139, 133},
-  {17, 120, 45, 163, 164, 258, 260, 261, 182, 183, 184, 185, 152, 232, 212, 196, 155, 149},
-  {18, 144, 47, 166, 167, 261, 263, 264, 185, 186, 187, 188, 155, 235, 215, 199, 158, 152},
-};
-const struct layout *master_layout;
 
 // The SQLSTATE 42501, with six bits for each character.
 enum { INSUFFICIENT_PRIVILEGE = 4 | 2 << 6 | 5 << 12 | 0 << 18 | 1 << 24 };
 
-typedef void utility_function(void *plan, const char *text, bool is_read_only, int context, void *, void *, void *, void *);
+// Version 13 lacks the argument `is_read_only`.
+typedef void old_utility_function(void *plan, const char *text, int context, void *, void *, void *, void *);
 SERVER utility_function standard_ProcessUtility, *ProcessUtility_hook;
 SERVER void (*ClientAuthentication_hook)(int *port, int status);
 SERVER bool has_privs_of_role(uint32_t, uint32_t);
-SERVER int NewGUCNestLevel(void), SPI_connect(void), SPI_finish(void), SPI_execute(const char *, bool is_read_only, long rows);
+SERVER int SPI_connect(void), SPI_finish(void), SPI_execute(const char *, bool is_read_only, long rows);
 SERVER int set_config_option(const char *, const char *, int context, int source, int action, bool applies, int, bool);
-SERVER struct { void *columns, **rows; uint64_t count; } *SPI_tuptable;
+SERVER struct rows *SPI_tuptable;
 SERVER const char *SPI_getvalue(void *row, void *columns, int column);
 SERVER void *SPI_palloc(size_t), *copyObjectImpl(const void *);
-SERVER void AtEOXact_GUC(bool commits, int level);
 SERVER bool errstart(int level, const char *domain);
 SERVER int errcode(int), errmsg_internal(const char *, ...), errhint(const char *, ...);
 SERVER void errfinish(const char *file, int line, const char *function);
@@ -37,8 +26,8 @@ static utility_function *next_utility;
 static void (*next_authenticated)(int *, int);
 
 void raise_message(int level, const char *message, const char *hint) {
-  if (!errstart(level, NULL)) return;
-  if (level >= ERROR) errcode(INSUFFICIENT_PRIVILEGE);
+  if (!errstart(level < LEVEL_ERROR ? level : level - LEVEL_ERROR + layout->error_level, NULL)) return;
+  if (level >= LEVEL_ERROR) errcode(INSUFFICIENT_PRIVILEGE);
   errmsg_internal("%s", message);
   errhint("%s", hint);
   errfinish(__FILE__, __LINE__, __func__);
@@ -51,13 +40,18 @@ bool is_master(uint32_t user) {
 
 // MARK: The library's own statements
 
+int set_temporarily(const char *name, const char *value) {
+  int level = NewGUCNestLevel();
+  set_config_option(name, value, BY_SUPERUSER, SOURCE_SESSION, UNTIL_END_OF_LEVEL, true, 0, false);
+  return level;
+}
+
 static const char *execute(const char *sql, bool is_query) {
-  enum { UNTIL_END_OF_LEVEL = 2 };
   uint32_t user;
-  int context, level = NewGUCNestLevel();
+  int context;
   GetUserIdAndSecContext(&user, &context);
   SetUserIdAndSecContext(SUPERUSER, context | LOCAL_USER_CHANGE | ELEVATED | OWN_STATEMENT);
-  set_config_option("search_path", "pg_catalog, pg_temp", BY_SUPERUSER, FROM_SESSION, UNTIL_END_OF_LEVEL, true, 0, false);
+  int level = set_temporarily("search_path", "pg_catalog, pg_temp");
   CommandCounterIncrement();
   PushActiveSnapshot(GetLatestSnapshot());
   SPI_connect();
@@ -82,8 +76,6 @@ void run_generated(const char *query) {
 
 // MARK: The statements of users
 
-static void *statement_of(void *plan) { return *(void **)((char *)plan + master_layout->statement_offset); }
-
 void *editable_statement(struct call *call) {
   call->plan = copyObjectImpl(call->plan);
   return call->statement = statement_of(call->plan);
@@ -97,13 +89,19 @@ struct option *find_option(const struct list *options, const char *name) {
   return NULL;
 }
 
-void run_call(const struct call *call, int flags) {
+void run_call(struct call *call, int flags) {
   void *const *rest = call->rest;
   // The flag keeps a user's code from changing the role. ALTER ROLE SET runs no such code, and with the flag, the server
   // would refuse to store the setting `role`.
-  if (*(int *)call->statement != master_layout->set_for_role) flags |= LOCAL_USER_CHANGE;
+  if (*(int *)call->statement != layout->set_for_role) flags |= LOCAL_USER_CHANGE;
   if (flags & ELEVATED) SetUserIdAndSecContext(SUPERUSER, call->context | flags);
-  next_utility(call->plan, call->text, call->is_read_only, call->kind, rest[0], rest[1], rest[2], rest[3]);
+  if (layout->version == 13) {
+    ((old_utility_function *)(void *)next_utility)(call->plan, call->text, call->kind, rest[0], rest[1], rest[2], rest[3]);
+  } else {
+    next_utility(call->plan, call->text, call->is_read_only, call->kind, rest[0], rest[1], rest[2], rest[3]);
+  }
+  // pgaudit raises an error if it sees one statement twice at the top level.
+  call->kind = NESTED_STATEMENT;
   if (flags & ELEVATED) SetUserIdAndSecContext(call->user, call->context);
 }
 
@@ -111,8 +109,18 @@ void run_call(const struct call *call, int flags) {
 
 static void process(void *plan, const char *text, bool is_read_only, int kind, void *a, void *b, void *c, void *d) {
   struct call call = {plan, text, is_read_only, kind, {a, b, c, d}, statement_of(plan)};
+  drop_script_privileges();
   GetUserIdAndSecContext(&call.user, &call.context);
   if (call.context & OWN_STATEMENT || !(process_object_statement(&call) || process_role_statement(&call))) run_call(&call, 0);
+}
+
+static void process_old(void *plan, const char *text, int kind, void *a, void *b, void *c, void *d) {
+  process(plan, text, false, kind, a, b, c, d);
+}
+
+void install_dispatcher(void) {
+  next_utility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
+  ProcessUtility_hook = layout->version == 13 ? (void *)process_old : (void *)process;
 }
 
 // `port` points to the server's struct Port, whose first field is the socket.
@@ -128,15 +136,7 @@ static void authenticated(int *port, int status) {
     strcmp(GetConfigOption("wal_level", false, false), "logical") == 0 ? "on" : "off", 0, 0, NULL, NULL, NULL);
 }
 
-__attribute__((constructor)) static void install_hooks(void) {
-  const char *version = getenv("BOREALIS_POSTGRESQL_VERSION");
-  if (version == NULL || &ProcessUtility_hook == NULL) return;
-  for (size_t i = 0; i < sizeof layouts / sizeof *layouts; i++) {
-    if (layouts[i].version == atoi(version)) master_layout = &layouts[i];
-  }
-  if (master_layout == NULL) return;
-  next_utility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
-  ProcessUtility_hook = process;
+void install_master_user(void) {
   next_authenticated = ClientAuthentication_hook;
   ClientAuthentication_hook = authenticated;
   install_guards();

@@ -1,30 +1,16 @@
 // What the files that implement rds_superuser share. MasterUser.md describes their design.
 #pragma once
 #define _GNU_SOURCE
-#include <stdbool.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-// The values that differ between major versions. They are part of the binary interface of each.
-struct layout {
-  int version;
-  // The offset of PlannedStmt.utilityStmt, and the number of the system cache PROCOID.
-  int statement_offset, function_cache;
-  // The node tags of the statements.
-  int create_extension, update_extension, create_publication, create_subscription, alter_subscription;
-  int create_role, alter_role, set_for_role, drop_role, grant_role, set_for_database, rename, comment, set, grant;
-};
+#include "postgresql_layout.h"
+#include "startup.h"
 
-// The first fields of the server's nodes. An empty list is null.
-struct list { int tag, length, capacity; void **items; };
-struct named { int tag; const char *name; };
-struct option { int tag; const char *space, *name; void *value; };
-struct role { int tag, kind; const char *name; };
-struct set { int tag, kind; const char *name; struct list *values; };
 static inline int length(const struct list *list) { return list ? list->length : 0; }
+static inline void *statement_of(void *plan) { return *(void **)((char *)plan + layout->statement_offset); }
 
 // The arguments of ProcessUtility, the statement in `plan`, and the caller's user and security context.
 struct call {
@@ -37,11 +23,8 @@ struct call {
   int context;
 };
 
-enum { SUPERUSER = 10, FIRST_USER_OID = 16384, NOTICE = 18, ERROR = 21, FATAL = 22 };
-// The flags of the security context. The server defines the first, and preserves the others without reading them.
-enum { LOCAL_USER_CHANGE = 1, ELEVATED = 1 << 16, OWN_STATEMENT = 1 << 17, UNPRIVILEGED_SCRIPT = 1 << 18 };
-// The contexts and the sources of settings.
-enum { AT_START = 1, BY_SUPERUSER = 5, FROM_DEFAULT = 1, FROM_OVERRIDE = 10, FROM_SESSION = 13 };
+// The library's flags of the security context, which the server preserves without reading them.
+enum { ELEVATED = 1 << 16, OWN_STATEMENT = 1 << 17, UNPRIVILEGED_SCRIPT = 1 << 18 };
 
 // The symbols are weak, because MySQL loads this library too.
 #define SERVER extern __attribute__((weak))
@@ -51,13 +34,17 @@ SERVER uint32_t get_role_oid(const char *, bool is_optional), get_rolespec_oid(c
 SERVER const char *quote_literal_cstr(const char *), *psprintf(const char *, ...);
 SERVER const char *GetConfigOption(const char *, bool is_optional, bool is_restricted);
 SERVER void SetConfigOption(const char *name, const char *value, int context, int source), CommandCounterIncrement(void);
-SERVER void *GetLatestSnapshot(void), PushActiveSnapshot(void *), PopActiveSnapshot(void);
+SERVER int NewGUCNestLevel(void);
+SERVER void AtEOXact_GUC(bool commits, int level), *GetLatestSnapshot(void), PushActiveSnapshot(void *), PopActiveSnapshot(void);
 
 #pragma GCC visibility push(hidden)
-extern const struct layout *master_layout;
 // The user who runs the script of an extension that is created with UNPRIVILEGED_SCRIPT.
 extern uint32_t script_user;
-// Sends a message. From ERROR on it does not return, and the abort restores the user and the settings.
+// Returns from the superuser to `script_user` once the script of such an extension has begun.
+void drop_script_privileges(void);
+// Changes a setting until the caller passes the result to AtEOXact_GUC.
+int set_temporarily(const char *name, const char *value);
+// Sends a message. From LEVEL_ERROR on it does not return, and the abort restores the user and the settings.
 void raise_message(int level, const char *message, const char *hint);
 // Returns whether `user` has the privileges of rds_superuser without being a superuser.
 bool is_master(uint32_t user);
@@ -66,8 +53,8 @@ const char *first_value(const char *query);
 // Runs each value of a query as a statement of the superuser.
 void run_generated(const char *query);
 void run_as_superuser(const char *sql);
-// Runs the caller's statement, as the superuser if `flags` has ELEVATED.
-void run_call(const struct call *call, int flags);
+// Runs the caller's statement, as the superuser if `flags` has ELEVATED. It may be called several times.
+void run_call(struct call *call, int flags);
 // Replaces the statement, which may belong to a cached plan, by a copy that can be changed, and returns that.
 void *editable_statement(struct call *call);
 struct option *find_option(const struct list *options, const char *name);
@@ -76,5 +63,5 @@ struct option *find_option(const struct list *options, const char *name);
 bool process_object_statement(struct call *call), process_role_statement(struct call *call);
 const char *creatable_extensions(void);
 bool is_privileged_role(uint32_t role), may_set_for_others(const char *setting);
-void install_guards(void), guard_connection(int socket);
+void install_guards(void), install_dispatcher(void), guard_connection(int socket);
 #pragma GCC visibility pop

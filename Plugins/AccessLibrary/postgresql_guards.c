@@ -1,14 +1,11 @@
 // Keeps users from running code as the superuser, and from reading password verifiers or the server's files.
 #include "postgresql.h"
 
-#include <pthread.h>
 #include <sys/socket.h>
 
-struct query { int tag, command, source; uint64_t identifier; bool sets_tag; int *statement; };
-struct lock_tag { uint32_t database, table, page; uint16_t row; uint8_t kind, method; };
-
 SERVER bool (*needs_fmgr_hook)(uint32_t function), (*ExecutorCheckPerms_hook)(struct list *, uintptr_t, uintptr_t);
-SERVER void (*post_parse_analyze_hook)(void *, struct query *, void *), (*emit_log_hook)(void *), (*shmem_request_hook)(void);
+SERVER void (*post_parse_analyze_hook)(void *, struct query *, void *), (*emit_log_hook)(void *);
+SERVER call_function *fmgr_hook;
 SERVER bool creating_extension, am_db_walsender;
 // The first field of a background worker's entry is its name.
 SERVER const char *MyBgworkerEntry, *debug_query_string, *format_procedure(uint32_t), *get_rel_name(uint32_t);
@@ -20,7 +17,8 @@ SERVER uintptr_t SysCacheGetAttr(int cache, void *row, int16_t column, bool *is_
 SERVER void RegisterXactCallback(void (*)(int event, void *), void *);
 
 static bool (*next_check_function)(uint32_t), (*next_check_tables)(struct list *, uintptr_t, uintptr_t);
-static void (*next_analyzed)(void *, struct query *, void *), (*next_logged)(void *), (*next_libraries_loaded)(void);
+static void (*next_analyzed)(void *, struct query *, void *), (*next_logged)(void *);
+static call_function *next_called;
 
 static bool has_prefix(const char *text, const char *prefix) { return text && strncmp(text, prefix, strlen(prefix)) == 0; }
 
@@ -29,57 +27,73 @@ static bool has_prefix(const char *text, const char *prefix) { return text && st
 static bool is_cron_launcher(void) { return has_prefix(MyBgworkerEntry, "pg_cron launcher"); }
 
 static bool belongs_to_user(uint32_t function) {
-  enum { OWNER = 4 };
-  void *row = function < FIRST_USER_OID ? NULL : SearchSysCache1(master_layout->function_cache, function);
+  void *row = function < FIRST_USER_OID ? NULL : SearchSysCache1(layout->function_cache, function);
   if (row == NULL) return false;
   bool is_null;
-  uint32_t owner = (uint32_t)SysCacheGetAttr(master_layout->function_cache, row, OWNER, &is_null);
+  uint32_t owner = (uint32_t)SysCacheGetAttr(layout->function_cache, row, COLUMN_OWNER, &is_null);
   ReleaseSysCache(row);
   return !superuser_arg(owner);
 }
 
 // Refuses to call a non-superuser's function while a statement runs as the superuser. A user could otherwise gain
 // privileges by defining a function with a name that an extension's script calls.
-static bool check_function(uint32_t function) {
+static void check_owner(uint32_t function) {
   uint32_t user;
   int context;
   GetUserIdAndSecContext(&user, &context);
   if (user == SUPERUSER && (context & ELEVATED || is_cron_launcher()) && belongs_to_user(function)) {
     raise_message(
-      ERROR, psprintf("the statement would call %s with the privileges of a superuser", format_procedure(function)),
+      LEVEL_ERROR, psprintf("the statement would call %s with the privileges of a superuser", format_procedure(function)),
       "Rename that function, or create the extension in another schema.");
   }
+}
+
+static bool check_function(uint32_t function) {
+  check_owner(function);
   return next_check_function && next_check_function(function);
+}
+
+// The server skips `check_function` for a function with a SET clause, and so may a module that needs the calls of a
+// function. In both cases, each call arrives here. `state` belongs to the other modules.
+static void called(int event, struct call_target *function, uintptr_t *state) {
+  if (event == FUNCTION_STARTS) check_owner(function->oid);
+  if (next_called) next_called(event, function, state);
 }
 
 uint32_t script_user;
 
-static void analyzed(void *state, struct query *query, void *constants) {
+// Both the analysis and the dispatcher call this, because plpgsql_check lets any user remove the hook of the analysis.
+void drop_script_privileges(void) {
   uint32_t user;
-  int context, tag = query->statement ? *query->statement : 0;
+  int context;
   GetUserIdAndSecContext(&user, &context);
   // This is the first statement of the script, so the server has already checked for a superuser.
   if (context & UNPRIVILEGED_SCRIPT && creating_extension) {
     SetUserIdAndSecContext(script_user, context & ~(ELEVATED | UNPRIVILEGED_SCRIPT));
   }
-  // pg_stat_statements would keep a statement's password. It ignores statements without an identifier.
-  if (tag == master_layout->create_role || tag == master_layout->alter_role) query->identifier = 0;
+}
+
+static void analyzed(void *state, struct query *query, void *constants) {
+  uint32_t user;
+  int context, tag = query->statement ? *query->statement : 0;
+  drop_script_privileges();
+  GetUserIdAndSecContext(&user, &context);
+  // pg_stat_statements would keep a statement's password, and count the library's statements. It ignores statements
+  // without an identifier.
+  if (tag == layout->create_role || tag == layout->alter_role || context & OWN_STATEMENT) query->identifier = 0;
   if (next_analyzed) next_analyzed(state, query, constants);
 }
 
 // MARK: Password verifiers
 
-enum { AUTHID = 1260, AUTHID_TOAST = 4175 };
-
-// ANALYZE copies verifiers into pg_statistic, and on version 15 ignores the statistics target of their column. They are
-// therefore removed before the commit of any transaction that holds the lock of ANALYZE.
+// ANALYZE copies verifiers into pg_statistic, and before version 16 ignores the statistics target of their column.
+// They are therefore removed before the commit of any transaction that holds the lock of ANALYZE.
 static void remove_verifier_statistics(void) {
-  enum { SHARE_UPDATE_EXCLUSIVE = 4, PASSWORD_COLUMN = 11 };
-  static const struct lock_tag tag = {.table = AUTHID, .method = 1};
+  static const struct lock_tag tag = {.table = AUTHID, .method = ORDINARY_LOCKS};
   if (GetTopTransactionIdIfAny() == 0 || !LockHeldByMe(&tag, SHARE_UPDATE_EXCLUSIVE, false)) return;
   CommandCounterIncrement();
   PushActiveSnapshot(GetLatestSnapshot());
-  RemoveStatistics(AUTHID, PASSWORD_COLUMN);
+  RemoveStatistics(AUTHID, COLUMN_PASSWORD);
   PopActiveSnapshot();
 }
 
@@ -88,24 +102,27 @@ static bool has_verifiers(uint32_t table) {
   return table == AUTHID || table == AUTHID_TOAST || has_prefix(get_rel_name(table), "pg_shadow");
 }
 
-// Version 15 passes (range table, raises), and later versions pass (range table, permissions, raises).
+static struct permission old_permission(const struct range_entry *entry) {
+  const uint32_t *fields = (const void *)((const char *)entry + layout->privileges_offset);
+  return (struct permission){.table = entry->table, .privileges = fields[0], .user = fields[1]};
+}
+
+// The arguments are (range table, raises) before version 16, and then (range table, permissions, raises).
 static bool check_tables(struct list *range_table, uintptr_t second, uintptr_t third) {
-  struct range_entry { int tag, kind; uint32_t table; char other[184]; uint32_t privileges, user; };
-  struct permission { int tag; uint32_t table; bool inherits; uint64_t privileges; uint32_t user; };
-  bool is_old = master_layout->version == 15;
+  // The other modules come first, so that pgaudit records the attempt.
+  if (next_check_tables && !next_check_tables(range_table, second, third)) return false;
+  bool is_old = layout->version < 16;
   const struct list *entries = is_old ? range_table : (struct list *)second;
   for (int i = 0; i < length(entries); i++) {
-    const struct range_entry *old = entries->items[i];
-    struct permission entry =
-      is_old ? (struct permission){0, old->table, false, old->privileges, old->user} : *(struct permission *)entries->items[i];
+    struct permission entry = is_old ? old_permission(entries->items[i]) : *(struct permission *)entries->items[i];
     // `entry.user` is the owner of the view that reads the table, so views such as pg_roles keep working.
     if (!entry.privileges || !has_verifiers(entry.table) || superuser_arg(entry.user ? entry.user : GetUserId())) continue;
     if (!(uint8_t)(is_old ? second : third)) return false;
     raise_message(
-      ERROR, psprintf("permission denied for table %s", get_rel_name(entry.table)),
+      LEVEL_ERROR, psprintf("permission denied for table %s", get_rel_name(entry.table)),
       "Only a superuser can read password verifiers. Use pg_roles, or pg_dumpall --no-role-passwords.");
   }
-  return !next_check_tables || next_check_tables(range_table, second, third);
+  return true;
 }
 
 static bool is_physical_replication(const char *command) {
@@ -122,7 +139,7 @@ static bool is_physical_replication(const char *command) {
 static void logged(void *message) {
   if (debug_query_string && is_physical_replication(debug_query_string)) {
     emit_log_hook = next_logged;
-    raise_message(FATAL, "permission denied for physical replication", "Use logical replication, or take a snapshot.");
+    raise_message(LEVEL_FATAL, "permission denied for physical replication", "Use logical replication, or take a snapshot.");
   }
   if (next_logged) next_logged(message);
 }
@@ -147,33 +164,44 @@ static bool is_own_process(int client) {
 
 void guard_connection(int socket) {
   if (!is_own_process(socket)) return;
-  raise_message(FATAL, "the server cannot connect to its own Unix socket", "Connect to an endpoint with a password.");
+  raise_message(LEVEL_FATAL, "the server cannot connect to its own Unix socket", "Connect to an endpoint with a password.");
 }
 
 // The value of pgaudit.log before the settings of the role and the database are applied.
 static char *audited_by_cluster;
 
-static void forked(void) {
+void note_audited_classes(void) {
   const char *classes = GetConfigOption("pgaudit.log", true, false);
   if (classes && *classes && strcasecmp(classes, "none") != 0) audited_by_cluster = strdup(classes);
 }
 
+// The hooks are installed this late so that they are in front of those of all preloaded modules, which therefore
+// cannot skip them.
+static void install_hooks(void) {
+  install_dispatcher();
+  next_check_function = needs_fmgr_hook, needs_fmgr_hook = check_function;
+  next_called = fmgr_hook, fmgr_hook = called;
+  next_check_tables = ExecutorCheckPerms_hook, ExecutorCheckPerms_hook = check_tables;
+  next_analyzed = post_parse_analyze_hook, post_parse_analyze_hook = analyzed;
+}
+
 static void session_starts(void) {
+  install_hooks();
   if (is_cron_launcher()) {
-    SetConfigOption("search_path", "pg_catalog, pg_temp", BY_SUPERUSER, FROM_OVERRIDE);
+    SetConfigOption("search_path", "pg_catalog, pg_temp", BY_SUPERUSER, SOURCE_OVERRIDE);
     return;
   }
   bool is_job = has_prefix(MyBgworkerEntry, "pg_cron") || has_prefix(MyBgworkerEntry, "pg_partman");
   if (!is_job && MyProcPort == NULL) return;
   if (is_job && is_privileged_role(GetSessionUserId())) {
     raise_message(
-      FATAL, "a scheduled job cannot run as a superuser, or as a role with access to the machine",
+      LEVEL_FATAL, "a scheduled job cannot run as a superuser, or as a role with access to the machine",
       "Name an ordinary role in cron.job or in pg_partman_bgw.role.");
   }
   if (superuser_arg(GetSessionUserId())) return;
   if (am_db_walsender) {
-    SetConfigOption("log_replication_commands", "on", BY_SUPERUSER, FROM_OVERRIDE);
-    SetConfigOption("log_min_messages", "warning", BY_SUPERUSER, FROM_OVERRIDE);
+    SetConfigOption("log_replication_commands", "on", BY_SUPERUSER, SOURCE_OVERRIDE);
+    SetConfigOption("log_min_messages", "warning", BY_SUPERUSER, SOURCE_OVERRIDE);
     next_logged = emit_log_hook;
     emit_log_hook = logged;
   }
@@ -181,12 +209,11 @@ static void session_starts(void) {
   const char *own = audited_by_cluster ? GetConfigOption("pgaudit.log", true, false) : NULL;
   if (own && strcmp(own, audited_by_cluster) != 0) {
     bool is_empty = own[strspn(own, " \t\n\r\f\v")] == 0;
-    SetConfigOption("pgaudit.log", psprintf("%s,%s", is_empty ? "none" : own, audited_by_cluster), BY_SUPERUSER, FROM_OVERRIDE);
+    SetConfigOption("pgaudit.log", psprintf("%s,%s", is_empty ? "none" : own, audited_by_cluster), BY_SUPERUSER, SOURCE_OVERRIDE);
   }
 }
 
 static void transaction_ends(int event, void *unused) {
-  enum { BEFORE_COMMIT = 5 };
   static bool has_started;
   if (event != BEFORE_COMMIT) return;
   // The first transaction of a process logs it in. Before its commit, all settings apply, and no user's SQL has run.
@@ -195,27 +222,13 @@ static void transaction_ends(int event, void *unused) {
   remove_verifier_statistics();
 }
 
-// Runs once in the postmaster, after shared_preload_libraries have defined their settings.
-static void libraries_loaded(void) {
-  if (next_libraries_loaded) next_libraries_loaded();
+void install_guards(void) {
   RegisterXactCallback(transaction_ends, NULL);
-  pthread_atfork(NULL, NULL, forked);
   if (GetConfigOption("cron.host", true, false)) {
     // pg_cron would otherwise connect without a password to the host or the socket that a job names.
-    SetConfigOption("cron.use_background_workers", "on", AT_START, FROM_OVERRIDE);
-    SetConfigOption("cron.max_running_jobs", "5", AT_START, FROM_DEFAULT);
+    SetConfigOption("cron.use_background_workers", "on", AT_START, SOURCE_OVERRIDE);
+    SetConfigOption("cron.max_running_jobs", "5", AT_START, SOURCE_COMPUTED);
   }
   const char *plugins = GetConfigOption("output_plugin_libraries", true, false);
-  if (plugins && *plugins) SetConfigOption("output_plugin_libraries", psprintf("%s, wal2json", plugins), AT_START, FROM_DEFAULT);
-}
-
-void install_guards(void) {
-  next_check_function = needs_fmgr_hook;
-  needs_fmgr_hook = check_function;
-  next_check_tables = ExecutorCheckPerms_hook;
-  ExecutorCheckPerms_hook = check_tables;
-  next_analyzed = post_parse_analyze_hook;
-  post_parse_analyze_hook = analyzed;
-  next_libraries_loaded = shmem_request_hook;
-  shmem_request_hook = libraries_loaded;
+  if (plugins && *plugins) SetConfigOption("output_plugin_libraries", psprintf("%s, wal2json", plugins), AT_START, SOURCE_COMPUTED);
 }

@@ -13,12 +13,6 @@ static const char *const extensions[] = {
 // Drivers recognize Aurora by this name in rds.extensions.
 static const char aurora_extension[] = "aurora_stat_utils";
 
-// The first fields of the parse nodes.
-struct create_extension { int tag; const char *name; bool is_optional; struct list *options; };
-struct grant { int tag; bool is_grant; int scope, kind; struct list *objects, *privileges, *grantees; bool has_option; };
-struct create_publication { int tag; const char *name; void *options, *tables; bool is_for_all_tables; };
-struct create_subscription { int tag; const char *name, *connection; };
-struct alter_subscription { int tag, kind; const char *name, *connection; };
 // PQconninfoOption of libpq.
 struct connection_option { const char *keyword, *variable, *compiled, *value, *label, *display; int size; };
 
@@ -42,7 +36,7 @@ static void require_password(const char *connection) {
     if (strcmp(one->keyword, "password") == 0) has_password = one->value && *one->value;
   }
   if (options) release(options);
-  if (!has_password) raise_message(ERROR, "password is required", "Specify a valid connection string with a password.");
+  if (!has_password) raise_message(LEVEL_ERROR, "password is required", "Specify a valid connection string with a password.");
 }
 
 // Returns the SQL that makes `user` the owner of the object `name` in a catalog whose column names begin with `prefix`.
@@ -62,7 +56,7 @@ const char *creatable_extensions(void) {
   char share[1024];
   get_share_path(my_exec_path, share);
   const char *list = "";
-  for (const char *const *name = extensions; *name; name++) {
+  for (const char *const *name = extensions; *name && layout->version >= 15; name++) {
     if (access(psprintf("%s/extension/%s.control", share, *name), R_OK) == 0) list = psprintf("%s%s, ", list, *name);
   }
   return psprintf("%s%s", list, aurora_extension);
@@ -102,27 +96,32 @@ static void prepare_cron(void) {
     "policyname, tablename, 'rds_superuser', 'USAGE') FROM pg_policies WHERE schemaname = 'cron' AND policyname ~ '^cron_job'");
 }
 
-static bool create_aurora_extension(uint32_t owner) {
-  enum { CATALOG_SCHEMA = 11 };
+static bool create_aurora_extension(struct call *call) {
   if (get_extension_oid(aurora_extension, true) != 0) return false;
   PreventCommandIfReadOnly("CREATE EXTENSION");
-  InsertExtensionTuple(aurora_extension, owner, CATALOG_SCHEMA, false, "1.0", NULL, NULL, NULL);
+  InsertExtensionTuple(aurora_extension, call->user, CATALOG_SCHEMA, false, "1.0", NULL, NULL, NULL);
   CommandCounterIncrement();
-  raise_message(NOTICE, "aurora_stat_utils has no functions in Borealis", "Use pg_stat_activity to see wait events.");
+  // Modules such as pgaudit must see the statement, so it runs with IF NOT EXISTS, and without the notice of that clause.
+  ((struct create_extension *)editable_statement(call))->is_optional = true;
+  int level = set_temporarily("client_min_messages", "warning");
+  run_call(call, 0);
+  AtEOXact_GUC(false, level);
+  raise_message(LEVEL_NOTICE, "aurora_stat_utils has no functions in Borealis", "Use pg_stat_activity to see wait events.");
   return true;
 }
 
-static bool process_extension(const struct call *call, bool is_update) {
+static bool process_extension(struct call *call, bool is_update) {
   const struct create_extension *statement = call->statement;
   const char *name = statement->name;
   if (!is_update && strcmp(name, aurora_extension) == 0) {
-    return (superuser() || is_master(call->user)) && create_aurora_extension(call->user);
+    return (superuser() || is_master(call->user)) && create_aurora_extension(call);
   }
+  if (layout->version < 15) return false;
   bool is_cron = strcmp(name, "pg_cron") == 0, is_partman = strcmp(name, "pg_partman") == 0;
   // The update scripts of pg_partman use tables that the user owns, so they never run as the superuser.
   if (!is_listed(name) || !is_master(call->user) || (is_partman && is_update)) return false;
   if (is_cron && !is_update && find_option(statement->options, "new_version")) {
-    raise_message(ERROR, "only the default version of pg_cron can be created", "Omit the VERSION clause.");
+    raise_message(LEVEL_ERROR, "only the default version of pg_cron can be created", "Omit the VERSION clause.");
   }
   script_user = call->user;
   run_call(call, ELEVATED | (is_partman ? UNPRIVILEGED_SCRIPT : 0));
@@ -145,9 +144,8 @@ static void replace_session_authorization(struct call *call) {
 
 // A dump of the database `postgres` repeats the cluster's grant on `public`, which rds_superuser cannot make to itself.
 static bool is_redundant_grant(const struct call *call) {
-  enum { SCHEMA = 36 };
   const struct grant *grant = call->statement;
-  if (!grant->is_grant || !grant->has_option || grant->kind != SCHEMA || grant->privileges) return false;
+  if (!grant->is_grant || !grant->has_option || grant->kind != SCHEMA_OBJECT || grant->privileges) return false;
   if (length(grant->objects) != 1 || length(grant->grantees) != 1 || !is_master(call->user)) return false;
   const char *schema = ((struct named *)grant->objects->items[0])->name;
   const char *grantee = ((struct role *)grant->grantees->items[0])->name;
@@ -158,12 +156,12 @@ static bool is_redundant_grant(const struct call *call) {
 }
 
 bool process_object_statement(struct call *call) {
-  const struct layout *layout = master_layout;
   const struct named *statement = call->statement;
   int tag = statement->tag;
   if (tag == layout->create_extension || tag == layout->update_extension) {
     return process_extension(call, tag == layout->update_extension);
   }
+  if (layout->version < 15) return false;
   if (tag == layout->grant) return is_redundant_grant(call);
   if (tag == layout->set) replace_session_authorization(call);
   // Later versions have the role pg_create_subscription.

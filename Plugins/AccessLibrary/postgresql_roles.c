@@ -2,18 +2,6 @@
 // needs ADMIN OPTION on each. Also gives the members of rds_replication the attribute REPLICATION, which is not inherited.
 #include "postgresql.h"
 
-// The first fields of the parse nodes.
-struct create_role { int tag, kind; const char *name; struct list *options; };
-struct alter_role { int tag; struct role *role; struct list *options; };
-struct drop_role { int tag; struct list *roles; };
-struct set_for_role { int tag; struct role *role; const char *database; struct set *set; };
-struct set_for_database { int tag; const char *database; struct set *set; };
-struct rename { int tag, kind, relation_kind; void *relation, *object; const char *name; };
-struct comment { int tag, kind; struct named *object; };
-// The fields after `is_grant` are those of version 16 and later.
-struct grant_role { int tag; struct list *roles, *members; bool is_grant; struct list *options; struct role *grantor; };
-enum { ROLE_OBJECT = 33, NAMED_ROLE = 0 };
-
 SERVER bool has_createrole_privilege(uint32_t), XactReadOnly;
 SERVER uint32_t select_best_admin(uint32_t user, uint32_t role);
 SERVER const char *GetUserNameFromId(uint32_t, bool is_optional), *quote_identifier(const char *);
@@ -61,7 +49,7 @@ static void resolve_members(const struct list *members) {
     uint32_t id = resolve(members->items[i]);
     if (id == 0 || !(superuser_arg(id) || is_rotation_group(id))) continue;
     raise_message(
-      ERROR, psprintf("permission denied to change the memberships of %s", GetUserNameFromId(id, false)),
+      LEVEL_ERROR, psprintf("permission denied to change the memberships of %s", GetUserNameFromId(id, false)),
       "Only a superuser can do that. Remove the role from the statement.");
   }
 }
@@ -98,7 +86,7 @@ static void alter_role(struct call *call, bool may_elevate) {
   const struct list *options = statement->options, *members = option_list(options, "rolemembers");
   uint32_t role = resolve(statement->role);
   resolve_members(members);
-  if (master_layout->version == 15) {
+  if (layout->version == 15) {
     // Version 15 lets only a superuser alter a role that has REPLICATION, so that is removed during the statement.
     run_generated(psprintf(
       "SELECT format('ALTER ROLE %%I NOREPLICATION', rolname) FROM pg_authid "
@@ -126,7 +114,7 @@ static bool has_grant(uint32_t role, uint32_t member, const char *condition) {
 
 // REVOKE removes only the grant of its own user, and after an upgrade the superuser is the grantor of all memberships.
 // The statement therefore runs for each of the two that has made a grant, apart from the ADMIN OPTION of a creator.
-static void grant_one_role(const struct call *call, bool is_grant, uint32_t role, uint32_t member) {
+static void grant_one_role(struct call *call, bool is_grant, uint32_t role, uint32_t member) {
   if (!is_grantable(role, call->user)) return run_call(call, 0);
   uint32_t admin = select_best_admin(call->user, role);
   if (admin == 0) return run_call(call, ELEVATED);
@@ -135,10 +123,24 @@ static void grant_one_role(const struct call *call, bool is_grant, uint32_t role
   if (is_from_superuser) run_call(call, ELEVATED);
 }
 
+// Returns whether the user's own privileges suffice, so that the statement need not be divided.
+static bool is_own_grant(const struct grant_role *statement, uint32_t user) {
+  for (int i = 0; i < length(statement->roles); i++) {
+    const char *name = ((struct named *)statement->roles->items[i])->name;
+    uint32_t role = name ? get_role_oid(name, true) : 0;
+    if (role == 0 || select_best_admin(user, role) == 0) return false;
+    if (!statement->is_grant && first_value(psprintf(
+      "SELECT 1 FROM pg_auth_members WHERE roleid = %u AND grantor = %d AND (inherit_option OR set_option)", role, SUPERUSER))) {
+      return false;
+    }
+  }
+  return true;
+}
+
 static void grant_role(struct call *call, bool may_elevate) {
   struct grant_role *statement = editable_statement(call);
   resolve_members(statement->members);
-  if (!may_elevate || statement->grantor) return run_call(call, 0);
+  if (!may_elevate || statement->grantor || is_own_grant(statement, call->user)) return run_call(call, 0);
   const struct list roles = *statement->roles, members = *statement->members;
   for (int i = 0; i < roles.length; i++) {
     for (int j = 0; j < members.length; j++) {
@@ -171,13 +173,13 @@ static bool may_set_for_database(const struct call *call) {
 
 // Returns whether a statement that changes no membership runs as the superuser.
 static bool may_elevate_other(struct call *call, int tag) {
-  if (tag == master_layout->set_for_role) return may_set_for_role(call);
-  if (tag == master_layout->set_for_database) return may_set_for_database(call);
+  if (tag == layout->set_for_role) return may_set_for_role(call);
+  if (tag == layout->set_for_database) return may_set_for_database(call);
   const struct rename *rename = call->statement;
   const struct comment *comment = call->statement;
   const char *name = NULL;
-  if (tag == master_layout->rename && rename->kind == ROLE_OBJECT) name = rename->name;
-  if (tag == master_layout->comment && comment->kind == ROLE_OBJECT) name = comment->object->name;
+  if (tag == layout->rename && rename->kind == ROLE_OBJECT) name = rename->name;
+  if (tag == layout->comment && comment->kind == ROLE_OBJECT) name = comment->object->name;
   return name && is_manager(call->user) && is_ordinary(get_role_oid(name, true));
 }
 
@@ -205,7 +207,6 @@ static void detach_managers_from_iam(void) {
 }
 
 bool process_role_statement(struct call *call) {
-  const struct layout *layout = master_layout;
   int tag = *(int *)call->statement;
   if (XactReadOnly) return false;
   void (*run)(struct call *, bool) = NULL;
@@ -214,6 +215,12 @@ bool process_role_statement(struct call *call) {
   if (tag == layout->grant_role) run = grant_role;
   // The cluster's own ALTER ROLE must never wait for a row of another role.
   if (tag == layout->alter_role && !superuser()) run = alter_role;
+  if (layout->version < 15) {
+    // These versions get only the restriction of memberships.
+    if (run == NULL || superuser()) return false;
+    run(call, false);
+    return true;
+  }
   if (run == NULL) {
     if (!may_elevate_other(call, tag)) return false;
     run_call(call, ELEVATED);

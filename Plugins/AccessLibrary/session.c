@@ -3,8 +3,8 @@
 #include "session.h"
 
 #include <arpa/inet.h>
+#include <dlfcn.h>
 
-typedef void utility_function(void *plan, const char *text, bool is_read_only, int context, void *, void *, void *, void *);
 typedef void *planner_function(void *query, const char *text, int options, void *parameters);
 typedef void executor_function(void *query, int flags), analysis_function(void *, void *, void *);
 typedef void access_function(int access, uint32_t catalog, uint32_t object, int part, void *argument);
@@ -13,7 +13,7 @@ SERVER planner_function standard_planner, *planner_hook;
 SERVER executor_function standard_ExecutorStart, *ExecutorStart_hook;
 SERVER analysis_function *post_parse_analyze_hook;
 SERVER access_function *object_access_hook;
-SERVER void (*shmem_startup_hook)(void), (*fmgr_hook)(int event, struct call_target *, uintptr_t *);
+SERVER call_function *fmgr_hook;
 SERVER bool (*needs_fmgr_hook)(uint32_t function), am_walsender;
 SERVER const struct output *PqCommMethods;
 SERVER const char *volatile debug_query_string;
@@ -68,11 +68,12 @@ static struct {
   executor_function *executor;
   analysis_function *analysis;
   access_function *access;
-  bool (*function)(uint32_t);
-  void (*startup)(void), (*call)(int, struct call_target *, uintptr_t *);
+  call_function *call;
+  bool (*function)(uint32_t), (*builtin)(uint32_t);
 } next;
 
-static bool is_installed, is_reporting;
+static struct output output;
+static bool is_installed, has_logged_in, is_reporting;
 // Whether this file is reading or replacing the session's state, so that an error would leave that state unknown.
 static bool is_critical;
 static bool has_changed_client, skips_flush, is_planning;
@@ -89,6 +90,30 @@ static uint32_t channels_function;
 
 void pin_permanently(const char *reason) {
   if (*permanent_reason == 0) snprintf(permanent_reason, sizeof permanent_reason, "%s", reason);
+}
+
+// Pins the client unless the library at `path` is known to keep no state. The path is overwritten.
+static void examine_library(char *path, bool is_exception) {
+  char *library = strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
+  library[strcspn(library, ".")] = 0;
+  if (*permanent_reason == 0 && (is_exception || !is_among(library, stateless_libraries))) {
+    snprintf(permanent_reason, sizeof permanent_reason, "the module %s", library);
+  }
+}
+
+// A module that a client has loaded can put its hooks in front of ours. They would affect the next client, and might
+// not call ours. The first call only records the hooks.
+static void examine_hooks(void) {
+  void *const hooks[] = {
+    ProcessUtility_hook, planner_hook, ExecutorStart_hook, post_parse_analyze_hook, object_access_hook, fmgr_hook, needs_fmgr_hook};
+  static void *known[sizeof hooks / sizeof *hooks];
+  for (size_t i = 0; is_reporting && i < sizeof hooks / sizeof *hooks; i++) {
+    Dl_info module;
+    if (hooks[i] == known[i]) continue;
+    if (dladdr(hooks[i], &module)) examine_library(strdupa(module.dli_fname), false);
+    else pin_permanently("the hooks of a module");
+  }
+  memcpy(known, hooks, sizeof known);
 }
 
 static bool find_temporary_objects(void) {
@@ -110,7 +135,7 @@ static bool find_temporary_objects(void) {
 
 static bool is_listening(void) {
   struct call_target target;
-  struct call_result result = {session_layout->result_tag, CreateStandaloneExprContext()};
+  struct call_result result = {layout->result_tag, CreateStandaloneExprContext()};
   struct call call = {.target = &target, .result = &result};
   fmgr_info(channels_function, &target);
   pg_listening_channels(&call);
@@ -121,6 +146,7 @@ static bool is_listening(void) {
 // Between two transactions, the only locks are advisory ones, and the only portals are held cursors.
 static const struct bytes *collect_pins(void) {
   static struct bytes list;
+  examine_hooks();
   may_listen = may_listen && is_listening();
   if (has_changed_objects) has_temporary_objects = find_temporary_objects();
   has_changed_objects = false;
@@ -141,7 +167,7 @@ static const struct bytes *collect_pins(void) {
 
 static uintptr_t column(void *row, int number) {
   bool is_null;
-  return SysCacheGetAttr(session_layout->function_cache, row, number, &is_null);
+  return SysCacheGetAttr(layout->function_cache, row, number, &is_null);
 }
 
 // The extension aws_ml of Borealis is written in Python, and keeps no state of a client.
@@ -152,18 +178,14 @@ static bool is_model_function(uint32_t function) {
 
 // Pins the client if a function can keep state in its own memory, and returns whether it is written in PL/pgSQL.
 static bool examine_code(uint32_t function) {
-  void *row = SearchSysCache1(session_layout->function_cache, function);
+  void *row = function < FIRST_USER_OID ? NULL : SearchSysCache1(layout->function_cache, function);
   if (row == NULL) return false;
   bool is_plpgsql = false;
   uint32_t language = (uint32_t)column(row, COLUMN_LANGUAGE);
   if (language == LANGUAGE_C) {
     char *path = text_to_cstring(column(row, COLUMN_LIBRARY)), *symbol = text_to_cstring(column(row, COLUMN_SYMBOL));
-    char *library = strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
-    library[strcspn(library, ".")] = 0;
-    bool is_unknown = (char)column(row, COLUMN_VOLATILITY) == 'v' && !is_among(library, stateless_libraries);
-    if (*permanent_reason == 0 && (is_unknown || is_among(symbol, stateful_symbols))) {
-      snprintf(permanent_reason, sizeof permanent_reason, "the module %s", library);
-    }
+    bool is_stateful = is_among(symbol, stateful_symbols);
+    if (is_stateful || (char)column(row, COLUMN_VOLATILITY) == 'v') examine_library(path, is_stateful);
     pfree(path);
     pfree(symbol);
   } else if (language != LANGUAGE_INTERNAL && language != LANGUAGE_SQL) {
@@ -180,11 +202,14 @@ static bool examine_code(uint32_t function) {
 
 // MARK: The hooks
 
-// Returns whether the calls of a function must pass through `did_enter`, as those with SET clauses always do.
+// Without the result true, the JIT compiler would call the original of a replaced function by its name.
+static bool will_look_up_builtin(uint32_t function) { return (next.builtin && next.builtin(function)) || is_replaced(function); }
+
+// Returns whether the calls of a function must pass through `did_enter`. The previous hook is always called, because
+// it may refuse the function.
 static bool will_look_up(uint32_t function) {
-  if (is_reporting && function >= FIRST_USER_OBJECT && examine_code(function)) return true;
-  // Without the result true, the JIT compiler would call the original of a replaced function by its name.
-  return (next.function && next.function(function)) || is_replaced(function);
+  bool is_needed = next.function && next.function(function);
+  return examine_code(function) || is_needed || is_replaced(function);
 }
 
 static void will_call(uint32_t function) {
@@ -193,7 +218,7 @@ static void will_call(uint32_t function) {
   }
   // The planner evaluates these only within a function that is declared IMMUTABLE, and stores the result in the plan.
   if (is_planning && (function == CURRVAL || function == LASTVAL)) distrust_caches();
-  void *row = function < FIRST_USER_OBJECT ? NULL : SearchSysCache1(session_layout->function_cache, function);
+  void *row = function < FIRST_USER_OID ? NULL : SearchSysCache1(layout->function_cache, function);
   if (row == NULL) return;
   bool is_interpreted = (uint32_t)column(row, COLUMN_LANGUAGE) >= LANGUAGE_SQL;
   bool is_immutable = (char)column(row, COLUMN_VOLATILITY) == 'i';
@@ -209,15 +234,16 @@ static void will_access(int access, uint32_t catalog, uint32_t object, int part,
   if (next.access) next.access(access, catalog, object, part, argument);
 }
 
-// The server calls this with the event 0 after it has applied the owner and the SET clauses of a function. Only the
-// first call from each place matters. `state` records that call, unless another module may be using it.
+// The server calls this after it has applied the owner and the SET clauses of a function. For a function that has
+// either, it does not call `will_look_up`. Only the first call from each place matters, which precedes the compilation.
+// `state` is left to other modules, because one that is loaded later takes any value in it for its own.
 static void did_enter(int event, struct call_target *function, uintptr_t *state) {
-  if (event == 0 && (next.call || *state == 0)) {
+  if (event == FUNCTION_STARTS && function->compiled == NULL) {
+    examine_code(function->oid);
     note_setting();
     note_function(function->oid);
   }
   if (next.call) next.call(event, function, state);
-  else *state = 1;
 }
 
 static void did_analyze(void *state, void *query, void *jumble) {
@@ -252,7 +278,7 @@ static void run_utility(void *plan, const char *text, bool is_read_only, int con
   is_bound = true;
   check_client();
   const char *tag = GetCommandTagName(CreateCommandTag(plan));
-  const struct named_statement *node = *(void **)((char *)plan + session_layout->statement_offset);
+  const struct named_statement *node = *(void **)((char *)plan + layout->statement_offset);
   if (strcmp(tag, "LOAD") == 0) pin_permanently("LOAD");
   if (strcmp(tag, "LISTEN") == 0) may_listen = true;
   if (strcmp(tag, "NOTIFY") == 0) note_notification(node->name, node->payload ?: "");
@@ -288,7 +314,7 @@ static void report(void) {
   if (is_bound) distrust_caches();
   // This client's timeout could otherwise end the session just as the proxy gives it to another client.
   if (!is_bound && IdleSessionTimeout > 0) {
-    disable_timeout(session_layout->idle_timer, false);
+    disable_timeout(layout->idle_timer, false);
     IdleSessionTimeoutPending = false;
   }
   // A process that has been told to exit must not be offered to another client.
@@ -363,6 +389,8 @@ static bool begin_reports(void) {
   next.analysis = post_parse_analyze_hook, post_parse_analyze_hook = did_analyze;
   next.access = object_access_hook, object_access_hook = will_access;
   next.call = fmgr_hook, fmgr_hook = did_enter;
+  next.function = needs_fmgr_hook, needs_fmgr_hook = will_look_up;
+  examine_hooks();
   struct bytes defaults = {0};
   collect_defaults(&defaults);
   send_report('i', defaults.data, defaults.length);
@@ -382,7 +410,12 @@ static int put_notification(const char *body, size_t length) {
 }
 
 static int put(char type, const char *body, size_t length) {
-  if (type == 'Z' && !is_reporting && !(is_reporting = begin_reports())) PqCommMethods = next.output;
+  if (type == 'Z' && !has_logged_in) {
+    has_logged_in = true;
+    is_reporting = begin_reports();
+    // A module may have put its own functions in front of these.
+    if (!is_reporting && PqCommMethods == &output) PqCommMethods = next.output;
+  }
   if (!is_reporting) return next.output->put(type, body, length);
   if (type == 'A') return put_notification(body, length);
   if (type == '1') note_parse(), report_syntax();
@@ -412,15 +445,7 @@ static int flush(void) {
 
 // MARK: The start of the server
 
-// Runs in the postmaster after all constructors and preloaded modules, and again after each crash of a backend.
-static void install(void) {
-  static struct output output;
-  if (next.startup) next.startup();
-  int version = atoi(GetConfigOption("server_version_num", false, false)) / 10000;
-  for (size_t i = 0; i < sizeof session_layouts / sizeof *session_layouts; i++) {
-    if (session_layouts[i].version == version && sizeof(void *) == 8) session_layout = &session_layouts[i];
-  }
-  if (session_layout == NULL) return;
+void install_reports(void) {
   struct builtin *channels = find_builtin("pg_listening_channels");
   is_installed = channels && channels->function == pg_listening_channels && install_clients() && install_statements()
     && install_settings();
@@ -430,15 +455,9 @@ static void install(void) {
     struct builtin *builtin = find_builtin(stateful_builtins[i].name);
     if (builtin) stateful_builtins[i].oid = builtin->oid;
   }
-  next.function = needs_fmgr_hook, needs_fmgr_hook = will_look_up;
+  next.builtin = needs_fmgr_hook, needs_fmgr_hook = will_look_up_builtin;
   next.output = PqCommMethods, PqCommMethods = &output;
   output = *next.output;
   output.put = put;
   output.flush = flush;
-}
-
-__attribute__((constructor)) static void await_startup(void) {
-  if (&shmem_startup_hook == NULL) return;
-  next.startup = shmem_startup_hook;
-  shmem_startup_hook = install;
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "session_layout.h"
+#include "startup.h"
 
 // The symbols are weak, because MySQL loads this library too.
 #define SERVER extern __attribute__((weak))
@@ -31,7 +32,6 @@ SERVER bool superuser(void), IsTransactionOrTransactionBlock(void);
 #pragma GCC visibility push(hidden)
 
 // session_support.c
-extern const struct session_layout *session_layout;
 void append(struct bytes *, const void *, size_t), append_text(struct bytes *, const char *);
 bool is_equal(const struct bytes *, const struct bytes *);
 // Copies `current` to `known`, and returns whether they were different.

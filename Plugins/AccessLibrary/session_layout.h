@@ -1,34 +1,12 @@
-// The parts of PostgreSQL's binary interface that the session reports use. A major version never changes them.
-// Tests/EndToEnd/Operations/session_layout.c compares them with the headers of a server.
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+// The parts of PostgreSQL's binary interface that the session reports use, and that are the same since version 15.
+// Tests/EndToEnd/Operations/library_layout.c compares them with the headers of a server.
+#include "layout.h"
 
-static const struct session_layout {
-  int version;
-  // The offset of PlannedStmt.utilityStmt, the system cache PROCOID, and the node tag of ReturnSetInfo.
-  int statement_offset, function_cache, result_tag;
-  // GUC_CUSTOM_PLACEHOLDER, and the offsets of config_int.check_hook and config_real.assign_hook.
-  int placeholder_flag, check_offset, assign_offset;
-  // The table of compiled functions, the size of its keys, and the offsets of fn_hashkey, fn_xmin and use_count.
-  const char *functions;
-  int function_key_size, function_key_offset, function_xmin_offset, function_use_offset;
-  // IDLE_SESSION_TIMEOUT.
-  int idle_timer;
-} session_layouts[] = {
-  {15, 112, 45, 422, 128, 136, 152, "PLpgSQL function hash", 416, 32, 12, 544, 8},
-  {16, 120, 45, 362, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12, 544, 8},
-  {17, 120, 45, 379, 512, 168, 184, "PLpgSQL function hash", 416, 32, 12, 544, 9},
-  {18, 144, 47, 383, 512, 168, 184, "Cached function hash", 440, 0, 8, 32, 9},
-};
-
-enum { SOURCE_DEFAULT = 0, SOURCE_ALL_ROLES = 5, SOURCE_STARTUP = 9, SOURCE_SESSION = 13 };
-enum { BY_SUPERUSER = 5, BY_USER = 6, SAVED_BY_FUNCTION = 0, NEEDS_REPORT = 4 };
-enum { LEVEL_SILENT = 10, LEVEL_ERROR = 21, LEVEL_FATAL = 22 };
+enum { SAVED_BY_FUNCTION = 0, NEEDS_REPORT = 4 };
 enum { TABLE_ENTER = 1, TABLE_REMOVE = 2, TABLE_WITH_BINARY_KEYS = 0x28 };
 enum { ACCESS_CREATE = 0, ACCESS_SEARCH = 3, ACCESS_EXECUTE = 4, CONSTRAINT_CACHE = 19, CURRVAL = 1575, LASTVAL = 2559 };
 enum { COLUMN_LANGUAGE = 5, COLUMN_VOLATILITY = 15, COLUMN_SYMBOL = 26, COLUMN_LIBRARY = 27 };
-enum { LANGUAGE_INTERNAL = 12, LANGUAGE_C = 13, LANGUAGE_SQL = 14, FIRST_USER_OBJECT = 16384, SIGNALING_ROLE = 4200 };
+enum { LANGUAGE_INTERNAL = 12, LANGUAGE_C = 13, LANGUAGE_SQL = 14, SIGNALING_ROLE = 4200 };
 enum { DEPENDENCIES = 2608, DEPENDENCIES_BY_REFERENCE = 2674, SCHEMAS = 2615, FUNCTION_CATALOG = 1255, OID_EQUALS = 184 };
 enum { COLUMN_REFERENCED_CATALOG = 4, COLUMN_REFERENCED_OBJECT = 5, STRATEGY_EQUAL = 3, SHARED_LOCK = 1 };
 
@@ -52,7 +30,7 @@ struct prepared { char name[64]; void *plan; bool is_from_sql; int64_t time; };
 struct named_statement { int tag; const char *name, *payload; };
 // FunctionCallInfoBaseData, FmgrInfo, ReturnSetInfo and FmgrBuiltin.
 struct call {
-  struct call_target { void *address; uint32_t oid; void *rest[4]; } *target;
+  struct call_target *target;
   void *context;
   struct call_result { int tag; void *context, *rest[6]; } *result;
   uint32_t collation;

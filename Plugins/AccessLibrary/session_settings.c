@@ -35,7 +35,7 @@ static struct bytes variables;
 static struct table *table;
 static long known_count;
 
-static bool is_placeholder(const struct variable *one) { return one->flags & session_layout->placeholder_flag; }
+static bool is_placeholder(const struct variable *one) { return one->flags & layout->placeholder_flag; }
 
 // Must precede each use of `variables`, because a module frees a placeholder when it defines the setting.
 static void refresh(void) {
@@ -43,7 +43,7 @@ static void refresh(void) {
   int count = table ? (int)hash_get_num_entries(table) : GetNumConfigOptions();
   bool is_current = count == known_count;
   for (int at = 0; is_current && at < placeholders.length; at += strlen(placeholders.data + at) + 1) {
-    is_current = GetConfigOptionFlags(placeholders.data + at, true) & session_layout->placeholder_flag;
+    is_current = GetConfigOptionFlags(placeholders.data + at, true) & layout->placeholder_flag;
   }
   if (is_current) return;
   known_count = variables.length = placeholders.length = 0;
@@ -154,7 +154,6 @@ void note_immutable_call(bool is_planning) {
 
 // Drops the compiled forms of one function, or of all functions if `oid` is 0.
 static void drop_functions(uint32_t oid) {
-  const struct session_layout *layout = session_layout;
   struct table *functions = find_table(layout->functions, layout->function_key_size);
   FOR_EACH_ENTRY(char, entry, functions) {
     char *function = *(char **)(entry + layout->function_key_size);
@@ -310,7 +309,7 @@ void restore_settings(struct bytes list) {
     // A module that is loaded here may refuse the value. It would also drop the value when the client loaded it.
     if (one.kind == PLACEHOLDER) {
       create_placeholder(one.name);
-      bool is_free = GetConfigOptionFlags(one.name, true) & session_layout->placeholder_flag;
+      bool is_free = GetConfigOptionFlags(one.name, true) & layout->placeholder_flag;
       set(one.name, one.value, SOURCE_SESSION, is_free ? LEVEL_ERROR : LEVEL_SILENT);
     }
     if (one.kind == EMPTY_PLACEHOLDER) create_placeholder(one.name);
@@ -388,7 +387,7 @@ static void assign_seed(double value, void *extra) {
 
 bool is_proxy_connection(void) {
   if (strcmp(value_of("borealis.proxy"), "1") != 0) return false;
-  if (session_layout->version > 15 && !(table = find_table("GUC hash table", sizeof(char *)))) return false;
+  if (layout->version > 15 && !(table = find_table("GUC hash table", sizeof(char *)))) return false;
   struct variable *request = find_variable("borealis.proxy");
   return request && is_placeholder(request) && request->reset_source == SOURCE_STARTUP;
 }
@@ -397,8 +396,8 @@ bool begin_settings(void) {
   char *seed = (char *)find_variable("seed"), *buffers = (char *)find_variable("temp_buffers");
   encoding = find_variable("client_encoding"), string_syntax = find_variable("standard_conforming_strings");
   if (seed == NULL || buffers == NULL || encoding == NULL || string_syntax == NULL) return false;
-  void **assign = (void **)(seed + session_layout->assign_offset);
-  void **check = (void **)(buffers + session_layout->check_offset);
+  void **assign = (void **)(seed + layout->assign_offset);
+  void **check = (void **)(buffers + layout->check_offset);
   if (*assign != (void *)assign_random_seed || *check == NULL) return false;
   check_buffers = *check;
   *check = check_own_buffers;

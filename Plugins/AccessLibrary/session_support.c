@@ -1,6 +1,7 @@
 // Buffers, errors, and access to the private tables of a PostgreSQL server, for the session reports.
 #include "session.h"
 
+#include <dlfcn.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -9,8 +10,6 @@ SERVER int errcode(int), errmsg_internal(const char *, ...), fmgr_nbuiltins;
 SERVER void errfinish(const char *file, int line, const char *function), *error_context_stack;
 SERVER sigjmp_buf *PG_exception_stack;
 SERVER struct builtin fmgr_builtins[];
-
-const struct session_layout *session_layout;
 
 void append(struct bytes *bytes, const void *data, size_t length) {
   if (bytes->data == NULL) {
@@ -95,7 +94,8 @@ bool is_replaced(uint32_t function) {
   return false;
 }
 
-static bool is_read_only(uintptr_t address) {
+// Returns the protection of a private mapping, or PROT_NONE.
+static int protection_of(uintptr_t address) {
   FILE *file = fopen("/proc/self/maps", "re");
   unsigned long start, end;
   char access[5];
@@ -104,18 +104,23 @@ static bool is_read_only(uintptr_t address) {
     is_found = start <= address && address < end;
   }
   if (file) fclose(file);
-  return is_found && strcmp(access, "r--p") == 0;
+  if (!is_found || access[0] != 'r' || access[3] != 'p') return PROT_NONE;
+  return PROT_READ | (access[1] == 'w' ? PROT_WRITE : 0) | (access[2] == 'x' ? PROT_EXEC : 0);
 }
 
-// The server has no hook for a built-in function, so this changes its constant table of them.
+// The server has no hook for a built-in function, so this changes its constant table of them. The table can share a
+// page with variables if pages are large, and with code if the server is not position-independent.
 bool replace_builtin(const char *name, sql_function *replacement) {
   struct builtin *builtin = find_builtin(name);
   if (builtin == NULL) return false;
   if (builtin->function == replacement) return true;
+  // A replacement calls the original function, so it would disable the replacement of another module.
+  if ((void *)builtin->function != dlsym(RTLD_DEFAULT, name)) return false;
   uintptr_t size = getpagesize(), page = (uintptr_t)&builtin->function & -size;
-  if (replaced_count == sizeof replaced / sizeof *replaced || !is_read_only(page)) return false;
-  if (mprotect((void *)page, size, PROT_READ | PROT_WRITE) != 0) return false;
+  int protection = protection_of(page);
+  if (replaced_count == sizeof replaced / sizeof *replaced || protection == PROT_NONE) return false;
+  if (mprotect((void *)page, size, protection | PROT_WRITE) != 0) return false;
   builtin->function = replacement;
   replaced[replaced_count++] = builtin->oid;
-  return mprotect((void *)page, size, PROT_READ) == 0;
+  return mprotect((void *)page, size, protection) == 0;
 }

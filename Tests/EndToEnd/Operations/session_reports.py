@@ -3,27 +3,28 @@
 
 Usage: session_reports.py LIBRARY [DIRECTORY_WITH_POSTGRES...]
 
-The default is the oldest server of Debian's packages. A server that is named must have its headers, with which the
-library's layouts are also compared.
+The default is the oldest server of Debian's packages.
 """
 
-import itertools
 import os
-import shutil
 import signal
-import socket
-import struct
-import subprocess
 import sys
-import tempfile
-from functools import partial
 from pathlib import Path
 
+from session_server import (
+    Client,
+    Server,
+    administer,
+    execute,
+    initialize,
+    message,
+    parse,
+    running,
+    scratch_directory,
+    until,
+)
 from support.checks import equal
-from support.waiting import wait_until
 
-HERE = Path(__file__).resolve().parent
-IDS = itertools.count(1 << 23)
 SCHEMA = """
 CREATE ROLE t1; CREATE ROLE app LOGIN IN ROLE t1; CREATE ROLE other LOGIN; GRANT ALL ON SCHEMA public TO app;
 CREATE EXTENSION dblink; CREATE EXTENSION pgcrypto; CREATE EXTENSION pg_trgm;
@@ -39,88 +40,6 @@ $$ BEGIN RETURN extract(hour FROM '2026-01-01'::timestamptz AT TIME ZONE 'UTC');
 CREATE FUNCTION eastern_hour() RETURNS int SET timezone = 9 LANGUAGE sql AS 'SELECT hour()';
 CREATE DOMAIN own AS text CHECK (VALUE = tenant()); RESET ROLE
 """
-until = partial(wait_until, interval=0.02)
-
-
-def message(kind: str, *parts: str | bytes) -> bytes:
-    body = b"".join(part.encode() + b"\0" if isinstance(part, str) else part for part in parts)
-    return kind.encode() + struct.pack("!i", len(body) + 4) + body
-
-
-def parse(name: str, text: str) -> bytes:
-    return message("P", name, text, bytes(2)) + message("S")
-
-
-def execute(name: str) -> bytes:
-    return message("B", "", name, bytes(6)) + message("E", "", bytes(4)) + message("S")
-
-
-class Client:
-    """What the proxy keeps for a client."""
-
-    def __init__(self, name: str = "") -> None:
-        self.id, self.name, self.state = next(IDS), name, {b"i": b"", b"s": b"", b"q": b""}
-
-
-class Server:
-    """A connection to the server whose socket is in the current directory."""
-
-    def __init__(self, user: str = "app", is_proxy: bool = True) -> None:
-        self.socket = socket.socket(socket.AF_UNIX)
-        self.socket.settimeout(300)
-        self.socket.connect(".s.PGSQL.5432")
-        self.input, self.owner, self.pending = self.socket.makefile("rb"), None, 1
-        self.reports, self.senders, self.parameters = {}, [], []
-        options = ["borealis.proxy", "1"] if is_proxy else []
-        self.socket.sendall(message("", struct.pack("!i", 3 << 16), "user", user, "database", "postgres", *options, ""))
-        equal((self.receive(), b"i" in self.reports), ("", is_proxy))
-
-    @property
-    def pins(self) -> list[str]:
-        return self.reports[b"p"][1:].decode().split("\0")[:-1]
-
-    def send(self, client: Client | None, request: str | bytes) -> None:
-        data = message("Q", request) if isinstance(request, str) else request
-        if client is not self.owner:
-            lists = [struct.pack("!i", len(one)) + one for one in client.state.values()]
-            change = message("b", struct.pack("!ib", client.id, 0), client.name, *lists)
-            data = message("Q", "-- borealis: next client") + change + data
-            self.owner, self.pending = client, self.pending + 1
-        self.pending += 1
-        self.socket.sendall(data)
-
-    def receive(self) -> str:
-        """Returns the first value of the last row, or the SQLSTATE of an error."""
-        result = ""
-        while self.pending:
-            try:
-                kind, length = struct.unpack("!ci", self.input.read(5))
-            except (struct.error, ConnectionResetError):
-                return result + " closed"
-            body = self.input.read(length - 4)
-            self.pending -= kind == b"Z"
-            if kind == b"D":
-                size = struct.unpack("!i", body[2:6])[0]
-                result = "NULL" if size < 0 else body[6 : 6 + size].decode()
-            elif kind == b"E":
-                result = body.split(b"\0C")[1][:5].decode()
-            elif kind == b"S":
-                self.parameters.append(body.decode().split("\0")[:2])
-            elif kind == b"A":
-                self.senders.append(struct.unpack("!i", body[:4])[0])
-            elif kind == b"b":
-                self.reports[body[:1]] = body[1:]
-                if self.owner and body[:1] in b"sq":
-                    self.owner.state[body[:1]] = body[1:]
-        return result
-
-    def __call__(self, client: Client | None, request: str | bytes) -> str:
-        self.send(client, request)
-        return self.receive()
-
-
-def administer(text: str) -> str:
-    return Server("postgres", is_proxy=False)(None, text)
 
 
 def settings(one: Server, two: Server, a: Client, b: Client) -> None:
@@ -303,6 +222,8 @@ def pins(one: Server, two: Server, a: Client, b: Client) -> None:
         ("a random seed", "BEGIN; SET LOCAL seed = 0; ROLLBACK"),
         ("LOAD", "LOAD 'plpgsql'"),
         ("the module dblink", "SELECT dblink_connect('invalid')"),
+        # The server does not announce a function that is SECURITY DEFINER, as this one is.
+        ("the module dblink", "SELECT dblink_connect_u('invalid')"),
     ]:
         server = Server("postgres")
         server(Client(), create)
@@ -388,60 +309,19 @@ TESTS = [
 ]  # fmt: skip
 
 
-def check_layout(programs: Path) -> None:
-    debian = Path("/usr/include/postgresql") / programs.parent.name
-    for root in programs.parent / "include", debian:
-        if (root / "server/postgres.h").exists():
-            # A server that was built for an old C library includes this file.
-            Path("xlocale.h").touch()
-            includes = [f"-I{path}" for path in (root / "server", root, HERE.parents[2] / "Plugins/AccessLibrary", ".")]
-            compiler = shutil.which("cc") or "clang"
-            subprocess.run([compiler, *includes, HERE / "session_layout.c", "-o", "layout"], check=True)
-            subprocess.run(["./layout"], check=True)
-            print(f"ok the headers in {root}")
-            return
-    sys.exit(f"The server in {programs} has no headers. Install them, so that the layouts can be compared.")
-
-
-def check_server(library: Path, programs: Path) -> None:
-    user = "nobody" if os.geteuid() == 0 else None
-    if user:
-        shutil.chown(".", user)
-    shutil.copy(library, "library.so")
-    Path("library.so").chmod(0o755)
-    initialize = [programs / "initdb", "--no-sync", "--no-locale", "-EUTF8", "-Atrust", "-Upostgres", "data"]
-    subprocess.run(initialize, user=user, check=True, stdout=subprocess.DEVNULL)
-    command = [programs / "postgres", "-Ddata", "-F", "-h", "", "-k", os.getcwd(), "--timezone=UTC", "--autovacuum=off"]
-    log = Path("log")
-    with log.open("w") as file:
-        server = subprocess.Popen(command, user=user, env={"LD_PRELOAD": "./library.so"}, stderr=file)
-    try:
-        until("the server has started", lambda: "ready to accept" in log.read_text() or server.poll() is not None)
-        equal(administer(SCHEMA), "")
-        for test in TESTS:
-            test(Server(), Server(), Client("a"), Client("b"))
-            print(f"ok {test.__name__} on {programs}")
-        equal("terminated by signal" in log.read_text(), False)
-    except BaseException:
-        print(log.read_text()[-2000:])
-        raise
-    finally:
-        server.send_signal(signal.SIGQUIT)
-        server.wait()
-
-
 def main() -> None:
     library, *directories = [Path(argument).resolve() for argument in sys.argv[1:]]
     installed = sorted(path.parent for path in Path("/usr/lib/postgresql").glob("*/bin/postgres"))
     if not directories and not installed:
         sys.exit("PostgreSQL is not installed. Run Tests/install-dependencies.sh.")
     for programs in directories or installed[:1]:
-        # TMPDIR may be too long for a socket's path, or inaccessible to the server's user.
-        with tempfile.TemporaryDirectory(dir="/tmp") as directory:
-            os.chdir(directory)
-            if directories:
-                check_layout(programs)
-            check_server(library, programs)
+        with scratch_directory():
+            initialize(programs, library)
+            with running(programs):
+                equal(administer(SCHEMA), "")
+                for test in TESTS:
+                    test(Server(), Server(), Client("a"), Client("b"))
+                    print(f"ok {test.__name__} on {programs}")
 
 
 if __name__ == "__main__":
