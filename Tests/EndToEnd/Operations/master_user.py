@@ -266,6 +266,32 @@ def earlier_release(service: Service) -> None:
     check_dump(home)
 
 
+def check_older_version(service: Service, version: str) -> Login:
+    """These versions give the master user no further privileges, but have the same guards."""
+    service.environment["PATH"] += f":{installation(version)}/bin"
+    service.restart()
+    shop = service.create("shop", EngineVersion=version.split(".")[0])
+    for statement in ("TABLE pg_authid", "TABLE pg_shadow", "COPY pg_authid TO STDOUT", "GRANT rds_iam TO rdsadmin"):
+        shop.denied(statement, "permission denied")
+    equal(shop.sql("CREATE USER app IN ROLE rds_iam; SHOW rds.extensions"), "aurora_stat_utils")
+    return dataclasses.replace(shop, database="postgres")
+
+
+def version_13(service: Service) -> None:
+    check_older_version(service, "13.23").denied("TABLE pg_statistic", "permission denied")
+
+
+def version_14(service: Service) -> None:
+    """The next start removes the verifiers that release 0.5.0 has left in the statistics."""
+    home, superuser = check_older_version(service, "14.23"), superuser_of(service)
+    check_statistics(home, superuser)
+    superuser("UPDATE pg_statistic SET staattnum = 11 WHERE starelid = 'pg_authid'::regclass AND staattnum = 2")
+    verifiers = "SELECT count(*) FROM pg_stats WHERE attname = 'rolpassword'"
+    equal(home.sql(verifiers), "1")
+    service.rds.reboot_db_instance(DBInstanceIdentifier="shop-1")
+    home.sees(verifiers, "0")
+
+
 def upgrade(service: Service) -> None:
     shop = service.create("shop", EngineVersion="15", EnableIAMDatabaseAuthentication=True)
     shop.sql(f"{OLD_ROLES}; CREATE EXTENSION aurora_stat_utils; CREATE EXTENSION postgres_fdw")
@@ -281,4 +307,5 @@ def service_with_versions(binary: str) -> Iterator[Service]:
 
 
 if __name__ == "__main__":
-    run_scenarios(privileges, newer_privileges, extensions, earlier_release, upgrade, setup=service_with_versions)
+    scenarios = privileges, newer_privileges, version_13, version_14, extensions, earlier_release, upgrade
+    run_scenarios(*scenarios, setup=service_with_versions)

@@ -10,7 +10,18 @@ extension AdminClient {
   /// The functions are in `pg_catalog`, so `pg_dump` omits them, and they have to be created again after a major
   /// upgrade. New databases get them from their templates.
   package func installAuroraObjects() throws(SQLError) {
-    guard try lacks("borealis_record_grants") else { return }
+    guard try lacks("borealis_record_grants") else {
+      // On version 14, the access library of release 0.5.0 lets ANALYZE copy password verifiers into the statistics,
+      // which `pg_read_all_data` can read. That can happen again after a rollback, so no marker records the removal.
+      guard try majorVersion() == 14 else { return }
+      let verifiers = "FROM pg_statistic WHERE starelid = 'pg_authid'::regclass AND staattnum = 11"
+      for database in try texts("SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2") {
+        defer { close(database) }
+        let hasVerifiers = try !texts("SELECT 'found'::text \(verifiers)", in: database).isEmpty
+        if hasVerifiers { try run("DELETE \(verifiers)", in: database) }
+      }
+      return
+    }
     // A cluster of an earlier release lacks only the corrections.
     let isNew = try lacks("aurora_version")
     let statements = isNew ? "\(Self.functions);\n\(Self.corrections)" : Self.corrections
