@@ -41,10 +41,7 @@ final class FUSESession: Sendable {
     }
     let reference = Unmanaged.passRetained(mount).toOpaque()
     owner.store(UInt(bitPattern: reference), ordering: .releasing)
-    guard
-      let session = fuse_session_new(
-        &arguments, FUSEOperations.table, MemoryLayout<fuse_lowlevel_ops>.size, reference)
-    else {
+    guard let session = borealis_fuse_session_new(&arguments, FUSEOperations.table, reference) else {
       releaseOwner()
       throw MountError(.system, point.path, FUSELog.shared.take())
     }
@@ -123,16 +120,12 @@ final class FUSELog: Sendable {
   /// Held while mounting, so that the messages belong to one mount.
   let mountLock = Mutex<Void>(())
   private static let linesMax = 20
-  private static let lineBytesMax = 512
   private let lines = Mutex<[String]>([])
 
   private init() {
-    fuse_set_log_func { _, format, arguments in
-      guard let format, let arguments else { return }
-      var text = [CChar](repeating: 0, count: FUSELog.lineBytesMax)
-      guard vsnprintf(&text, text.count, format, arguments) > 0 else { return }
-      let bytes = text.prefix { $0 != 0 && $0 != 10 }.map { UInt8(bitPattern: $0) }
-      FUSELog.shared.add(String(decoding: bytes, as: UTF8.self))
+    borealis_fuse_capture_log { message in
+      guard let message else { return }
+      FUSELog.shared.add(String(String(cString: message).prefix { !$0.isNewline }))
     }
   }
   private func add(_ line: String) {

@@ -6,10 +6,35 @@
 #include <fuse3/fuse_lowlevel.h>
 #include <linux/falloc.h>
 #include <linux/fs.h>
+#include <stdio.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "shared_io.h"
+
+#if FUSE_MAJOR_VERSION == 3 && FUSE_MINOR_VERSION < 10
+#error "Borealis needs libfuse 3.10 or later"
+#endif
+
+// Since libfuse 3.17, `fuse_session_new` is a macro with arguments, which Swift does not import.
+static inline struct fuse_session *borealis_fuse_session_new(
+    struct fuse_args *arguments, const struct fuse_lowlevel_ops *operations, void *context) {
+  return fuse_session_new(arguments, operations, sizeof *operations, context);
+}
+
+// libfuse's messages are formatted in C, because Swift cannot implement a C function with a `va_list` on aarch64.
+// Swift emits a static variable of a header only if it has an initializer.
+static void (*borealis_fuse_log_receiver)(const char *message) = NULL;
+static void borealis_fuse_log(enum fuse_log_level level, const char *format, va_list arguments) {
+  (void)level;
+  char message[512];
+  if (vsnprintf(message, sizeof message, format, arguments) > 0) borealis_fuse_log_receiver(message);
+}
+// Passes all of libfuse's messages to `receiver`. It must be called only once, before the first session is created.
+static inline void borealis_fuse_capture_log(void (*receiver)(const char *message)) {
+  borealis_fuse_log_receiver = receiver;
+  fuse_set_log_func(borealis_fuse_log);
+}
 
 // In C, `statvfs` and `stat` each name both a function and a structure. These aliases name the structures
 // unambiguously.
