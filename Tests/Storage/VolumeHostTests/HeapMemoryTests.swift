@@ -6,9 +6,11 @@ import Testing
 struct HeapMemoryTests {
   /// How many of these blocks have memory of the machine.
   private static func resident(_ blocks: [UInt]) -> Int {
-    blocks.filter { block in
+    let pageSize = UInt(sysconf(Int32(_SC_PAGESIZE)))
+    return blocks.filter { block in
       var byte: UInt8 = 0
-      return mincore(UnsafeMutableRawPointer(bitPattern: (block + 4095) & ~4095), 4096, &byte) == 0 && byte & 1 != 0
+      let page = UnsafeMutableRawPointer(bitPattern: (block + 4095) & ~(pageSize - 1))
+      return mincore(page, 1, &byte) == 0 && byte & 1 != 0
     }.count
   }
 

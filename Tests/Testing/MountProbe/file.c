@@ -29,7 +29,7 @@ static void compare_mapped(int file, size_t offset, size_t count) {
   if (offset >= size) return;
   if (count > size - offset) count = size - offset;
   if (count == 0) return;
-  size_t begin = offset & ~(size_t)4095;
+  size_t begin = offset & ~((size_t)sysconf(_SC_PAGESIZE) - 1);
   uint8_t *map = mmap(NULL, offset + count - begin, PROT_READ, MAP_SHARED, file, begin);
   CHECK(map != MAP_FAILED);
   CHECK(memcmp(map + (offset - begin), model + offset, count) == 0);
@@ -39,7 +39,7 @@ static void write_mapped(probe_random *r, int file, size_t offset, size_t count)
   if (offset >= size) return;
   if (count > size - offset) count = size - offset;
   if (count == 0) return;
-  size_t begin = offset & ~(size_t)4095;
+  size_t begin = offset & ~((size_t)sysconf(_SC_PAGESIZE) - 1);
   uint8_t *map = mmap(NULL, offset + count - begin, PROT_READ | PROT_WRITE, MAP_SHARED, file, begin);
   CHECK(map != MAP_FAILED);
   probe_fill(r, model + offset, count);
