@@ -25,12 +25,18 @@
 #   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
 #   extensions  pg_cron, pg_partman and wal2json for PostgreSQL 15
 #   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
+#   postgresql-versions  one server of each supported major version, with its headers
+#   postgresql-extensions  a separate PostgreSQL 15 with eight packaged extensions
 #   image     mmdebstrap and Podman       compose    Docker Compose
+#   headers   the system headers of Debian 13 for amd64 and arm64, which are only unpacked
+#   qemu-user  QEMU's emulation of aarch64 programs
+#   roots     mmdebstrap, which creates the root file system of another Debian release
 #   helm      Helm and the schemas of Kubernetes
 #   kubernetes  the programs of a Kubernetes node and its control plane, with CoreDNS
 #
-# Debian packages are installed only as root; other users are told what to install. No service is started or
-# enabled, and the services that were enabled before remain so.
+# Debian packages are installed only as root; other users, and systems without apt-get, are told what is missing. No
+# service is started or enabled, and the services that were enabled before remain so. A library that is too old is
+# reported with its minimum version, which the project's header for that library states.
 # The exit code is 3 if a program from conda-forge cannot be installed on this machine, and 1 for other failures.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -43,13 +49,37 @@ opentofu=(opentofu=1.11.5 terraform-provider-aws=6.46.0)
 kubernetes=(kubernetes-{server,node,client}"=1.34.3" etcd coredns)
 debian_keys=/usr/share/keyrings/debian-archive-keyring.gpg
 packages=()
+# What each missing package provides, for systems whose packages have other names.
+missing=()
+# The project's headers that could not be checked, because they include a header that is missing.
+unchecked=()
 
 has() { command -v "$1" >/dev/null; }
-program() { has "$1" || packages+=("$2"); } # program NAME PACKAGE
-header() {                                  # header GLOB PKG_CONFIG_NAME PACKAGE
-  compgen -G "/usr/include/$1" >/dev/null || pkg-config --exists "$2" 2>/dev/null || packages+=("$3")
+program() { has "$1" || { packages+=("$2") && missing+=("$2:the program $1"); }; } # program NAME PACKAGE
+
+# Preprocesses one of the project's headers, and ends the script if that rejects the version of its library.
+is_usable() { # is_usable HEADER
+  local compiler errors
+  compiler=$(dirname "$(realpath "$(command -v "${SWIFT:-swift}" || echo /)")")/clang
+  [ -x "$compiler" ] || compiler=$(command -v cc || command -v clang) || {
+    echo "Swift 6.3 is missing. Install it from swift.org, and put 'swift' on the PATH." >&2
+    exit 1
+  }
+  errors=$(LC_ALL=C "$compiler" -E -x c -o /dev/null "$root/Plugins/$1" 2>&1) && return
+  errors=$(sed -n 's/.*error: \(#error \)\{0,1\}"\(Borealis needs .*\)"$/\2/p' <<<"$errors")
+  [ -n "$errors" ] || return 1
+  echo "$errors. This system has an older version; Documentation/Start/Install.md lists suitable systems." >&2
+  exit 1
+}
+library() { # library NAME PACKAGE HEADER
+  is_usable "$3" || { packages+=("$2") && missing+=("$2:$1, with its headers") && unchecked+=("$3"); }
 }
 wants() { [[ " ${packages[*]} " == *" $1 "* ]]; }
+want_sqlite() {
+  library SQLite libsqlite3-dev ComputeEngine/SQLite/C/shim.h
+  # The build works without pkg-config, but SwiftPM then warns that SQLite is missing.
+  if wants libsqlite3-dev; then program pkg-config pkg-config; fi
+}
 
 # Prints the links that start a service at boot, under systemd or SysV init. The login prompts do not count.
 boot_links() {
@@ -106,18 +136,36 @@ install_without_services() (
 
 install_packages() {
   if [ ${#packages[@]} = 0 ] || [ "$(uname)" = Darwin ]; then return; fi
+  if ! has apt-get; then
+    echo "The following is missing. Install it with this system's package manager, and then try again." >&2
+    printf '%s\n' "${packages[@]}" | sort -u | while read -r package; do
+      what=$(printf '%s\n' "${missing[@]}" | sed -n "s/^$package://p" | sed -n 1p)
+      echo "  ${what:-$package} (Debian's package is $package)" >&2
+    done
+    exit 1
+  fi
   if [ "$(id -u)" != 0 ]; then
     echo "Some packages are missing. Run 'sudo apt-get install ${packages[*]}', and then try again." >&2
     echo "That command starts and enables any services in these packages. Borealis needs none of them to run." >&2
     exit 1
   fi
   install_without_services
-  packages=()
+  for header in "${unchecked[@]}"; do
+    is_usable "$header" || {
+      echo "The C compiler cannot read Plugins/$header, although its library is installed. Check the toolchain." >&2
+      exit 1
+    }
+  done
+  packages=() missing=() unchecked=()
 }
 
 # The PostgreSQL clusters of the RDS API use this locale. The build does not need it, so other users only get a note.
 install_locale() {
   if [ "$(LC_ALL=en_US.UTF-8 locale charmap)" = UTF-8 ]; then return; fi 2>/dev/null
+  if ! has apt-get; then
+    echo "The RDS API needs the locale en_US.UTF-8. Install it with this system's package manager." >&2
+    return
+  fi
   if [ "$(id -u)" != 0 ]; then
     echo "The RDS API needs a locale. Add 'en_US.UTF-8 UTF-8' to /etc/locale.gen, and run 'sudo locale-gen'." >&2
     return
@@ -174,6 +222,25 @@ install_postgresql() { # install_postgresql VERSION
     exit 3
   fi
 }
+
+# The packages are unpacked with a server of their own. If they were installed, the other tests would find them.
+install_postgresql_extensions() (
+  local prefix=$root/.build-postgresql-extensions package
+  local wanted=(postgresql{,-client}-15)
+  wanted+=(postgresql-15-{hypopg,partman,pgaudit,pgauditlogtofile,pgextwlist,plpgsql-check,repack,set-user})
+  if [ "$(id -u)" = 0 ]; then prefix=/opt/borealis-tests/postgresql-extensions; fi
+  if [ "$(cat "$prefix/installed" 2>/dev/null)" = "${wanted[*]}" ]; then return; fi
+  if [ "$(id -u)" = 0 ]; then apt-get update -q; fi
+  umask 022
+  rm -rf "$prefix"
+  mkdir -p "$prefix"
+  cd "$prefix"
+  apt-get download -q "${wanted[@]}"
+  for package in *.deb; do dpkg-deb --extract "$package" .; done
+  rm ./*.deb
+  ln -s usr/lib/postgresql/15/bin bin
+  echo "${wanted[*]}" >installed
+)
 
 install_python_linters() {
   local prefix=$root/.build-tools
@@ -264,6 +331,27 @@ install_postgresql_suites() (
   echo "$version" >installed
 )
 
+# Unpacks the headers of Debian 13 for an architecture, which are all that a compiler needs to check the sources.
+install_headers() ( # install_headers ARCHITECTURE
+  local prefix=$root/.build-headers/$1
+  local wanted=(libc6-dev linux-libc-dev libsqlite3-dev libfuse3-dev libpq-dev libmariadb-dev libssl-dev)
+  wanted+=(libcurl4-openssl-dev librados-dev)
+  if [ "$(cat "$prefix/installed" 2>/dev/null)" = "${wanted[*]}" ]; then return; fi
+  rm -rf "$prefix"
+  mkdir -p "$prefix/downloads"
+  cd "$prefix/downloads"
+  mirror=$(apt-get indextargets --format "\$(REPO_URI)" "Label: Debian" | sed -n 1p)
+  echo "deb [signed-by=$debian_keys] ${mirror:?APT has no Debian mirror} trixie main" >sources.list
+  local options=(-o "APT::Architecture=$1" -o "APT::Architectures=$1" -o Dir::State::Status=/dev/null)
+  options+=(-o "APT::Sandbox::User=$(id -un)" -o Acquire::Languages=none)
+  private_apt "${options[@]}" update
+  private_apt "${options[@]}" download "${wanted[@]}"
+  for package in *.deb; do dpkg-deb --extract "$package" "$prefix"; done
+  cd "$prefix"
+  rm -rf downloads usr/share usr/lib/*-linux-gnu
+  echo "${wanted[*]}" >installed
+)
+
 install_key_services() {
   local conda
   if [ ! -x "$root/.build-moto/bin/moto_server" ]; then
@@ -323,15 +411,18 @@ install_schemas() {
 
 for group in "$@"; do
   case $group in
-  sqlite) header sqlite3.h sqlite3 libsqlite3-dev ;;
+  sqlite) want_sqlite ;;
   server)
-    header sqlite3.h sqlite3 libsqlite3-dev
-    header fuse3/fuse_lowlevel.h fuse3 libfuse3-dev
-    header postgresql/libpq-fe.h libpq libpq-dev
-    header mariadb/mysql.h libmariadb libmariadb-dev
-    header '*/curl/curl.h' libcurl libcurl4-openssl-dev
-    header openssl/evp.h libcrypto libssl-dev
-    compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || program postgres postgresql
+    want_sqlite
+    library "libfuse 3" libfuse3-dev FileSystemMounter/FUSE/C/shim.h
+    library libpq libpq-dev ComputeEngine/PostgreSQL/C/shim.h
+    library "MariaDB Connector/C" libmariadb-dev ComputeEngine/MySQL/C/shim.h
+    library OpenSSL libssl-dev Support/Crypto/C/ciphers.h
+    library libcurl libcurl4-openssl-dev MetadataStore/Etcd/C/shim.h
+    # The libraries come first, so that nothing else is installed on a system on which one of them is too old.
+    if [ "$(id -u)" = 0 ] && has apt-get; then install_packages; fi
+    compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || compgen -G '/usr/pgsql-*/bin/postgres' >/dev/null ||
+      program postgres postgresql
     program psql postgresql-client
     program fusermount3 fuse3
     program fincore util-linux-extra
@@ -344,7 +435,7 @@ for group in "$@"; do
     # udev lets every user open /dev/fuse. A container has no udev.
     if [ "$(id -u)" = 0 ] && [ -c /dev/fuse ]; then chmod 666 /dev/fuse; fi
     ;;
-  rados) header rados/librados.h rados librados-dev ;;
+  rados) library librados librados-dev StorageBackend/RADOS/C/shim.h ;;
   ceph) program ceph-mon ceph-mon; program ceph-osd ceph-osd; program rados ceph-common ;;
   ceph-manager) program ceph-mgr ceph-mgr ;;
   etcd) program etcd etcd-server; program etcdctl etcd-client ;;
@@ -375,6 +466,11 @@ for group in "$@"; do
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;
   postgresql17) install_postgresql 16.14; install_postgresql 17.9; install_postgresql 17.10 ;;
+  postgresql-versions)
+    program cc gcc
+    for version in 13.23 14.23 15.18 16.14 17.10 18.6; do install_postgresql $version; done
+    ;;
+  postgresql-extensions) program nm binutils; install_postgresql_extensions ;;
   driver-suites)
     python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
     program xz xz-utils; install_packages; install_driver_suites
@@ -392,6 +488,9 @@ for group in "$@"; do
   prometheus) program prometheus prometheus ;;
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
+  headers) install_headers amd64; install_headers arm64 ;;
+  qemu-user) program qemu-aarch64-static qemu-user-static ;;
+  roots) program mmdebstrap mmdebstrap ;;
   image)
     program mmdebstrap mmdebstrap; program gcc gcc
     program podman podman; program runc runc; program iptables iptables

@@ -8,6 +8,10 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
+#if LIBCURL_VERSION_NUM < 0x074400
+#error "Borealis needs libcurl 7.68 or later for the trait S3"
+#endif
+
 // Initializes both libraries. OpenSSL's exit handler is disabled, because it would free state that other threads may
 // still be using for requests.
 static inline CURLcode borealis_s3_begin(void) {

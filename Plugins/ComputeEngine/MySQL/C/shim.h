@@ -2,7 +2,12 @@
 #ifndef BOREALIS_MARIADB_H
 #define BOREALIS_MARIADB_H
 
+// Fedora, RHEL and Arch Linux install the header in the directory that MySQL's own client library uses elsewhere.
+#if !__has_include(<mariadb/mysql.h>) && __has_include(<mysql/mariadb_version.h>)
+#include <mysql/mysql.h>
+#else
 #include <mariadb/mysql.h>
+#endif
 
 // Swift cannot call functions with a variable number of arguments.
 static inline unsigned int borealis_mariadb_status(MYSQL *connection) {

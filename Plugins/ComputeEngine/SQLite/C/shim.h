@@ -4,6 +4,10 @@
 
 #include <sqlite3.h>
 
+#if SQLITE_VERSION_NUMBER < 3037000
+#error "Borealis needs SQLite 3.37 or later"
+#endif
+
 // What SQLite allocates for a file of our VFS: `object` is an unmanaged reference to a Swift object.
 typedef struct borealis_sqlite_file {
   sqlite3_file base;

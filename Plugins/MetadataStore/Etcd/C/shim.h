@@ -46,7 +46,7 @@ static inline CURLcode borealis_etcd_close_on_exec(CURL *easy) {
 
 #if LIBCURL_VERSION_NUM < 0x075700
 // Older versions ignore timeouts while a DNS server does not respond, and can raise SIGPIPE on TLS connections.
-#error "the trait Etcd needs libcurl 7.87 or later"
+#error "Borealis needs libcurl 7.87 or later for the trait Etcd, which the borealis command includes"
 #endif
 
 #endif

@@ -8,6 +8,10 @@
 #include <stdint.h>
 #include <string.h>
 
+#if OPENSSL_VERSION_NUMBER < 0x30000000
+#error "Borealis needs OpenSSL 3.0 or later"
+#endif
+
 enum { BOREALIS_XTS_UNIT = 4096, BOREALIS_BLOCK = 16 };
 
 /// Initializes OpenSSL without its exit handler, which would free what other threads still use.

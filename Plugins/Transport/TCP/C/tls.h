@@ -8,6 +8,10 @@
 #include <string.h>
 #include <time.h>
 
+#if OPENSSL_VERSION_NUMBER < 0x30000000
+#error "Borealis needs OpenSSL 3.0 or later"
+#endif
+
 // Wrappers for OpenSSL 3, much of whose API consists of macros that Swift cannot call.
 
 /// Returns why this thread's last OpenSSL call failed, as a static string, and clears the thread's errors.
