@@ -52,6 +52,8 @@ CEPH_FULL = r"^RADOSTests\.RADOSFullPoolTests"
 AWS_MYSQL = ("aws", "mysql", "mariadb")
 ON_A_SERVICE = '--seed "$SEED" --setup "service/*/*" --jobs 1'
 WITH_PROXY = ("aws", "postgresql17")
+ALL_SERVERS = ("13.23", "14.23", "15.18", "16.14", "17.10", "18.6")
+LIBRARY = '"$BUILD/borealis_access.so"'
 WITH_CEPH = "Tests/EndToEnd/Ceph/cluster.sh run"
 # The package is built without Ceph, so these scripts always use the tool of the test build.
 CEPH_TOOL = f'export BOREALIS="$BUILD/borealis"; {WITH_CEPH}'
@@ -65,6 +67,13 @@ def targets(*names: str) -> str:
 def with_mysql(series: str) -> str:
     """A command prefix that makes the Swift tests use this release series of MySQL, or fail."""
     return f'env PATH="/opt/mysql-{series}/bin:$PWD/.build-mysql-{series}/bin:$PATH" BOREALIS_MYSQL_SERIES={series}'
+
+
+def servers(*versions: str) -> str:
+    """The directories with the programs of the servers that install-dependencies.sh provides."""
+    # As in install_postgresql, the place depends on the user.
+    prefix = "/opt/borealis-tests/postgresql-" if os.geteuid() == 0 else ".build-postgresql-"
+    return " ".join(f"{prefix}{version}/bin" for version in versions)
 
 
 def aws(script: str, scenarios: str = "", folder: str = "API") -> str:
@@ -319,7 +328,8 @@ PARTS = [
     Part("aws-configurations", LONG, 90, 1500, aws("configurations.py"), needs=AWS_MYSQL),
     Part("aws-collation", LONG, 60, 1500, aws("collation_version.py"), alone=True, needs=("aws",), needs_root=True),
     Part("aws-engines", LONG, 70, 1500, aws("engines.py"), needs=AWS_MYSQL),
-    Part("aws-master-user", LONG, 200, 1800, operations(master_user=""), needs=(*WITH_PROXY, "pgaudit", "extensions")),
+    Part("aws-master-user", LONG, 200, 1800, operations(master_user=""),
+         needs=(*WITH_PROXY, "postgresql-versions", "pgaudit", "extensions")),
     Part("aws-blue-green", LONG, 110, 1800, operations(api_blue_green=""), needs=WITH_PROXY),
     Part("aws-mysql", LONG, 190, 1800, aws("lifecycle.py", "commands mysql storage_limit"), needs=AWS_MYSQL),
     Part("aws-recovery", LONG, 110, 1800, aws("recovery.py", "times headless lost_disk lost_files"), needs=("aws",)),
@@ -375,6 +385,22 @@ PARTS = [
     Part("proxy-costs", BENCH, 150, 1800, operations(proxy_costs=""), alone=True, needs=("aws",)),
     Part("session-reports", PRODUCT, 5, 900,
          'Tests/EndToEnd/Operations/session_reports.py "$BUILD/borealis_access.so"'),
+    Part("library-layout", CI, 3, 900, f"Tests/EndToEnd/Operations/library_layout.py {servers(*ALL_SERVERS)}",
+         needs=("postgresql-versions",)),
+    Part("library-hooks", CI, 12, 900,
+         f"Tests/EndToEnd/Operations/library_hooks.py {LIBRARY} {servers('14.23', '17.10')}",
+         needs=("postgresql-versions",)),
+    Part("library-words", PRODUCT, 1, 900,
+         'for sign in signed unsigned; do cc -f$sign-char -o "$BUILD/library-words" '
+         'Tests/EndToEnd/Operations/library_words.c; "$BUILD/library-words"; done'),
+    Part("library-versions", LONG, 110, 1800,
+         f"Tests/EndToEnd/Operations/library_layout.py --mutate {servers(*ALL_SERVERS)}; "
+         f"Tests/EndToEnd/Operations/library_hooks.py {LIBRARY} {servers(*ALL_SERVERS)}; "
+         f"Tests/EndToEnd/Operations/session_reports.py {LIBRARY} {servers(*ALL_SERVERS[2:])}",
+         needs=("postgresql-versions",)),
+    # The proxy of the API listens on port 5432.
+    Part("library-extensions", LONG, 90, 1800, operations(library_extensions=""), alone=True,
+         needs=("aws", "postgresql-extensions")),
     Part("engine-versions", LONG, 170, 1800,
          operations(engine_versions="patch refused_patch mysql_patch upgrade", blue_green="placement"),
          needs=(*WITH_PROXY, "mariadb")),
@@ -451,6 +477,8 @@ PARTS = [
          needs=("aws", "mysql"), needs_root=True),
     Part("released-0.4-clusters", CI, 90, 1500, aws("clusters_6bff8be8.py", "", "Released"), alone=True,
          needs=("aws", "etcd"), needs_root=True),
+    Part("released-0.5-clusters", CI, 15, 900, aws("clusters_d8bf3f08.py", "", "Released"), needs=("aws",),
+         needs_root=True),
     Part("released-downgrades", CI, 5, 600, "Tests/EndToEnd/Upgrade/downgrades.py", needs_root=True),
     Part("released-cli", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" cli'),
     Part("released-api", PRODUCT, 20, 600, 'Tests/Released/api.py "$BUILD"; Tests/Released/commands.py "$BOREALIS"',
@@ -468,11 +496,23 @@ PARTS = [
     containers("kubernetes", 1600, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-levels", LONG, 120, 1500, 'Tests/Released/run.sh "$BOREALIS" levels', needs_root=True),
     Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run"),
-    Part("mixed-releases", LONG, 900, 3600, upgrade("6bff8be8", "mixed.py"), alone=True, needs=("etcd",)),
+    Part("mixed-releases", LONG, 900, 3600, upgrade("d8bf3f08", "mixed.py"), alone=True, needs=("etcd",)),
+    Part("mixed-releases-0.4", LONG, 900, 3600, upgrade("6bff8be8", "mixed.py"), alone=True, needs=("etcd",)),
     Part("mixed-releases-0.2", LONG, 900, 3600, upgrade("335734a", "mixed.py"), alone=True, needs=("etcd",)),
-    Part("rolling-upgrade", LONG, 700, 3600, upgrade("6bff8be8", "commands.py"), alone=True, needs=("etcd",)),
-    Part("rolling-service", LONG, 800, 3600, upgrade("6bff8be8", "rolling_service.py"), alone=True,
+    Part("rolling-upgrade", LONG, 700, 3600, upgrade("d8bf3f08", "commands.py"), alone=True, needs=("etcd",)),
+    Part("rolling-upgrade-0.4", LONG, 700, 3600, upgrade("6bff8be8", "commands.py"), alone=True, needs=("etcd",)),
+    Part("rolling-service", LONG, 800, 3600, upgrade("d8bf3f08", "rolling_service.py"), alone=True,
          needs=("aws", "etcd"), needs_root=True),
+    Part("rolling-service-0.4", LONG, 800, 3600, upgrade("6bff8be8", "rolling_service.py"), alone=True,
+         needs=("aws", "etcd"), needs_root=True),
+
+    # Other distributions and architectures. The long parts build the last commit, without uncommitted changes.
+    Part("requirements", PRODUCT, 5, 600, "Tests/EndToEnd/Platforms/requirements.py"),
+    Part("headers", CI, 40, 1200, 'Tests/EndToEnd/Platforms/headers.py "$BUILD"', computes=True, needs=("headers",)),
+    *(Part(f"debian-{number}", LONG, 3000, 10800, f"Tests/EndToEnd/Platforms/debian.sh {name}", needs=("roots",),
+           needs_root=True) for number, name in ((12, "bookworm"), (13, "trixie"))),
+    Part("aarch64", LONG, 1500, 7200, "Tests/EndToEnd/Platforms/aarch64.sh", needs=("roots", "qemu-user"),
+         needs_root=True),
 
     # Further engines, faults and measurements.
     Part("mysql80-engine", LONG, 150, 1800, with_mysql("8.0"), tests=MYSQL_SERVERS + "MySQL(Behavior|Flush)Tests",
