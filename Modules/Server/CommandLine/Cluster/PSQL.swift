@@ -115,12 +115,21 @@ struct PSQL: DatabaseClient {
 
   /// Writes the database, or one table, as SQL to standard output.
   func dump(_ table: String?, hasData: Bool) throws {
-    guard let program = program("pg_dump") else {
+    guard let program = dumpProgramOfServer() ?? program("pg_dump") else {
       throw ControlError("pg_dump is not installed; install the PostgreSQL client programs")
     }
     var arguments = ["-d", try ownTarget()]
     if !hasData { arguments.append("--schema-only") }
     if let table { arguments += ["-t", table] }
     guard try start(program, arguments) else { throw ControlError("pg_dump failed; see its messages above") }
+  }
+  /// Returns the pg_dump of the server's major version, because the server may reject the output of a newer one.
+  private func dumpProgramOfServer() -> String? {
+    let executor = try? ControlExecutor(directory: target.directory, endpoint: target.endpoint)
+    guard case .text(let number)? = try? executor?.rows("SHOW server_version_num").first?.first,
+      let version = Int(number), let installation = try? PostgreSQLInstallation.find(version: version / 10_000)
+    else { return nil }
+    let path = installation.directory + "/pg_dump"
+    return FileManager.default.isExecutableFile(atPath: path) ? path : nil
   }
 }
