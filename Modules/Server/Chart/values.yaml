@@ -15,6 +15,9 @@ environmentSecret: ""
 # The key that encrypts the catalog and the clusters, such as kms:alias/rds. The default is a random key in a Secret.
 key: ""
 
+# The major version of PostgreSQL for clusters that name none, such as 17. The service keeps its default version when this
+# is empty, also after a change of the image. A new service starts with the newest one.
+defaultPostgreSQL: ""
 # Clusters to create. The example shows the defaults.
 clusters: {}
 #  shop:

@@ -60,6 +60,9 @@ spec:
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            {{- with .Values.defaultPostgreSQL }}
+            - {name: BOREALIS_DEFAULT_POSTGRESQL, value: {{ quote . }}}
+            {{- end }}
           {{- with .Values.environmentSecret }}
           envFrom:
             - secretRef: {name: {{ quote . }}}

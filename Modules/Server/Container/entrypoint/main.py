@@ -10,7 +10,9 @@ borealis-container PROGRAM...       Runs another program.
 
 import os
 import sys
+from pathlib import Path
 
+import default_version
 import pod
 import standalone
 from system import FAILURES
@@ -26,6 +28,9 @@ def main(arguments: list[str]) -> int:
             standalone.check_health()
         case ["pod", *options]:
             return pod.serve(options)
+        case ["borealis" | "/usr/bin/borealis" as program, "serve", *options]:
+            default_version.keep(*map(Path, options))
+            os.execvp(program, arguments)
         case [program, *_] if not program.startswith("-"):
             os.execvp(program, arguments)
         case _:

@@ -4,6 +4,7 @@ import json
 import time
 from pathlib import Path
 
+import default_version
 import pod_keys
 import pod_peers
 import pod_values
@@ -24,6 +25,7 @@ def serve(options: list[str]) -> int:
     release = Release()
     settings = release.settings()
     keys = join(release, settings)
+    default_version.use(keys.files[pod_keys.DEFAULT_VERSION])
     run("ip", "route", "replace", "local", settings["endpointNetwork"], "dev", "lo")
     # The container runtime can apply its setting again when it updates the container's resources.
     repeat("limit an out-of-memory kill to one process", 10, disable_group_kill)

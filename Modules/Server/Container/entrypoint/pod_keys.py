@@ -1,6 +1,7 @@
 """Keeps the directory of `borealis certs`, the encryption key and the API's certificate in a Secret.
 
-Each pod adds what it needs. The Secret has no owner, so that it survives the release.
+Each pod adds what it needs. The Secret has no owner, so that it survives the release. For that reason it also has
+the default version of PostgreSQL, on which all pods must agree, including one with an empty volume.
 """
 
 import json
@@ -9,11 +10,13 @@ import secrets
 import tempfile
 from pathlib import Path
 
+import default_version
 from release import INSTANCE, Conflict, Object, Release, decoded, encoded
 from system import DIRECTORY, RUNTIME, Problem, run, write_private
 
 # For each pod, the first pod of its zone in Borealis, and the zone or the name of its node at its first start.
 Places = dict[str, dict[str, str]]
+DEFAULT_VERSION = "default-postgresql"
 DO_NOT_PRUNE = {
     "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
     "helm.sh/resource-policy": "keep",
@@ -60,18 +63,34 @@ def install(release: Release, settings: Object) -> Keys:
         raise Conflict(f"the Secret {name} is missing, and no running pod has restored it yet")
     if not secret and (DIRECTORY / "disk.json").exists():
         raise Problem(f"the volume has data, but the Secret {name} is missing; restore it, or delete the volumes")
-    files = decoded(secret)
+    stored = decoded(secret)
+    known = stored.get(DEFAULT_VERSION) or default_version.recorded()
+    files = stored | {DEFAULT_VERSION: default_version.choose(known, [DIRECTORY], is_existing=bool(secret))}
     if release.pod not in json.loads(files.get("places.json", "{}")):
         files = with_this_pod(files, release, settings)
         if secret:
             release.request("PUT", f"secrets/{name}", secret | {"data": encoded(files)})
         else:
             create_secret(release, files)
+    elif files != stored:
+        record_default_version(release, secret, files[DEFAULT_VERSION])
     if json.dumps(address(release.pod, release, settings)) not in files[f"{release.pod}.pem"]:
         raise Problem(f"the Secret {name} belongs to another namespace or clusterDomain; use the former ones")
     for file in (f"{release.pod}.pem", "storage.key", "api.key", "api.crt", "api-ca.crt"):
         write_private(RUNTIME / file, files[file])
     return Keys(release, files)
+
+
+def record_default_version(release: Release, secret: Object, version: str) -> None:
+    metadata = {"resourceVersion": secret["metadata"]["resourceVersion"]}
+    patch = {"metadata": metadata, "data": encoded({DEFAULT_VERSION: version})}
+    try:
+        release.request("PATCH", f"secrets/{release.name}--keys", patch)
+    except Conflict:
+        raise
+    except Problem as problem:
+        # The user may have made the Secret immutable. The pod's volume records the version too.
+        print(f"warning: cannot record the default version of PostgreSQL in the Secret: {problem}")
 
 
 def address(pod: str, release: Release, settings: Object) -> str:

@@ -70,6 +70,9 @@ def apply_access(release: Release, api: rds.API, networks: list[str]) -> None:
 def apply_cluster(release: Release, api: rds.API, name: str, declaration: Object) -> None:
     secret = Secret(release, f"{release.name}-{name}", declaration)
     if not secret.is_applied:
+        # The cluster's version may be one that the image of the remaining pods lacks.
+        if not api.describe("DBCluster", name) and release.is_rolling_out():
+            raise Problem("it will be created when all pods have been updated")
         clusters.create(api, name, declaration, StorageEncrypted=True)
     for cluster in api.describe("DBCluster", name):
         login = clusters.login(api, cluster)

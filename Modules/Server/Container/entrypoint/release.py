@@ -85,6 +85,10 @@ class Release:
         pods = self.select("pods", "machine")
         return any(is_serving(pod) for name, pod in pods.items() if name != self.pod)
 
+    def is_rolling_out(self) -> bool:
+        pods = self.select("pods", "machine").values()
+        return len({pod["metadata"]["labels"].get("controller-revision-hash") for pod in pods}) > 1
+
     def labels(self, component: str) -> dict[str, str]:
         return {"app.kubernetes.io/name": "borealis", INSTANCE: self.name, COMPONENT: component}
 

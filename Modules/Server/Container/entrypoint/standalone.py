@@ -6,6 +6,7 @@ import re
 import shlex
 
 import clusters
+import default_version
 import privileges
 import rds
 from relays import Relays
@@ -40,6 +41,7 @@ def serve(options: list[str]) -> int:
         raise Problem(f"the image does not take {min(fixed)}; to use it, run `borealis serve DIRECTORY` as the command")
     key, password = given_key(), os.environ.pop("BOREALIS_PASSWORD", "")
     prepare_directories()
+    default_version.keep(DIRECTORY)
     server = Server("--stop-clusters", *options)
     try:
         if server.wait_until(responds):

@@ -1,6 +1,7 @@
 import BorealisClusterDirectory
 import BorealisMySQL
 import BorealisPostgreSQL
+import Foundation
 
 /// An engine version that clusters can use, with the installed server that runs it.
 public struct InstalledEngine: Equatable, Sendable {
@@ -10,6 +11,11 @@ public struct InstalledEngine: Equatable, Sendable {
       case mySQL(MySQLInstallation)
     #endif
   }
+
+  /// The major version of PostgreSQL that is the default instead of the newest one, provided that it is installed.
+  ///
+  /// The entry point of the container image sets it, so that an image with more versions keeps a volume's default.
+  private static let preferredPostgreSQL = ProcessInfo.processInfo.environment["BOREALIS_DEFAULT_POSTGRESQL"]
 
   /// The server: `postgresql`, `mysql` or `mariadb`.
   public let engine: String
@@ -115,7 +121,8 @@ public struct InstalledEngine: Equatable, Sendable {
       guard rdsEngine == "aurora-postgresql" else { return try mySQLVersions() }
       var majors: Set<Int> = []
       let all = try [PostgreSQLInstallation.find()] + PostgreSQLInstallation.all()
-      return all.filter { majors.insert($0.version).inserted }.map { found in
+      let preferred = all.filter { "\($0.version)" == preferredPostgreSQL }
+      return (preferred + all).filter { majors.insert($0.version).inserted }.map { found in
         InstalledEngine(
           engine: "postgresql", version: found.fullVersion, majorVersion: "\(found.version)",
           server: found.description, installation: .postgreSQL(found))
