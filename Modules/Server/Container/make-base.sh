@@ -1,7 +1,7 @@
 #!/bin/bash
-# make-base.sh ARCHIVE [PACKAGE...]: writes a Debian root file system with the image's packages to a tar archive.
+# make-base.sh ARCHIVE [PACKAGE...]: writes a Debian 12 root file system with the image's packages to a tar archive.
 #
-# It uses this machine's release of Debian, for which the program is linked, and needs no registry.
+# It needs no registry. check-host.sh says why the release is fixed.
 set -euo pipefail
 archive=${1:?usage: make-base.sh ARCHIVE [PACKAGE...]}
 shift
@@ -17,5 +17,5 @@ if [ "$(id -u)" = 0 ]; then private=(unshare --mount); fi
   --setup-hook='mkdir -p "$1/etc/postgresql-common/createcluster.d"' \
   --setup-hook='echo create_main_cluster = false >"$1/etc/postgresql-common/createcluster.d/none.conf"' \
   --customize-hook='cd "$1/etc" && rm -f ssl/private/ssl-cert-snakeoil.key resolv.conf hostname' \
-  "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$archive.partial" </dev/null
+  bookworm "$archive.partial" </dev/null
 mv "$archive.partial" "$archive"

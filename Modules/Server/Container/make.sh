@@ -2,14 +2,13 @@
 # make.sh PACKAGE IMAGE: builds the container image from the Debian package, without a registry.
 #
 # BASE_ARCHIVE names an archive of make-base.sh to reuse, and POSTGRESQL_ARCHIVE one of make-postgresql.sh.
-# IMAGE_POSTGRESQL lists the major versions of PostgreSQL, and IMAGE_PACKAGES further packages. The default versions do
-# not follow the release of Debian, because an image without a cluster's version cannot start that cluster.
-# A request without a version gets the newest one, so adding a version above 15 changes what such requests get.
+# IMAGE_POSTGRESQL lists the major versions of PostgreSQL, and IMAGE_PACKAGES further packages. Never remove one of the
+# default versions, because an image without a cluster's version cannot start that cluster.
 set -euo pipefail
 package=${1:?usage: make.sh PACKAGE IMAGE}
 image=${2:?usage: make.sh PACKAGE IMAGE}
 here=$(dirname "$0")
-read -ra versions <<<"${IMAGE_POSTGRESQL:-14 15}"
+read -ra versions <<<"${IMAGE_POSTGRESQL:-14 15 17 18}"
 read -ra further <<<"${IMAGE_PACKAGES:-}"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

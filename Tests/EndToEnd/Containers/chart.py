@@ -5,6 +5,7 @@ Run it with the Python of `Tests/install-dependencies.sh helm`, which is .build-
 """
 
 import json
+import os
 import socket
 import subprocess
 import sys
@@ -23,8 +24,10 @@ import yaml
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / "Modules/Server/Container/entrypoint"))
 
+import default_version
 import pod_keys
 import pod_peers
+import pod_values
 import relays
 from mock_kubernetes import CORE
 from pod import disable_group_kill
@@ -40,6 +43,7 @@ EVERYTHING = {
     "backup": {"claim": "123"},
     "clusters": {"shop": {}, "no": {"engine": "aurora-mysql", "settings": {"Tags.Tag.1.Value": TEXT, "Port": 3307}}},
     "allowedNetworks": [],
+    "defaultPostgreSQL": 17,
     "environmentSecret": "true",
     "imagePullSecrets": [{"name": "login"}],
     "nodeSelector": {"disk": "1"},
@@ -84,6 +88,7 @@ class Chart(unittest.TestCase):
         self.assertEqual((settings["clusters"], settings["allowedNetworks"]), (EVERYTHING["clusters"], []))
         self.assertEqual(pod["metadata"]["annotations"]["note"], TEXT)
         self.assertEqual(pod["spec"]["containers"][0]["args"], ["pod", TEXT.replace("$", "$$")])
+        self.assertIn({"name": default_version.VARIABLE, "value": "17"}, pod["spec"]["containers"][0]["env"])
         self.assertEqual(kinds["ServiceMonitor"]["metadata"]["labels"]["release"], "1")
 
     def test_the_pods_may_change_only_the_status_of_their_peers(self) -> None:
@@ -98,6 +103,7 @@ class Chart(unittest.TestCase):
             ({"backup": {}}, "set either"),
             ({"backup": {"destination": "/backups"}}, "destination"),
             ({"replicas": 2}, "replicas"),
+            ({"defaultPostgreSQL": "17.2"}, "defaultPostgreSQL"),
             ({"replica": 4}, "replica"),
             ({"clusters": {"-keys": {}}}, "-keys"),
             ({"clusters": {"shop": {"settings": {"MasterUserPassword": "password"}}}}, "MasterUserPassword"),
@@ -176,16 +182,77 @@ def ready_pod(number: int) -> dict[str, Any]:
     return {"metadata": {"name": f"rds-{number}", "resourceVersion": "1"}, "status": status}
 
 
+def use_image(test: unittest.TestCase, *versions: int) -> None:
+    """Gives the entry point an empty volume, and an image with these versions of PostgreSQL."""
+    folder = Path(test.enterContext(tempfile.TemporaryDirectory()))
+    for version in versions:
+        (folder / f"{version}/bin/postgres").mkdir(parents=True)
+    test.enterContext(mock.patch.multiple(default_version, SERVERS=folder, LINK=folder / "link"))
+
+
+class DefaultVersion(unittest.TestCase):
+    def setUp(self) -> None:
+        use_image(self, 14, 15, 17, 18)
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def start(self, given: str = "") -> str:
+        with mock.patch.dict(os.environ, {default_version.VARIABLE: given}):
+            default_version.keep(self.directory)
+            (self.directory / "catalog.json").touch()
+            return os.environ[default_version.VARIABLE]
+
+    def add_cluster(self, name: str, text: str) -> None:
+        (self.directory / "catalog.json").touch()
+        (self.directory / "clusters" / name).mkdir(parents=True)
+        (self.directory / "clusters" / name / "cluster.json").write_text(text)
+
+    def test_a_new_volume_keeps_the_newest_version_of_its_first_image(self) -> None:
+        self.assertEqual(self.start(), "18")
+        (default_version.SERVERS / "19/bin/postgres").mkdir(parents=True)
+        self.assertEqual(self.start(), "18")
+
+    def test_an_earlier_volume_keeps_15_also_after_it_gets_a_newer_cluster(self) -> None:
+        for name, text in {"old": '{"initialVersion": 14}', "mysql": "{}", "damaged": "{"}.items():
+            self.add_cluster(name, text)
+        self.assertEqual(self.start(), "15")
+        self.add_cluster("new", '{"initialVersion": 18}')
+        self.assertEqual(self.start(), "15")
+
+    def test_the_volume_of_an_earlier_image_with_17_keeps_17(self) -> None:
+        self.add_cluster("app", '{"initialVersion": 17}')
+        self.assertEqual(self.start(), "17")
+
+    def test_a_choice_lasts_and_a_mistake_changes_nothing(self) -> None:
+        self.assertEqual([self.start(), self.start("15")], ["18", "15"])
+        for mistake in ("16", "15.2", "../15"):
+            self.assertRaisesRegex(Problem, "14, 15, 17, 18", self.start, mistake)
+        self.assertEqual(self.start(), "15")
+
+    def test_an_image_without_the_version_leaves_the_record(self) -> None:
+        self.start()
+        (default_version.SERVERS / "18/bin/postgres").rmdir()
+        self.start()
+        self.assertEqual(default_version.recorded(), "18")
+
+    def test_a_full_disk_does_not_prevent_the_start(self) -> None:
+        self.add_cluster("app", '{"initialVersion": 15}')
+        with mock.patch("pathlib.Path.symlink_to", side_effect=OSError("No space left on device")):
+            self.assertEqual(self.start(), "15")
+
+
 class Keys(unittest.TestCase):
     PATH = f"{CORE}/secrets/rds--keys"
     FILES = dict.fromkeys(["storage.key", "api.key", "api.crt", "api-ca.crt"], "dummy")
     FILES |= {"rds-0.pem": '"rds-0.rds--pods.db.svc.cluster.local"', "places.json": '{"rds-0": {}}'}
+    EARLIER_FILES = FILES.copy()
+    FILES |= {"default-postgresql": "18"}
 
     def setUp(self) -> None:
         self.api = self.enterContext(mock_kubernetes.running())
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        replacements = {"RUNTIME": folder, "DIRECTORY": folder, "with_this_pod": lambda *_: self.FILES}
-        self.enterContext(mock.patch.multiple(pod_keys, **replacements))
+        self.enterContext(mock.patch.multiple(pod_keys, RUNTIME=folder, DIRECTORY=folder))
+        self.enterContext(mock.patch("pod_keys.with_this_pod", lambda files, *_: files | self.EARLIER_FILES))
+        use_image(self, 14, 15, 17, 18)
 
     def install(self) -> "pod_keys.Keys":
         return pod_keys.install(Release(), {"clusterDomain": "cluster.local"})
@@ -207,6 +274,19 @@ class Keys(unittest.TestCase):
         self.assert_protected(self.FILES)
         self.assertEqual(self.api.writes, [self.PATH])
 
+    def test_an_empty_pod_gets_the_default_version_of_its_service(self) -> None:
+        self.api.objects[self.PATH] = {"metadata": {"resourceVersion": "1"}, "data": encoded(self.EARLIER_FILES)}
+        for given, expected in [("", "15"), ("", "15"), ("17", "17"), ("", "17")]:
+            os.environ[default_version.VARIABLE] = given
+            self.assertEqual(self.install().files["default-postgresql"], expected)
+            self.assertEqual(decoded(self.api.objects[self.PATH]), self.FILES | {"default-postgresql": expected})
+        self.assertEqual(len(self.api.writes), 2)
+
+    def test_the_volume_has_the_default_version_if_a_tool_resets_the_secret(self) -> None:
+        self.api.objects[self.PATH] = {"metadata": {"resourceVersion": "1"}, "data": encoded(self.EARLIER_FILES)}
+        default_version.record("17")
+        self.assertEqual(self.install().files["default-postgresql"], "17")
+
     def test_a_deleted_secret_returns_with_later_pods_and_the_key_in_use(self) -> None:
         keys, grown = self.install(), self.FILES | {"rds-3.pem": "dummy"}
         self.api.objects[self.PATH]["data"] = encoded(grown)
@@ -221,6 +301,23 @@ class Keys(unittest.TestCase):
         self.api.objects[f"{CORE}/pods/rds-1"] = ready_pod(1)
         self.assertRaises(Conflict, self.install)
         self.assertEqual(self.api.writes, [])
+
+
+class Declarations(unittest.TestCase):
+    def test_a_cluster_is_not_created_while_some_pods_have_the_former_image(self) -> None:
+        objects, api = self.enterContext(mock_kubernetes.running()).objects, mock.Mock()
+        api.describe.return_value = []
+
+        def apply(*revisions: str) -> None:
+            for number, revision in enumerate(revisions):
+                metadata = {"name": f"rds-{number}", "labels": {"controller-revision-hash": revision}}
+                objects[f"{CORE}/pods/rds-{number}"] = {"metadata": metadata}
+            pod_values.apply_cluster(Release(), api, "shop", {"settings": {"EngineVersion": "18"}})
+
+        self.assertRaisesRegex(Problem, "all pods have been updated", apply, "old", "new", "new")
+        api.call.assert_not_called()
+        apply("new", "new", "new")
+        self.assertEqual(api.call.call_args_list[0].args, ("CreateDBCluster",))
 
 
 class DeadNodes(unittest.TestCase):
@@ -277,7 +374,7 @@ class DeadNodes(unittest.TestCase):
 
 class Image(unittest.TestCase):
     def commands(self, **variables: str) -> str:
-        """Runs the build script with programs that only print their arguments, on a Debian without PostgreSQL 14."""
+        """Runs the build script with programs that only print their arguments, and an archive of three servers."""
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         programs = {"podman": 'printf "<%s>" "$@"', "unshare": '"${@:2}"', "mmdebstrap": 'echo "$@"; touch "${@: -1}"'}
         for name, script in programs.items():
@@ -285,18 +382,28 @@ class Image(unittest.TestCase):
             (folder / name).chmod(0o755)
         variables["POSTGRESQL_ARCHIVE"] = str(folder / "postgresql.tar")
         with tarfile.open(variables["POSTGRESQL_ARCHIVE"], "w") as archive:
-            archive.addfile(tarfile.TarInfo("usr/lib/postgresql/14/bin/postgres"))
+            for version in (14, 17, 18):
+                archive.addfile(tarfile.TarInfo(f"usr/lib/postgresql/{version}/bin/postgres"))
         command = [ROOT / "Modules/Server/Container/make.sh", "/dev/null", "image"]
         return subprocess.check_output(command, env=variables | {"PATH": f"{folder}:/usr/bin:/bin"}, text=True)
 
     def test_the_version_does_not_depend_on_the_release_of_debian(self) -> None:
         commands = self.commands()
         self.assertEqual([word for word in commands.split() if word.startswith("postgresql")], ["postgresql-15"])
-        self.assertIn("<POSTGRESQL=14 15>", commands)
+        self.assertIn("<POSTGRESQL=14 15 17 18>", commands)
+        self.assertIn(" bookworm ", commands)
+
+    def test_only_debian_12_can_build_the_image(self) -> None:
+        for system, version, code in [("debian", "12", 0), ("debian", "13", 3), ("ubuntu", "24.04", 3)]:
+            release = self.enterContext(tempfile.NamedTemporaryFile("w"))
+            print(f'PRETTY_NAME="Linux {version}"\nVERSION_ID="{version}"\nID={system}', file=release, flush=True)
+            command = [ROOT / "Modules/Server/Container/check-host.sh", release.name]
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
+            self.assertEqual((done.returncode, f"runs Linux {version}." in done.stderr), (code, code != 0))
 
     def test_versions_and_packages_can_be_chosen(self) -> None:
         commands = self.commands(IMAGE_POSTGRESQL="16 17", IMAGE_PACKAGES="jq less")
-        for expected in (" postgresql-16 postgresql-17 jq less ", "<POSTGRESQL=16 17>", "<PACKAGES=jq less>"):
+        for expected in (" postgresql-16 jq less ", "<POSTGRESQL=16 17>", "<PACKAGES=jq less>"):
             self.assertIn(expected, commands)
 
 

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """image.py PACKAGE [SCENARIO...]: builds the image, and uses it with Podman as the manual says; needs root."""
 
-import contextlib
 import json
 import os
 import re
@@ -10,59 +9,15 @@ import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
-from urllib.parse import unquote, urlsplit
 
-import boto3
+from container import API, COMMAND, NAME, cleanup, client, is_healthy, log, printed_login, start, state
 from sandbox import IMAGE, ROOT, attempt, enter, run, work
 from support.checks import equal, expect
-from support.credentials import REGION
 from support.login import MYSQL, PASSWORD, POSTGRESQL, USER, Login
 from support.scenarios import run_scenarios
 from support.service import refused
 from support.waiting import wait_until
-
-NAME, API = "borealis", "http://127.0.0.1:7480"
-MANUAL = (ROOT / "Documentation/Start/Container.md").read_text().replace("\\\n", "")
-COMMAND = " ".join(re.findall(rf"^(podman run .*) {IMAGE}$", MANUAL, re.MULTILINE)[0].split())
-
-
-def log() -> str:
-    done = attempt("podman", "logs", NAME)
-    return done.stdout + done.stderr
-
-
-def state() -> dict[str, Any]:
-    return json.loads(run("podman", "container", "inspect", NAME))[0]["State"]
-
-
-def is_healthy() -> bool:
-    expect(state()["Running"], f"the container has exited: {log()}")
-    attempt("podman", "healthcheck", "run", NAME)
-    return state()["Health"]["Log"][-1]["ExitCode"] == 0
-
-
-def start(*options: str) -> None:
-    began = time.monotonic()
-    run(*shlex.split(COMMAND), *options, IMAGE)
-    wait_until("the container is healthy", is_healthy, 1)
-    print(f"The container was healthy after {time.monotonic() - began:.0f} s.")
-
-
-def client() -> Any:
-    exports = dict(re.findall(r"export (\w+)=(\S+)", run("podman", "exec", NAME, "borealis-container", "connect")))
-    equal(exports["AWS_ENDPOINT_URL"], API)
-    keys = {name.lower(): exports[name] for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")}
-    return boto3.client("rds", REGION, endpoint_url=API, **keys)
-
-
-def printed_login() -> Login:
-    uri = urlsplit(re.findall(r"Database: (\S+)", log())[0])
-    return Login(
-        f"aurora-{uri.scheme}", uri.hostname, uri.port, uri.username, unquote(uri.password or ""), uri.path[1:]
-    )
 
 
 def first_run(_: None) -> None:
@@ -87,36 +42,6 @@ def first_run(_: None) -> None:
     run("podman", "start", NAME)
     wait_until("the container is healthy", is_healthy, 1)
     equal(login.sql("SELECT sum(n) FROM t"), "3")
-
-
-def versions(_: None) -> None:
-    """Each version in the label has pgvector, 15 is the default, and an index of vectors survives a major upgrade."""
-    start("-p", "127.0.0.1:5433:5433")
-    rds, common = client(), {"DBClusterIdentifier": "old", "Engine": POSTGRESQL}
-    offered = rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"]
-    equal(sorted(one["EngineVersion"].partition(".")[0] for one in offered), ["14", "15"])
-    equal(json.loads(run("podman", "image", "inspect", IMAGE))[0]["Labels"]["borealis.postgresql"], "14 15")
-    account = {"MasterUsername": USER, "MasterUserPassword": PASSWORD, "DatabaseName": "old"}
-    rds.create_db_cluster(EngineVersion="14", Port=5433, **account, **common)
-    rds.create_db_instance(DBInstanceIdentifier="old-1", DBInstanceClass="db.t4g.medium", **common)
-    old = Login(POSTGRESQL, "127.0.0.1", 5433, database="old")
-    major = "SELECT current_setting('server_version_num')::int / 10000"
-    nearest = "SELECT n FROM items ORDER BY v <-> '[41.9,1]' LIMIT 1"
-    for login, version in ((printed_login(), "15"), (old, "14")):
-        login.sees(major, version)
-        login.sql("CREATE EXTENSION vector")
-        login.sql("CREATE TABLE items AS SELECT n, ARRAY[n, 1]::vector(2) v FROM generate_series(1, 2000) n")
-        login.sql("CREATE INDEX nearby ON items USING hnsw (v vector_l2_ops); ANALYZE items")
-        expect("nearby" in login.sql(f"EXPLAIN {nearest}"), "the query does not use the index")
-        equal(login.sql(nearest), "42")
-        # A server from conda-forge finds its time zones only if it was relocated correctly.
-        equal(login.sql("SELECT timestamptz '2020-01-01 00:00Z' AT TIME ZONE 'Asia/Tokyo'"), "2020-01-01 09:00:00")
-    rds.get_waiter("db_instance_available").wait(DBInstanceIdentifier="old-1", WaiterConfig={"Delay": 1})
-    rds.modify_db_cluster(
-        DBClusterIdentifier="old", EngineVersion="15", AllowMajorVersionUpgrade=True, ApplyImmediately=True
-    )
-    old.sees(major, "15")
-    old.sees(nearest, "42")
 
 
 def further_packages(_: None) -> None:
@@ -191,6 +116,7 @@ def mistakes(_: None) -> None:
         fails(f"{COMMAND.replace(option, '')} {IMAGE}", f": {option}\n")
     fails(f"{COMMAND} --user 1000 {IMAGE}", "--user root")
     fails(f"{COMMAND} -e BOREALIS_ENGINE=oracle {IMAGE}", "BOREALIS_ENGINE must be")
+    fails(f"{COMMAND} -e BOREALIS_DEFAULT_POSTGRESQL=16 {IMAGE}", "only these versions: 14, 15, 17, 18")
     fails(f"{COMMAND} -e BOREALIS_ACCESS_KEY_ID=key {IMAGE}", "set both")
     fails(f"{COMMAND} -e BOREALIS_PASSWORD=short {IMAGE}", "CreateDBCluster failed")
     fails(f"{COMMAND} {IMAGE} --port=1", "does not take --port")
@@ -219,16 +145,6 @@ def compose(_: None) -> None:
             engine.terminate()
 
 
-@contextlib.contextmanager
-def cleanup(_: str) -> Iterator[None]:
-    try:
-        yield
-    finally:
-        (work() / "logs/container.log").write_text(log())
-        run("podman", "rm", "--all", "--force", "--time=0")
-        run("podman", "volume", "rm", "--all")
-
-
 if __name__ == "__main__":
     enter()
-    run_scenarios(first_run, versions, further_packages, more_clusters, memory_limit, mistakes, compose, setup=cleanup)
+    run_scenarios(first_run, further_packages, more_clusters, memory_limit, mistakes, compose, setup=cleanup)

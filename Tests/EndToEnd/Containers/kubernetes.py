@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import boto3
 from installation import Installation, PodLogin
-from sandbox import HERE, ROOT, attempt, enter, run, work
+from sandbox import HERE, IMAGE, ROOT, attempt, build_released_image, enter, run, work
 from support.checks import equal, expect
 from support.credentials import REGION
 from support.login import MYSQL, PASSWORD, POSTGRESQL, USER
@@ -181,6 +181,29 @@ def upgrade(release: Installation) -> None:
     equal(pods(release) & first, set())
 
 
+def earlier_image(release: Installation) -> None:
+    """A service of the 0.5.0 image keeps PostgreSQL 15 as its default, also on a pod that has lost its volume."""
+    released, archive = build_released_image(), work() / "released.tar"
+    run("podman", "save", "--output", archive, released)
+    run("ctr", "--namespace", "k8s.io", "images", "import", archive)
+    release.install(image=released)
+    with release.writing("Upgrading from the image of 0.5.0"):
+        release.upgrade(
+            image=IMAGE, clusters={"shop": {}, "blog": {"instances": 1, "settings": {"EngineVersion": "18"}}}
+        )
+    major = "SELECT current_setting('server_version_num')::int / 10000"
+    equal([release.login(name).sql(major) for name in ("shop", "blog")], ["15", "18"])
+    release.kubectl("delete", "pvc", "data-rds-0", "--wait=false")
+    release.kubectl("delete", "pod", "rds-0")
+    release.settle()
+    for pod in machines(release):
+        expect(
+            "(PostgreSQL) 15." in release.kubectl("exec", pod, "--", "pg_dump", "--version"), f"{pod} has forgotten 15"
+        )
+    (default,) = release.rds().describe_db_engine_versions(Engine=POSTGRESQL, DefaultOnly=True)["DBEngineVersions"]
+    equal(default["MajorEngineVersion"], "15")
+
+
 def resize(release: Installation) -> None:
     release.install()
     with release.writing("Growing to four pods"):
@@ -264,4 +287,6 @@ def opentofu(release: Installation) -> None:
 if __name__ == "__main__":
     enter()
     subprocess.run([HERE / "start-kubernetes.sh"], stdout=subprocess.DEVNULL, check=True)
-    run_scenarios(access, failures, dead_node, drain, upgrade, resize, rebuild, opentofu, setup=Installation)
+    run_scenarios(
+        access, failures, dead_node, drain, upgrade, earlier_image, resize, rebuild, opentofu, setup=Installation
+    )

@@ -1,5 +1,6 @@
 """What the tests of the image and the chart share: the sandbox and the image."""
 
+import functools
 import os
 import subprocess
 import sys
@@ -36,6 +37,24 @@ def enter() -> None:
         run("podman", "rm", "--force", *left)
     run(ROOT / "Modules/Server/Container/make.sh", sys.argv[1], IMAGE)
     run("podman", "image", "prune", "--force")
+
+
+@functools.cache
+def build_released_image() -> str:
+    """Builds the image of release 0.5.0, with its entry point and its versions of PostgreSQL, and returns its name.
+
+    It has the current `borealis`, unless BOREALIS_RELEASED_PACKAGE names the Debian package of that release.
+    """
+    folder, image = work() / "released", f"{IMAGE}:0.5.0"
+    folder.mkdir()
+    scripts, servers = "Modules/Server/Container", folder / "postgresql.tar"
+    run("git", "-C", ROOT, "archive", f"--output={folder}/source.tar", "d8bf3f08", scripts)
+    run("tar", "--extract", "--file", folder / "source.tar", "--directory", folder)
+    run("cp", os.environ["POSTGRESQL_ARCHIVE"], servers)
+    run("tar", "--delete", "--file", servers, "usr/lib/postgresql/17", "usr/lib/postgresql/18")
+    package = os.environ["BOREALIS_RELEASED_PACKAGE"] or sys.argv[1]
+    run("env", f"POSTGRESQL_ARCHIVE={servers}", folder / scripts / "make.sh", package, image)
+    return image
 
 
 def work() -> Path:

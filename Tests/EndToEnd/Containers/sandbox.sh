@@ -76,20 +76,21 @@ if [ $$ = 1 ] && [ "${1:-}" = --inside ]; then
   "${@:2}"
 else
   [ -d /sys/fs/cgroup/memory ] || { echo "sandbox.sh: this test needs a machine with cgroup v1" >&2; exit 1; }
+  "$root/Modules/Server/Container/check-host.sh"
   mkdir -p "$cache"
   exec 9>"$cache/lock"
   flock 9
-  recipe=$(cat "$root"/Modules/Server/Container/{packages,make-base.sh} /etc/os-release | sha256sum | cut -c -12)
+  recipe=$(cat "$root"/Modules/Server/Container/{packages,make-base.sh} | sha256sum | cut -c -12)
   base=$cache/base-$recipe.tar
   if [ ! -e "$base" ]; then
     rm -rf "$cache"/base-* "$cache/storage"
     "$root/Modules/Server/Container/make-base.sh" "$base" postgresql-15 librados2 # The tests' build has all traits.
   fi
-  recipe=$(cat "$root/Modules/Server/Container/make-postgresql.sh" /etc/os-release | sha256sum | cut -c -12)
+  recipe=$(sha256sum <"$root/Modules/Server/Container/make-postgresql.sh" | cut -c -12)
   additions=$cache/postgresql-$recipe.tar
   if [ ! -e "$additions" ]; then
     rm -f "$cache"/postgresql-*
-    "$root/Modules/Server/Container/make-postgresql.sh" "$additions" 14 15
+    "$root/Modules/Server/Container/make-postgresql.sh" "$additions" 14 15 17 18
   fi
   WORK=$(mktemp -d -t containers-XXXXXX)
   mkdir "$WORK/logs"
@@ -103,6 +104,7 @@ else
   (
     for name in "${hierarchies[@]}"; do echo $BASHPID >"$(cat "$WORK/group-$name")/cgroup.procs"; done
     exec env -i PATH="$PATH:/usr/sbin" HOME="$WORK" WORK="$WORK" BASE_ARCHIVE="$base" BOREALIS_TOFU="${BOREALIS_TOFU:-}" \
+      BOREALIS_RELEASED_PACKAGE="${BOREALIS_RELEASED_PACKAGE:-}" \
       POSTGRESQL_ARCHIVE="$additions" AWS_EC2_METADATA_DISABLED=true PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 \
       unshare --mount --net --uts --ipc --cgroup --pid --fork --kill-child --mount-proc "$0" --inside "$@" 9>&-
   ) &
