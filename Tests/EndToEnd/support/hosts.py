@@ -150,8 +150,8 @@ class Machine(Place):
             variables = dict(re.findall(r"^(\w+)=(.*)$", open(self.root + unit["EnvironmentFile"]).read(), re.M))
             program, *words = unit["ExecStart"].split()
             command = [self.binary if program == "/usr/bin/borealis" else os.path.basename(program)]
-            if program == "/bin/sh":
-                command, words = ["sh", "-c", unit["ExecStart"].split("'")[1].replace("$$", "$").replace("/usr/bin/", "")], []
+            if program == "/bin/bash":
+                command, words = ["bash", "-c", unit["ExecStart"].split("'")[1].replace("$$", "$").replace("/usr/bin/", "")], []
             for word in words:
                 command += variables[word[1:]].split() if word[0] == "$" else [self.root + word if word[0] == "/" else word]
             self.launch(service, command + list(options), variables)
