@@ -56,6 +56,9 @@ class Deployment:
     def reaches(self, status: str, details: str = "") -> None:
         found = self.settled()
         expect(found["Status"] == status and details in found.get("StatusDetails", ""), (found, self.service.events()))
+        # RDS has the status INVALID_CONFIGURATION only for a deployment, and not for its members.
+        members = {one["Status"] for one in found["SwitchoverDetails"]} - {"MISSING_TARGET"}
+        equal(members, {"PROVISIONING" if status == "INVALID_CONFIGURATION" else status})
 
     def switch_over(self) -> None:
         for name in ("shop", self.green):

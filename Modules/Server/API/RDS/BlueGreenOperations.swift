@@ -110,9 +110,16 @@
         "Source": AWSValue(blue?.clusterARN), "Target": AWSValue(green?.clusterARN), "Status": .string(status),
         "StatusDetails": AWSValue(details), "CreateTime": AWSValue(nanoseconds: deployment.created), "Tasks": [],
         "TagList": deployment.annotations.tagList,
-        "SwitchoverDetails": .list(
-          pairs.map { ["SourceMember": AWSValue($0), "TargetMember": AWSValue($1), "Status": .string(status)] }),
+        "SwitchoverDetails": .list(pairs.map { Self.describeMember(source: $0, target: $1, inDeployment: status) }),
       ]
+    }
+    /// Describes a pair of resources, for which RDS has other statuses than for a deployment.
+    private static func describeMember(source: String?, target: String?, inDeployment status: String) -> AWSValue {
+      // A member of an invalid deployment is not ready for a switchover, and has not attempted one.
+      var own: String = status == "INVALID_CONFIGURATION" ? "PROVISIONING" : status
+      if target == nil, status != "PROVISIONING" { own = "MISSING_TARGET" }
+      if source == nil { own = "MISSING_SOURCE" }
+      return ["SourceMember": AWSValue(source), "TargetMember": AWSValue(target), "Status": .string(own)]
     }
   }
 #endif
