@@ -75,6 +75,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var engineVersion: String?
     /// The installed version with which the server would restart; nil if it equals `engineVersion`.
     public var pendingEngineVersion: String?
+    /// The indexes that the writer does not use, because their rebuild for another glibc has failed; nil if none.
+    public var indexProblems: [String]?
+    /// The reasons why databases of the writer admit only the master user; nil if there are none.
+    public var databaseRestrictions: [String]?
   }
   /// The capacity and resource usage of an instance.
   public struct Load: Sendable, Codable, Hashable {

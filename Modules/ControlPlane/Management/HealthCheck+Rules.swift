@@ -48,6 +48,12 @@ extension HealthCheck {
     },
     Rule("key-unavailable", .critical) { _, seen in seen.status.security?.keyProblem.map { [(nil, $0)] } ?? [] },
     Rule("security-problem", .warning) { _, seen in (seen.status.security?.problems ?? []).map { (nil, $0) } },
+    Rule("database-restricted", .critical) { _, seen in
+      seen.status.instances.flatMap { $0.databaseRestrictions ?? [] }.map { (nil, $0) }
+    },
+    Rule("index-invalid", .warning) { _, seen in
+      seen.status.instances.flatMap { $0.indexProblems ?? [] }.map { (nil, $0) }
+    },
     Rule("proxy-unavailable", .critical) { _, seen in seen.status.proxy?.problem.map { [(nil, $0)] } ?? [] },
     Rule("proxy-session-state", .warning) { _, seen in
       (seen.status.proxy?.discardedState ?? [:]).sorted { $0.key < $1.key }.map {

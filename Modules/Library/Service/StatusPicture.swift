@@ -30,6 +30,9 @@ extension ClusterStatus {
         ] + (isServed ? [instance.address ?? ""] : []) + (hasVersions ? [instance.engineVersion ?? ""] : [])
       })
     lines += pendingLines + (definitionProblems ?? []).map { "  \($0)" }
+    for instance in instances {
+      lines += [instance.databaseRestrictions, instance.indexProblems].flatMap { $0 ?? [] }.map { "  \($0)" }
+    }
     lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + (resources?.lines ?? []) + [""]
     let areRemote = nodes.contains { $0.address != nil }
     lines += table(

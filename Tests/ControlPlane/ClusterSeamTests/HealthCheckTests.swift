@@ -127,6 +127,10 @@ import Testing
     let first = try #require(HealthCheck.findings(in: stored, now: seen.now).first)
     #expect(first.severity == .critical && first.message.hasPrefix("snapshot 'monday' cannot be restored"))
   }
+  @Test func indexesThatWereNotRebuiltAreReported() throws {
+    #expect(try reasons { $0.status.instances[0].indexProblems = ["a"] } == "index-invalid")
+    #expect(try reasons { $0.status.instances[0].databaseRestrictions = ["a"] } == "database-restricted")
+  }
   @Test func aScrubOfTheBackupIsOverdueAfterSevenDays() throws {
     let week = 7 * 86_400 * Self.second
     #expect(try !reasons { $0.now = week + 1 }.contains("backup-scrub-overdue"))

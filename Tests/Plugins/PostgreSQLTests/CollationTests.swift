@@ -23,25 +23,51 @@ extension PostgreSQLTests {
       return ""
     }
 
-    @Test func aReaderNeverRebuildsOrFollowsARebuildForAnotherVersion() {
-      for (recorded, requested) in [("2.36", nil), ("2.36", "2.41"), ("2.41", "2.42"), (Collation.incomplete, "2.41")] {
-        let decision = Collation.decide(recorded: recorded, installed: "2.41", requested: requested, isWriter: false)
-        #expect(decision != .serve && decision != .rebuild("2.41"))
-      }
-      #expect(Collation.decide(recorded: "2.41", installed: "2.41", requested: "2.41", isWriter: false) == .serve)
-      #expect(Collation.decide(recorded: "2.41", installed: "2.41", requested: "2.42", isWriter: true) == .serve)
+    private func decide(_ recorded: String, requested: String?, isWriter: Bool, isPostponed: Bool = false)
+      -> Collation.Decision
+    {
+      let record = CollationRecord(version: recorded, isPostponed: isPostponed)
+      return Collation.decide(record, installed: "2.41", requested: requested, isWriter: isWriter)
+    }
+    private func problems(of writer: TestWriter) -> IndexProblems? {
+      writer.instance.attachment()?.database.server.indexProblems.withLock { $0 }
     }
 
-    @Test func theRecordKeepsItsFormat() throws {
+    @Test func aReaderNeverRebuildsOrFollowsARebuildForAnotherVersion() {
+      for (recorded, requested) in [("2.36", nil), ("2.36", "2.41"), ("2.41", "2.42"), (Collation.incomplete, "2.41")] {
+        let decision = decide(recorded, requested: requested, isWriter: false)
+        #expect(decision != .serve && decision != .rebuild("2.41"))
+      }
+      #expect(decide("2.41", requested: "2.41", isWriter: false) == .serve)
+      #expect(decide("2.41", requested: "2.42", isWriter: true) == .serve)
+    }
+
+    @Test func aPostponedRebuildIsDueWithoutTheParameter() {
+      #expect(decide("2.41", requested: nil, isWriter: true, isPostponed: true) == .rebuild("2.41"))
+      #expect(decide("2.41", requested: nil, isWriter: false, isPostponed: true) == .serve)
+      #expect(decide("2.36", requested: nil, isWriter: true, isPostponed: true) != .serve)
+    }
+
+    @Test func theRecordKeepsItsFormats() throws {
       let files = try VolumeFileSystem.format(on: InMemoryPageSpace())
-      try Collation.record("2.36", on: files)
-      #expect(
-        try files.read(files.file(at: "/collation"), at: 0, count: 99) == Array("1 en_US.UTF-8 glibc 2.36\n".utf8))
-      #expect(try Collation.recordedVersion(on: files) == "2.36")
-      _ = try files.write(files.file(at: "/collation"), at: 0, Array("2".utf8))
-      #expect(throws: PostgreSQLError.self) { try Collation.recordedVersion(on: files) }
-      try Collation.record(nil, on: files)
-      #expect(try Collation.recordedVersion(on: files) == nil)
+      let fixtures = [
+        "1 en_US.UTF-8 glibc 2.36\n": CollationRecord(version: "2.36"),
+        "2 en_US.UTF-8 glibc 2.41\npostponed true\ninvalid 5 16384\nrestricted 5\ncrashes\n":
+          CollationRecord(version: "2.41", isPostponed: true, invalid: [5, 16384], restricted: [5]),
+        "2 en_US.UTF-8 glibc incomplete\npostponed false\ninvalid\nrestricted\ncrashes 5/16400\n":
+          CollationRecord(version: Collation.incomplete, crashes: ["5/16400"]),
+      ]
+      for (text, record) in fixtures {
+        try CollationRecord.write(record, to: files)
+        #expect(try files.read(files.file(at: "/collation"), at: 0, count: 999) == Array(text.utf8))
+        #expect(try CollationRecord.read(from: files) == record)
+        #expect(CollationRecord(text: String(text.dropLast())) == nil && CollationRecord(text: text + "more\n") == nil)
+      }
+      #expect(CollationRecord(text: "1 en_US.UTF-8 glibc incomplete\n") == CollationRecord(version: "incomplete"))
+      _ = try files.write(files.file(at: "/collation"), at: 0, Array("3".utf8))
+      #expect(throws: PostgreSQLError.self) { try CollationRecord.read(from: files) }
+      try CollationRecord.write(nil, to: files)
+      #expect(try CollationRecord.read(from: files) == nil)
     }
 
     @Test func aDatabaseThatSortsByCodePointRunsAnywhere() async throws {
@@ -75,17 +101,55 @@ extension PostgreSQLTests {
       let other = try machine("2.41", [Collation.versionParameter: "2.40"])
       #expect(await refusal(of: other, disks).contains("sorted by glibc 2.36"))
       #expect(other.writerObstacle(of: "orders") != nil && other.collationVersion(of: "orders") == "2.36")
-      let failing = try machine("2.41", [Collation.versionParameter: "2.41", "test.key": "0"])
-      #expect(await refusal(of: failing, disks).contains("could not be rebuilt"))
-      #expect(await refusal(of: try machine("2.36"), disks).contains("has not finished"))
+
+      // A cluster without a master user admits its superuser, and the rebuild leaves the other index valid.
+      writer = try await TestWriter(machine("2.40", [Collation.versionParameter: "2.40", "test.key": "0"]), disks)
+      let invalid = "SELECT string_agg(indexrelid::regclass::text, ',') FROM pg_index WHERE NOT indisvalid"
+      #expect(try await writer.value(invalid) == .text("t_key_idx"))
+      try await eventually("the status names the index") { [writer] in
+        problems(of: writer)?.restrictions.first?.contains("public.t_key_idx") == true
+      }
+      await writer.terminate()
+      #expect(await refusal(of: try machine("2.36"), disks).contains("sorted by glibc 2.40"))
 
       writer = try await TestWriter(machine("2.41", [Collation.versionParameter: "2.41", "test.key": "-1"]), disks)
+      #expect(try await writer.value(invalid) == .null && problems(of: writer) == IndexProblems())
       #expect(try await writer.damages() == [])
       #expect(try await writer.rows("SELECT 1 FROM pg_collation WHERE collversion = '1.0'").isEmpty)
       #expect(try await writer.rows("SELECT 1 FROM pg_database WHERE datname = 'closed' AND datallowconn").isEmpty)
       #expect(try await writer.value("SHOW autovacuum") == .text("on"))
       await writer.stop()
       #expect(await refusal(of: try machine("2.36"), disks).contains("sorted by glibc 2.41"))
+      await removeWhenUnmounted(directory)
+    }
+
+    @Test func aRebuildUsesTheSearchPathWithoutTheCodeOfOtherRoles() async throws {
+      let disks = TestDisks()
+      var writer = try await TestWriter(machine("2.36"), disks)
+      // Neither this setting nor the lack of PL/pgSQL may keep the rebuild from running.
+      try await writer.execute("ALTER SYSTEM SET max_worker_processes = 12")
+      try await writer.execute(
+        """
+        CREATE ROLE other; CREATE SCHEMA theirs AUTHORIZATION other; CREATE SCHEMA "Own, ""quoted\"\"";
+        ALTER DATABASE postgres SET search_path = theirs, "Own, ""quoted\"\"", public;
+        ALTER DATABASE postgres SET TimeZone = 'Asia/Tokyo'; SET TimeZone = 'Asia/Tokyo';
+        SET search_path = "Own, ""quoted\"\"";
+        CREATE FUNCTION helper(text) RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT $1 || current_setting('TimeZone') $$;
+        CREATE FUNCTION public.fold(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT helper($1)';
+        CREATE TABLE public.t (name text); CREATE INDEX folded ON public.t (public.fold(name));
+        DO $$ BEGIN IF current_setting('server_version_num')::int >= 170000 THEN
+          ALTER FUNCTION public.fold SET search_path FROM CURRENT; END IF; END $$;
+        INSERT INTO public.t VALUES ('a');
+        CREATE FUNCTION theirs.helper(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT (1 / 0)::text';
+        ALTER FUNCTION theirs.helper OWNER TO other; DROP EXTENSION plpgsql
+        """)
+      await writer.stop()
+
+      writer = try await TestWriter(machine("2.41", [Collation.versionParameter: "2.41"]), disks)
+      #expect(try await writer.rows("SELECT 1 FROM pg_index WHERE NOT indisvalid").isEmpty)
+      try await writer.execute("DROP FUNCTION theirs.helper; CREATE EXTENSION amcheck SCHEMA public")
+      try await writer.execute("SELECT public.bt_index_check('public.folded', true)")
+      await writer.stop()
       await removeWhenUnmounted(directory)
     }
   }

@@ -92,6 +92,10 @@ final class EngineService: ClusterFeature {
         guard let i = status.instances.firstIndex(where: { $0.identifier == server.instance.name }) else { continue }
         status.instances[i].engineVersion = server.version
         status.instances[i].pendingEngineVersion = server.installedVersion().flatMap { $0 == server.version ? nil : $0 }
+        if let problems = (server as? PostgreSQLServer)?.indexProblems.withLock({ $0 }) {
+          status.instances[i].indexProblems = problems.invalid.isEmpty ? nil : problems.invalid
+          status.instances[i].databaseRestrictions = problems.restrictions.isEmpty ? nil : problems.restrictions
+        }
         // A changed instance class needs a restart. For a managed cluster, the API service performs it without a patch.
         guard engine.network == nil, let size = try? BuiltInScalers.capacity(named: status.instances[i].size),
           size.bounds != server.startBounds, status.instances[i].pendingRestart?.contains(Self.pendingClass) != true

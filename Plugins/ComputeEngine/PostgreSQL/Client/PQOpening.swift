@@ -37,6 +37,8 @@ struct PQOpening {
       }
     }
     guard let begun else { throw SQLError(.engine, "out of memory while creating a connection", instance: instance) }
+    // A server can send a notice during the login, which libpq would print.
+    PQsetNoticeProcessor(begun, { _, _ in }, nil)
     // libpq includes the SQLSTATE of a connection error only in verbose mode.
     PQsetErrorVerbosity(begun, PQERRORS_VERBOSE)
     guard finish(begun) else {
@@ -46,7 +48,6 @@ struct PQOpening {
       throw error
     }
     PQsetErrorVerbosity(begun, PQERRORS_DEFAULT)
-    PQsetNoticeProcessor(begun, { _, _ in }, nil)
     return begun
   }
   private func finish(_ connection: OpaquePointer) -> Bool {

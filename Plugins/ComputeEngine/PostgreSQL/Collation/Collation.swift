@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisFileSystem
 import BorealisSystem
 
 /// The rules that keep a database with the locale en_US.UTF-8 on machines that sort as its indexes do.
@@ -25,13 +24,14 @@ package enum Collation {
   /// Decides whether a server may start.
   ///
   /// - Parameters:
-  ///   - recorded: The version of the indexes, or nil for a database with the locale C.UTF-8.
+  ///   - record: The volume's record, or nil for a database with the locale C.UTF-8.
   ///   - installed: This machine's version, or nil if it lacks the locale.
   ///   - requested: The value of `versionParameter`.
-  static func decide(recorded: String?, installed: String?, requested: String?, isWriter: Bool) -> Decision {
-    guard let recorded else { return .serve }
+  static func decide(_ record: CollationRecord?, installed: String?, requested: String?, isWriter: Bool) -> Decision {
+    guard let recorded = record?.version else { return .serve }
     guard let installed else { return .refuse(missingLocale) }
     if recorded == installed {
+      if isWriter, record?.isPostponed == true { return .rebuild(installed) }
       // A secondary Region's volume may not show a rebuild yet, whose indexes a reader would receive with the WAL.
       guard !isWriter, let requested, requested != installed else { return .serve }
       return .refuse(
@@ -83,49 +83,16 @@ package enum Collation {
       return last.version
     }
   }
-
-  // MARK: The record
-
-  private static let (file, nextFile): (FileName, FileName) = ("collation", "collation.next")
-  /// The text before the version, which begins with the number of the file's format.
-  private static let header = "1 \(linguistic) glibc "
-
-  /// Returns the version of a volume's indexes, or nil for a database with the locale C.UTF-8.
-  static func recordedVersion(on files: VolumeFileSystem) throws -> String? {
-    let text: String
-    do throws(FileSystemError) {
-      text = String(decoding: try files.read(files.file(at: "/\(file)"), at: 0, count: 256), as: UTF8.self)
-    } catch {
-      guard error.code == .notFound else { throw error }
-      return nil
-    }
-    guard text.hasPrefix(header), text.hasSuffix("\n") else {
-      throw PostgreSQLError(
-        .unusableData, "the volume's file /\(file)", "has an unknown format; use the release that wrote it")
-    }
-    return String(text.dropFirst(header.count).dropLast())
-  }
-  /// Replaces the record atomically and durably, or removes it if `version` is nil.
-  static func record(_ version: String?, on files: VolumeFileSystem) throws(FileSystemError) {
-    do throws(FileSystemError) { try files.unlink(version == nil ? file : nextFile, in: .root) } catch {
-      guard error.code == .notFound else { throw error }
-    }
-    if let version {
-      _ = try files.write(files.file(at: "/\(nextFile)", .exclusive), at: 0, Array("\(header)\(version)\n".utf8))
-      try files.rename(nextFile, in: .root, to: file, in: .root)
-    }
-    try files.syncAll()
-  }
 }
 
 extension PostgreSQLEngine {
   /// Returns the recorded version that the last start of a server has found, whether or not it succeeded.
-  package func collationVersion(of cluster: String) -> String? { collations.withLock { $0[cluster]?.recorded } }
+  package func collationVersion(of cluster: String) -> String? { collations.withLock { $0[cluster]?.record?.version } }
   /// Returns why a writer would refuse to start here, according to the last start of a server.
   package func writerObstacle(of cluster: String) -> String? {
     guard let seen = collations.withLock({ $0[cluster] }),
       case .refuse(let reason) = Collation.decide(
-        recorded: seen.recorded, installed: seen.installed, requested: parameters.current[Collation.versionParameter],
+        seen.record, installed: seen.installed, requested: parameters.current[Collation.versionParameter],
         isWriter: true)
     else { return nil }
     return reason

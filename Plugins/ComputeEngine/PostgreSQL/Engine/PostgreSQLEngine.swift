@@ -17,7 +17,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   package let directories: ServerDirectories
   let hints: ConnectionHints
   /// The collation versions of the volume and of this machine at the last start of a server, by cluster.
-  let collations = Guarded<[String: (recorded: String?, installed: String?)]>([:])
+  let collations = Guarded<[String: (record: CollationRecord?, installed: String?)]>([:])
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
   package let liveNames = LiveNames()

@@ -33,7 +33,7 @@ extension PostgreSQLEngineInstance {
       onLog: { [weak self, engine, cluster, identifier, onLog] line in
         Self.emitLog(line, engine, cluster, identifier, onLog)
         self?.noteLog(line)
-      }, onWait: onWait, resources: resources, features: features)
+      }, onWait: onWait, resources: resources, features: features, onEvent: onEvent)
     let started: Result<ServedDatabase, EngineError> = await onThread {
       // The old server is killed first, because its state is not needed and the new server uses its port.
       old?.database.terminateAndWait()

@@ -77,6 +77,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   let onWait: @Sendable (String) -> Void
   /// Reports that the server was killed during its shutdown.
   let onKill: @Sendable (String) -> Void
+  let onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void
   let resources: InstanceResources?
   let features: EngineFeatures
   let state: InstanceState<Attachment, ServerState>
@@ -85,7 +86,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     self.engine = engine
     identifier = start.instance
     cluster = start.cluster
-    onLog = start.onLog
+    (onLog, onEvent) = (start.onLog, start.onEvent)
     (onWait, resources, features) = (start.onWait, start.resources, start.features)
     onKill = { [onEvent = start.onEvent] in onEvent("instanceKilled", .warning, $0) }
     state = InstanceState(start, own: ServerState())

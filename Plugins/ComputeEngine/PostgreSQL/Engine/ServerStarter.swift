@@ -16,6 +16,7 @@ struct ServerStarter: Sendable {
   let onWait: @Sendable (String) -> Void
   var resources: InstanceResources?
   var features = EngineFeatures()
+  var onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void = { _, _, _ in }
 
   /// How long a starting reader waits for the checkpoint that `prepareWriter` requests, in milliseconds.
   private static let checkpointMilliseconds: UInt64 = 8000
@@ -146,7 +147,7 @@ struct ServerStarter: Sendable {
     let options = engine.options
     let data = "\(mount.path)/\(ServedDatabase.folder)"
     let password = try engine.directories.password(of: cluster)
-    let newVersion = try checkCollation(files, isWriter: storage.role == .writer)
+    var (collation, newVersion) = try checkCollation(files, isWriter: storage.role == .writer)
     if let warning = account?.warning { onLog("[\(getpid())] borealis WARNING:  \(warning)") }
     return try engine.withAddress(of: cluster, instance) { error in
       error.detail.contains("could not bind") && error.detail.contains("Address already in use")
@@ -158,7 +159,11 @@ struct ServerStarter: Sendable {
       }
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
-      if let newVersion { try rebuildIndexes(for: newVersion, configuration, files, on: storage) }
+      if let version = newVersion, let old = collation {
+        collation = try rebuildIndexes(for: version, after: old, configuration, files, on: storage)
+        newVersion = nil
+      }
+      if let collation { configuration.restrict(as: collation) }
       // A writer whose database may still have an outdated password refuses clients until `setPasswords` has run.
       configuration.access.isClosed = password.isNew && storage.role == .writer
       let server = try launch(configuration, on: storage)
@@ -170,6 +175,7 @@ struct ServerStarter: Sendable {
       }
       engine.parameters.add(server)
       engine.monitorClients(of: server) { try $0.endSession(ofClient: $1) }
+      if let collation { IndexWatch.start(self, on: server, files, collation) }
       return (server, configuration.certificates)
     }
   }

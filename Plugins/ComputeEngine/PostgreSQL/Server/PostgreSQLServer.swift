@@ -26,6 +26,8 @@ package final class PostgreSQLServer: Sendable {
   /// The state of the resource measurements of the server's processes.
   let meter = Mutex(ServerMeter())
   private let leftovers: LeftoversOnEnd
+  /// What a writer's `IndexWatch` has found last.
+  package let indexProblems: Guarded<IndexProblems> = Guarded(IndexProblems())
 
   /// Whether the postmaster is running.
   package var isRunning: Bool { process.ending == nil }
@@ -94,6 +96,7 @@ package final class PostgreSQLServer: Sendable {
     // backends running, and a backend that waits for another backend's lock could wait forever.
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
     program.environment = MemoryScore.environmentOfServers + (try files.prepareManaged(version: version))
+    program.environment += try files.prepareRestriction(besides: program.environment)
     if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
     Self.addEnvironment(of: configuration, to: &program)
     process = try ChildProcess(
@@ -152,6 +155,8 @@ package final class PostgreSQLServer: Sendable {
     try files.writeClientRules(rules, hasLDAP: rules.loginPort != nil && installation.hasLDAP)
     process.signal(SIGHUP)
   }
+  /// Changes the databases that admit only the master user, if the server was started with a restriction.
+  func restrict(to databases: [Int]) throws(PostgreSQLError) { try files.writeRestriction(databases) }
   /// Makes the server reload its certificate, without affecting open connections.
   package func reloadCertificate() { process.signal(SIGHUP) }
 

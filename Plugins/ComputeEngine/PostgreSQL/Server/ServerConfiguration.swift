@@ -49,6 +49,10 @@ package struct ServerConfiguration: Sendable {
   var secrets: SecretFolder?
   /// The server parameters that the user has set.
   package var parameters: [String: String] = [:]
+  /// The parameters that override all others, including those of `ALTER SYSTEM`, for as long as the server runs.
+  var overrides: [String: String] = [:]
+  /// The OIDs of the databases that admit only the master user at the start, and the reason that other clients get.
+  var restriction: (reason: String, databases: [Int])?
   /// The minimum values that the data directory requires for parameters such as `max_replication_slots`.
   ///
   /// They override lower values in `parameters`.

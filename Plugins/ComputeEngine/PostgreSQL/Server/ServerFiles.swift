@@ -30,6 +30,7 @@ struct ServerFiles: Sendable {
   var settings: String { directory + "/postgresql.conf" }
   var clients: String { directory + "/pg_hba.conf" }
   var users: String { directory + "/pg_ident.conf" }
+  private var restrictedDatabases: String { directory + "/restricted-databases" }
   let passwords: String
   var leftovers: String { directory + Self.sharedMemoryFile }
 
@@ -125,6 +126,26 @@ struct ServerFiles: Sendable {
     }
     return try preload(library) + ["BOREALIS_POSTGRESQL_VERSION=\(version)"]
   }
+  /// Lists the restricted databases, and returns the environment variable with which the `AccessLibrary` enforces that.
+  ///
+  /// - Parameter environment: The result of `prepareManaged`.
+  func prepareRestriction(besides environment: [String]) throws(PostgreSQLError) -> [String] {
+    guard let restriction = configuration.restriction else { return [] }
+    guard environment.contains(where: { $0.hasPrefix("LD_PRELOAD=") }) else {
+      throw PostgreSQLError(
+        .notInstalled, AccessLibrary.name,
+        "is needed to keep clients out of a database whose indexes have not been rebuilt; build it with `make tool`, "
+          + "and keep it beside the program")
+    }
+    try writeRestriction(restriction.databases)
+    return ["BOREALIS_RESTRICTED_DATABASES=\(restrictedDatabases)"]
+  }
+  /// Replaces the list of the restricted databases, which a running server reads at each login.
+  func writeRestriction(_ databases: [Int]) throws(PostgreSQLError) {
+    guard let reason = configuration.restriction?.reason else { return }
+    try put(reason + "\n" + databases.map { "\($0)\n" }.joined(), restrictedDatabases + ".next")
+    try SystemFiles.move(restrictedDatabases + ".next", to: restrictedDatabases)
+  }
   private func preload(_ library: String) throws(PostgreSQLError) -> [String] {
     // The dynamic linker would ignore an empty library, and the server would run without its access checks.
     let contents = Files.bytes(of: library)
@@ -181,6 +202,7 @@ struct ServerFiles: Sendable {
       all.append(("primary_conninfo", ""))
     }
     all += parameters.filter { $0.place == .commandLine }.map { ($0.name, $0.value) }
+    all += configuration.overrides.sorted(by: <).map { ($0.key, $0.value) }
     return all.flatMap { ["-c", "\($0.0)=\($0.1)"] }
   }
   private func connectionString(_ primary: EngineAddress, _ authority: String?) -> String {

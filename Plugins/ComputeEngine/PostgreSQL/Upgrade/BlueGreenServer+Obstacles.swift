@@ -66,6 +66,8 @@ extension BlueGreenServer {
       WITH tables AS (SELECT c.oid, relpersistence, relreplident FROM \(Self.userRelations) AND relkind = 'r')
       SELECT format('the table %s is unlogged; run ALTER TABLE %1$s SET LOGGED', oid::regclass)
         FROM tables WHERE relpersistence = 'u'
+      UNION ALL SELECT format('the index %s was not rebuilt after an upgrade of the operating system; rebuild or drop it',
+          indexrelid::regclass) FROM pg_index WHERE \(AdminClient.isDisabled)
       UNION ALL SELECT format('the replica identity of the table %s includes the generated column %I, which is not '
           || 'replicated; give it a primary key without that column, and REPLICA IDENTITY DEFAULT', c.oid::regclass, attname)
         FROM tables c JOIN pg_attribute ON attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped

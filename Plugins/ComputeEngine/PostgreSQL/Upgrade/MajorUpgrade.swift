@@ -52,8 +52,13 @@ struct MajorUpgrade {
     // A failure to unmount loses nothing, because a successful upgrade ends with `syncAll` and a failed one is undone.
     defer { try? files.unmount() }
     try Self.cleanUp(files)
-    _ = try starter.checkCollation(files, isWriter: true, mayRebuild: false)
-    let locale = try Collation.recordedVersion(on: files) == nil ? Collation.binary : Collation.linguistic
+    let collation: CollationRecord? = try starter.checkCollation(files, isWriter: true, mayRebuild: false).record
+    guard collation?.isSettled != false else {
+      throw PostgreSQLError(
+        .unusableData, "the database",
+        "has invalid indexes, which pg_upgrade would lose; rebuild or drop those that `borealis check` lists")
+    }
+    let locale = collation == nil ? Collation.binary : Collation.linguistic
     // The upgrade runs in the writer's working directory, so that the writer's next start removes what is left there if
     // this process is killed.
     let path = engine.directories.claim(starter.cluster, starter.instance, engine.mounter)
