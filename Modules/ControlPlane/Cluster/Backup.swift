@@ -1,5 +1,6 @@
 import BorealisBackup
 import BorealisCore
+import BorealisSystem
 
 /// The destination and the retention period of a cluster's continuous backup.
 ///
@@ -30,6 +31,10 @@ public struct Backup: ClusterPart {
   /// If all copies of the volume are lost, the backup lacks the commits of about this much time, provided that the
   /// destination has kept up.
   public var interval = Duration.seconds(5)
+  /// The number of days, from 1 to 365, within which a scrub reads and verifies every object of the backup.
+  ///
+  /// A longer period costs less at a destination that charges for reads, but damage stays unnoticed for longer.
+  public var scrubDays: Int = 7
   /// The destinations of backups from which the volume was cloned or restored.
   ///
   /// The cluster opens a source's recorded address with the backup sinks that it knows. List a destination here if it
@@ -76,6 +81,7 @@ extension ClusterConfiguration {
       place: place, places: KnownPlaces([place] + others), cluster: identifier,
       engine: engine, window: backup.window, interval: backup.interval)
     (settings.isOn, settings.copiesSource, settings.onPosition) = (backup.isOn, backup.place != nil, backup.onPosition)
+    settings.scrubSchedule.withLock { $0 = ScrubSchedule(days: backup.scrubDays) }
     backup.adjust(&settings)
     return settings
   }

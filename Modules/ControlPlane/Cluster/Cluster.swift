@@ -388,11 +388,12 @@ public actor Cluster {
   /// The reports of the failovers since the cluster was started, oldest first.
   public var failoverReports: [FailoverReport] { failovers }
 
-  /// Applies the backup retention period, the storage tier and the replica lag limit of a changed configuration.
+  /// Applies the retention and scrub periods, the storage tier and the replica lag limit of a changed configuration.
   ///
   /// The reader scaler is replaced only if `replacingScaler` is set, because replacing it resets the scaling state.
   package func update(from new: ClusterConfiguration, replacingScaler: Bool) {
     archiving.changeWindow(to: new.backup.window)
+    archiving.scrubSchedule.withLock { $0 = ScrubSchedule(days: new.backup.scrubDays) }
     storageTier = new.storage.tier
     maxReaderLag = new.maxReaderLag
     guard replacingScaler else { return }

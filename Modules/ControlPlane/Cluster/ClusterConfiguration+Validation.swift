@@ -88,6 +88,9 @@ extension ClusterConfiguration {
       note("backup.window", "is \(backup.window / .days(1)) days", "specify 1 to 35 days")
     }
     if backup.interval < .milliseconds(10) { note("backup.interval", "is \(backup.interval)", "specify 10 ms or more") }
+    if !(1...365).contains(backup.scrubDays) {
+      note("backup.scrubDays", "is \(backup.scrubDays)", "specify 1 to 365 days")
+    }
     if maxReaderLag <= .zero { note("maxReaderLag", "is \(maxReaderLag)", "specify a duration above zero") }
     let checks = healthChecks
     if checks.intervalMilliseconds < 10 || checks.timeoutMilliseconds < 10 {

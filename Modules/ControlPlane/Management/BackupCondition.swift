@@ -1,4 +1,3 @@
-import BorealisArchive
 import BorealisBackup
 
 /// The known damage of a cluster's backup and the time of its last scrub, whether or not the cluster is running.
@@ -9,6 +8,8 @@ package struct BackupCondition: Sendable {
   package let verifiedAt: UInt64?
   /// The names by which users know the snapshots, where they differ from the names in the backup.
   package var snapshotNames: [String: String] = [:]
+  /// The schedule by which a scrub is overdue.
+  package var schedule: ScrubSchedule = .standard
 
   package init(_ summary: BackupSummary) {
     (damage, verifiedAt) = (summary.damage.map { [$0] } ?? [], summary.contentsVerifiedAt)
@@ -17,6 +18,7 @@ package struct BackupCondition: Sendable {
   package init?(_ status: BackupStatus) {
     guard status.place != nil, status.verifiedAt != nil else { return nil }
     (damage, verifiedAt) = (status.damage.map { [$0] } ?? [], status.contentsVerifiedAt)
+    schedule = ScrubSchedule(days: status.scrubDays)
   }
   /// Combines the histories of one cluster.
   package init(merging histories: [BackupCondition]) {
@@ -42,8 +44,9 @@ package struct BackupCondition: Sendable {
     }
   }
   func scrubProblem(now: UInt64) -> String? {
-    if let verifiedAt, now - min(now, verifiedAt) <= ArchiveScrub.period { return nil }
-    let state = verifiedAt.map { "were last verified at \(utc($0)), more than seven days ago" }
+    if let verifiedAt, now - min(now, verifiedAt) <= schedule.period { return nil }
+    let period: String = schedule.days == 1 ? "one day" : "\(schedule.days) days"
+    let state = verifiedAt.map { "were last verified at \(utc($0)), more than \(period) ago" }
     return
       "the checksums of the backup \(state ?? "are not known to have been verified"); run `borealis backups verify`"
   }

@@ -131,15 +131,15 @@ extension ClusterSetting {
     Self(
       "backupDays", \.backupDays, .region, .live, copy: .restore, since: "0.2.0", default: "1",
       "The retention period in days.", values: .range(1...35),
-      parse: { text, _ in
-        let days = Double(text) ?? PointInTimeParser.span(text).map { $0 / .days(1) }
-        if let whole = days.flatMap({ Int(exactly: $0) }), (1...35).contains(whole) { return whole }
-        throw ControlError("specify 1 to 35 whole days, such as 7d")
-      }, apply: { $1.backup.window = .days($0 ?? 1) }),
+      parse: { text, _ in try days(text, atMost: 35) }, apply: { $1.backup.window = .days($0 ?? 1) }),
     Self(
       "backupInterval", nil, .region, .restart, copy: .restore, since: "0.4.0", default: "5",
       "The longest time in seconds that a commit waits before it is sent to the backup.", formatLevel: 3,
       parse: { text, _ in try seconds(text) }, apply: { $1.backup.interval = try duration($0 ?? 5) }),
+    Self(
+      "backupScrubDays", nil, .region, .live, copy: .clone, since: "0.6.0", default: "7",
+      "The number of days within which a scrub reads and verifies the whole backup.", values: .range(1...365),
+      parse: { text, _ in try days(text, atMost: 365) }, apply: { $1.backup.scrubDays = $0 ?? 7 }),
     Self(
       "backupSpool", \.backupSpool, .host, .restart, copy: .replacement, since: "0.2.0", default: "false",
       "Whether the backup is buffered in `DIR/spool`."),
@@ -197,6 +197,11 @@ extension ClusterSetting {
       values: .members(["name", "listen", "follow", "bundle", "waitsForSecondary"])),
   ]
 
+  private static func days(_ text: String, atMost limit: Int) throws(ControlError) -> Int {
+    let days: Double? = Double(text) ?? PointInTimeParser.span(text).map(\.inDays)
+    if let whole = days.flatMap({ Int(exactly: $0) }), (1...limit).contains(whole) { return whole }
+    throw ControlError("specify 1 to \(limit) whole days, such as 7d")
+  }
   private static func seconds(_ text: String) throws(ControlError) -> Double {
     guard let duration = DurationParser.duration(text, defaultUnit: .seconds(1)), duration > .zero else {
       throw ControlError("specify a duration such as 500ms or 1min")
@@ -209,6 +214,11 @@ extension ClusterSetting {
     }
     return .seconds(seconds)
   }
+}
+
+extension Duration {
+  /// The length in days, which is exact for whole days, unlike the quotient of two durations.
+  package var inDays: Double { (Double(components.seconds) + Double(components.attoseconds) / 1e18) / 86_400 }
 }
 
 extension Decodable {

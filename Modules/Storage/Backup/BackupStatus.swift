@@ -21,8 +21,10 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var verifiedAt: UInt64?
   /// The time after which each object of the backup was verified or written at least once, or nil if that is unknown.
   ///
-  /// A running cluster reads its whole backup and verifies the checksums within every seven days.
+  /// A running cluster reads its whole backup and verifies the checksums within every `scrubDays` days.
   public var contentsVerifiedAt: UInt64?
+  /// The number of days within which the whole backup is read; nil from an earlier release, whose period is seven days.
+  public var scrubDays: Int?
   /// The known damage of the backup, or nil if there is none.
   public var damage: BackupDamage?
   /// The number of log bytes that are durable on the volume but not yet archived.

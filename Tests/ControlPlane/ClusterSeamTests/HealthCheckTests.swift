@@ -127,6 +127,15 @@ import Testing
     let first = try #require(HealthCheck.findings(in: stored, now: seen.now).first)
     #expect(first.severity == .critical && first.message.hasPrefix("snapshot 'monday' cannot be restored"))
   }
+  @Test func aScrubOfTheBackupIsOverdueAfterItsOwnPeriod() throws {
+    for (days, isOverdue) in [(90, false), (89, true)] {
+      let found = try reasons { seen in
+        seen.now = 90 * 86_400 * Self.second
+        seen.status.backup?.scrubDays = days
+      }
+      #expect(found.contains("backup-scrub-overdue") == isOverdue)
+    }
+  }
   @Test func indexesThatWereNotRebuiltAreReported() throws {
     #expect(try reasons { $0.status.instances[0].indexProblems = ["a"] } == "index-invalid")
     #expect(try reasons { $0.status.instances[0].databaseRestrictions = ["a"] } == "database-restricted")

@@ -115,7 +115,7 @@ def settings(fleet: Fleet) -> None:
         wait_until(f"both hosts have {name}={value}", lambda: stored() == [value] * 2)
 
     values = {"backupDays": 9, "storageTier": "io-optimized", "balancing": "zone-aware", "maxReaderLag": 3}
-    values |= {"backupInterval": 2, "auditDays": 30}
+    values |= {"backupInterval": 2, "backupScrubDays": 90, "auditDays": 30}
     own = {"cluster": cluster["DbClusterResourceId"]}
     others = {"parameters", "iamCredentials", "allow", "auditSQL", "ports", "proxy", "readerScaling"}
     equal(set(console(fleet, "settings", session, **own)["managed"]), {*values, *others})

@@ -11,10 +11,12 @@ from api_operations import modify  # isort: skip
 @operation("settings")
 def tagged_setting(d: API, number: int) -> None:
     """The cluster is available again only when it has the setting, or has reset it."""
-    resource, key = {"ResourceName": d.production.arn}, "borealis:setting:maxReaderLag"
-    d.rds("add_tags_to_resource", **resource, Tags=[{"Key": key, "Value": f"{20 + number}s"}])
+    resource = {"ResourceName": d.production.arn}
+    values = {"maxReaderLag": f"{20 + number}s", "backupScrubDays": f"{1 + number % 365}d"}
+    tags = [{"Key": f"borealis:setting:{name}", "Value": value} for name, value in values.items()]
+    d.rds("add_tags_to_resource", **resource, Tags=tags)
     d.settle()
-    d.rds("remove_tags_from_resource", **resource, TagKeys=[key])
+    d.rds("remove_tags_from_resource", **resource, TagKeys=[tag["Key"] for tag in tags])
     d.settle()
 
 

@@ -273,9 +273,10 @@ def set_parameter(d: CommandLine, number: int) -> None:
 @operation("settings", when=lambda d: is_whole(d) and not d.standby)
 def set_settings(d: CommandLine, number: int) -> None:
     place, days, is_optimized = d.any_place(number), 2 + number % 30, number % 2 == 1
-    d.ask(place, "set", f"backupDays={days}", "storageTier=" + ("io-optimized" if is_optimized else "standard"))
+    tier, scrub = "io-optimized" if is_optimized else "standard", 1 + number * 37 % 365
+    d.ask(place, "set", f"backupDays={days}", f"storageTier={tier}", f"backupScrubDays={scrub}")
     for one in d.sharing(place):
-        d.choose(one, window=days * 86400, tier="ioOptimized" if is_optimized else "standard")
+        d.choose(one, window=days * 86400, scrub=scrub, tier="ioOptimized" if is_optimized else "standard")
 
 
 @operation("instances", when=lambda d: is_whole(d) and not d.should_be_paused)

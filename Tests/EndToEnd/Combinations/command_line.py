@@ -215,6 +215,7 @@ class CommandLine(Deployment):
             "storage": sorted({node.get("address", "local files") for node in status["nodes"]}),
             "backup": status["backup"].get("place"),
             "window": status["backup"].get("windowSeconds"),
+            "scrub": status["backup"].get("scrubDays"),
             "tier": status.get("storageTier"),
             "instances": {
                 one["identifier"]: (one["size"].split()[0], one["tier"]) for one in self.instances(place, status)

@@ -16,7 +16,7 @@ from support.hosts import Place
 # A copy that lacks one of these settings must say so with this word.
 REPORTED_SETTINGS = {"proxy": "proxy", "allow": "allow-list", "tokens": "IAM", "key": "key", "window": "retention"}
 REPORTED_SETTINGS |= {"models": "model", "parallelQuery": "parallel", "multipleWriters": "writers", "auditSQL": "audit"}
-REPORTED_SETTINGS |= {"readerLag": "maxReaderLag"}
+REPORTED_SETTINGS |= {"readerLag": "maxReaderLag", "scrub": "backupScrubDays"}
 
 
 def present_point(d: CommandLine, name: str, began: float, said: str) -> Point:

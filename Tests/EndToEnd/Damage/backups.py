@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Flips a bit in a backup, adds a second fault or an operation, and checks the reports and the data.
 
-The scenarios `stopped_in_service` and `final_snapshot` always use PostgreSQL, because the service has no SQLite.
+The scenarios with a service always use PostgreSQL, because the service has no SQLite.
 """
 
 import argparse
@@ -210,6 +210,24 @@ def scrub(trial: Trial) -> None:
     equal(trial.work.at(trial.backup.address, "snapshot:before", DIGESTS[trial.engine], *key), trial.digest)
 
 
+def period(trial: Trial) -> None:
+    """With a longer period, a scrub is neither due nor overdue. A shorter one applies without a restart."""
+    trial.prepare()
+    trial.backup.make_scrub_overdue()
+    verified = trial.backup.names("verified")
+    trial.work.tool("set", "db", "backupScrubDays=30d")
+    expect("backup-scrub-overdue" not in trial.check(), trial.check())
+    trial.work.up("db")
+    wait_until("the cluster is healthy", lambda: trial.check().startswith("OK"))
+    trial.work.tool("backups", "base", "db")
+    equal((trial.backup.names("verified"), trial.backup.names("damaged")), (verified, []))
+    contains(trial.work.tool("set", "db", "backupScrubDays=0", code=1), "1 to 365")
+    contains(trial.work.tool("set", "db", "backupScrubDays=3"), "backupScrubDays is applied")
+    wait_until("the backup is scrubbed", lambda: verified[0] not in trial.backup.names("verified"))
+    wait_until("the backup is repaired", lambda: trial.check().startswith("OK"))
+    equal(trial.rows("snapshot:before"), trial.digest)
+
+
 def repair(trial: Trial) -> None:
     """One command repairs the snapshot, after which a backtrack to it undoes a mistake."""
     trial.prepare()
@@ -281,6 +299,31 @@ def stopped_in_service(trial: Trial) -> None:
         equal(restore_snapshot(service, "before", "new").sql(DIGESTS[trial.engine]), trial.digest)
 
 
+def period_in_service(trial: Trial) -> None:
+    """The snapshot of a deleted cluster keeps the cluster's period, until a tag of its own replaces that."""
+    with trial.service() as service:
+
+        def tag(resource: str, days: str) -> None:
+            tags = [{"Key": "borealis:setting:backupScrubDays", "Value": days}]
+            service.rds.add_tags_to_resource(ResourceName=resource, Tags=tags)
+
+        tag(service.cluster("shop")["DBClusterArn"], "30")
+        service.wait("shop")
+        contains(trial.work.tool("status", trial.directory, "--json").replace(" ", ""), '"scrubDays":30')
+        service.delete("shop", FinalDBSnapshotIdentifier="last")
+        service.stop()
+        trial.backup.make_scrub_overdue()
+        verified = trial.backup.names("verified")
+        trial.start(service)
+        # The service examines its backups every ten seconds.
+        time.sleep(25)
+        equal(trial.backup.names("verified"), verified)
+        snapshot = service.rds.describe_db_cluster_snapshots()["DBClusterSnapshots"][0]["DBClusterSnapshotArn"]
+        contains(refused("InvalidParameterValue", tag, resource=snapshot, days="never"), "1 to 365")
+        tag(snapshot, "7d")
+        wait_until("the backup is scrubbed", lambda: verified[0] not in trial.backup.names("verified"))
+
+
 def final_snapshot(trial: Trial) -> None:
     """A cluster is not deleted if its final snapshot would be damaged."""
     with trial.service() as service:
@@ -296,8 +339,8 @@ def final_snapshot(trial: Trial) -> None:
 
 
 def main() -> None:
-    usual = (backtrack, scrub, repair, remembered, replace)
-    known = {one.__name__: one for one in (*usual, stopped_in_service, final_snapshot)}
+    usual = (backtrack, scrub, period, repair, remembered, replace)
+    known = {one.__name__: one for one in (*usual, stopped_in_service, period_in_service, final_snapshot)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.realpath)
     parser.add_argument("scenarios", nargs="*", help=f"{', '.join(known)}; by default, those without a service")

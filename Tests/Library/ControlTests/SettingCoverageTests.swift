@@ -21,7 +21,7 @@ import Testing
     "models": #"{"embed": "openai:http://user:hunter2@127.0.0.1"}"#, "isBegun": "true", "maxReaderLag": "2.5",
     "listen": #""10.0.0.1""#, "pageSize": "4096", "backend": #""mine""#, "program": #"["storage"]"#,
     "balancing": #""zone-aware""#, "healthChecks": #"{"failuresMax": 5}"#, "readerClass": #""local.medium""#,
-    "backupInterval": "1",
+    "backupInterval": "1", "backupScrubDays": "90",
   ]
   /// What a replacement does not take from a backup: the machines, the keys, and the addresses that receive data.
   private static let notRestored: Set = [

@@ -47,7 +47,7 @@ import Testing
   }
 
   @Test(arguments: [
-    ("backupDays", "7d", "7"), ("maxReaderLag", "500ms", "0.5"),
+    ("backupDays", "7d", "7"), ("backupDays", "30d", "30"), ("maxReaderLag", "500ms", "0.5"),
     ("allow", "10.0.0.1, 10.1.0.0/16", #"["10.0.0.1/32","10.1.0.0/16"]"#),
     ("allow", "none", "[]"), ("allow", "all", nil), ("storageTier", "IO-Optimized", #""io-optimized""#),
     ("storageTier", "standard", nil), ("healthChecks.failuresMax", "5", #"{"failuresMax":5}"#),
@@ -68,6 +68,7 @@ import Testing
     ("replication", "single", "new cluster"), ("key", "file:/a", "borealis key rotate"),
     ("spares", "default", "missing"),
     ("allow", "10.0.0.0/8", "sqlite does not support allow-lists"), ("isBegun", "true", "cannot be changed"),
+    ("backupScrubDays", "366", "1 to 365"), ("backupScrubDays", "12h", "whole days"),
     ("backupDays.x", "1", "must be a number"), ("maxReaderLag", "1e400", "invalid value"),
   ])
   func invalidChangesAreRefused(name: String, text: String, reason: String) {

@@ -140,6 +140,16 @@ private final class RepairTrial {
     }
   }
 
+  @Test func everyPeriodLeavesTimeToFinishAScrub() {
+    #expect(
+      ScrubSchedule.standard.interval == ArchiveScrub.interval && Backup().scrubDays == ScrubSchedule.standard.days)
+    #expect(ScrubSchedule(days: 90).interval == 88 * ArchiveScrub.day)
+    for schedule in [Int.min, 0, 1, 6, 365, Int.max].map({ ScrubSchedule(days: $0) }) {
+      #expect(0 < schedule.interval && schedule.interval < schedule.lateInterval)
+      #expect(schedule.lateInterval < schedule.period && schedule.period < SystemClock.wallClock)
+    }
+  }
+
   @Test func anIdleArchiverScrubsAndRepairs() async throws {
     try await RepairTrial.run { trial in
       let (now, recent) = (SystemClock.wallClock, trial.sink.names("/verified/"))

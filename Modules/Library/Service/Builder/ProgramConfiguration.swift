@@ -74,7 +74,7 @@ struct ProgramConfiguration: Sendable {
     if base.storage.place.isEphemeral, !base.storage.place.isUnspecified {
       warn("`Storage`: a Directory keeps the volume in files, not in memory; specify .files(at:) with its path")
     }
-    if case let days = base.backup.window / .days(1), days != days.rounded() {
+    if case let days = base.backup.window.inDays, days != days.rounded() {
       warn("`Backup`: a Directory rounds the window up to whole days; specify whole days")
     }
     if Files.exists(LoadHistoryFile(in: path).path), base.loadHistory != LoadHistory() {
@@ -143,8 +143,9 @@ struct ProgramConfiguration: Sendable {
     file.pageSize = storage.nodes.pageSize == Storage.defaultNodes.pageSize ? nil : storage.nodes.pageSize
     file.storageTier = storage.tier == .standard ? nil : "io-optimized"
     file.backupTo = backup.isOn ? backup.place?.location : ClusterFile.noBackup
-    file.backupDays = backup.window == .days(1) ? nil : Int((backup.window / .days(1)).rounded(.up))
+    file.backupDays = backup.window == .days(1) ? nil : Int(backup.window.inDays.rounded(.up))
     file[stored: "backupInterval"] = backup.interval == Backup().interval ? nil : backup.interval / .seconds(1)
+    file[stored: "backupScrubDays"] = backup.scrubDays == Backup().scrubDays ? nil : backup.scrubDays
     if let keyring = configuration.encryption as? Keyring {
       file.setKey(keyring.keyName, reading: keyring.keyNames)
     }

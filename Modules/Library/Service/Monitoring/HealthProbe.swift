@@ -51,8 +51,9 @@ package struct HealthProbe: Sendable {
   private func examineBackup() -> [HealthCheck.Finding] {
     do {
       guard let file = try ClusterFile.load(from: directory), file.backupTo != ClusterFile.noBackup else { return [] }
-      let summary = try BackupSource(directory, named: nil).summary()
-      return HealthCheck.findings(in: BackupCondition(summary), now: SystemClock.wallClock)
+      var condition = BackupCondition(try BackupSource(directory, named: nil).summary())
+      condition.schedule = ScrubSchedule(days: file[stored: "backupScrubDays"])
+      return HealthCheck.findings(in: condition, now: SystemClock.wallClock)
     } catch { return [Self.unreadableBackup("\(error)")] }
   }
   private static func unreadableBackup(_ reason: String) -> HealthCheck.Finding {

@@ -1,5 +1,4 @@
 import Borealis
-import BorealisArchive
 import BorealisService
 import BorealisSystem
 
@@ -19,6 +18,8 @@ final class BackupMonitor: Sendable {
     var runningHistory: String?
     /// The time of the next examination, or nil before the first one.
     var due: ContinuousClock.Instant?
+    /// The schedule of the last examination.
+    var schedule: ScrubSchedule = .standard
     var failure: String?
     /// The damaged objects and the resource IDs of the damaged snapshots that events have named.
     var reported: (objects: Set<String>, snapshots: Set<String>) = ([], [])
@@ -84,8 +85,10 @@ final class BackupMonitor: Sendable {
     let status = supervisor.backupStatus(of: backup.cluster)
     var entry = entries.withLock { $0[backup.cluster] } ?? Entry()
     entry.adopt(status)
-    if entry.runningHistory != status?.history || entry.due.map({ $0 <= .now }) ?? true {
-      entry.runningHistory = status?.history
+    let schedule: ScrubSchedule = supervisor.store.current.scrubSchedule(ofBackup: backup.cluster)
+    let hasChanged: Bool = entry.runningHistory != status?.history || entry.schedule != schedule
+    if hasChanged || entry.due.map({ $0 <= .now }) ?? true {
+      (entry.runningHistory, entry.schedule) = (status?.history, schedule)
       let earlier = entry.failure
       examine(backup, &entry, supervisor)
       if earlier == nil, let failure = entry.failure {
@@ -107,7 +110,8 @@ final class BackupMonitor: Sendable {
     } catch { entry.failure = "\(error)" }
     for source in sources where source.history.identifier != entry.runningHistory {
       do {
-        if try !source.scrubIfDue(while: { .now < deadline && !supervisor.isStopped }) { isComplete = false }
+        let isDone: Bool = try source.scrubIfDue(entry.schedule) { .now < deadline && !supervisor.isStopped }
+        isComplete = isComplete && isDone
       } catch { entry.failure = "\(error)" }
       do {
         let summary = try source.summary()
@@ -162,13 +166,16 @@ extension Catalog {
 
 extension BackupSource {
   /// Continues the due scrubs of this history and of those that it depends on, and returns whether all are complete.
-  fileprivate func scrubIfDue(while proceeds: @escaping @Sendable () -> Bool) throws -> Bool {
+  fileprivate func scrubIfDue(_ schedule: ScrubSchedule, while proceeds: @escaping @Sendable () -> Bool) throws -> Bool
+  {
     try blocking {
-      let start = SystemClock.wallClock - ArchiveScrub.interval
-      guard try await history.scrub(since: start, proceeds: { _, _ in proceeds() }) else { return false }
-      // A source's own cluster gets a day to scrub it first.
+      let now: UInt64 = SystemClock.wallClock
+      guard try await history.scrub(since: now - schedule.interval, proceeds: { _, _ in proceeds() }) else {
+        return false
+      }
+      // A source's own cluster gets the time to scrub it first.
       for source in try await history.sourceHistories(places) {
-        guard try await source.scrub(since: start - ArchiveScrub.day, proceeds: { _, _ in proceeds() }) else {
+        guard try await source.scrub(since: now - schedule.lateInterval, proceeds: { _, _ in proceeds() }) else {
           return false
         }
       }

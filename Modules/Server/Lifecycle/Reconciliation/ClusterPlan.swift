@@ -259,7 +259,10 @@ struct ClusterPlan {
   var settingChanges: [ClusterStep.Subject: [String: String]] {
     guard let file = seen.file, case let wanted = target.settingsApplied(to: file), wanted != file else { return [:] }
     let values: [String: String] = wanted.values
-    return wanted.changedNames(from: file).reduce(into: [:]) { changes, name in
+    // A process of a release before 0.6.0 would refuse the scrub period, and the other changes along with it.
+    let release: [Int] = (seen.status?.release ?? "").split(separator: ".").prefix(2).compactMap { Int($0) }
+    let unknown: String? = release.lexicographicallyPrecedes([0, 6]) ? TaggedSettings.scrubDays : nil
+    return wanted.changedNames(from: file).filter { $0 != unknown }.reduce(into: [:]) { changes, name in
       let subject: ClusterStep.Subject =
         name.hasPrefix("parameters.") ? .parameters : name == "proxy" ? .proxy : .settings
       changes[subject, default: [:]][name] = values[name] ?? "null"

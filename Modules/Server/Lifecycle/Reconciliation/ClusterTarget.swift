@@ -178,6 +178,8 @@ struct ClusterTarget: Equatable, Sendable {
     // On several machines, the leader runs the reader scaler.
     if service == nil { file.readerScaling = shouldRun ? record.readerScaling : nil }
     if let parameters { file.parameters = parameters.isEmpty ? nil : parameters }
+    // A restore or a clone must not inherit the period, because the service scrubs a stopped cluster by its tag.
+    file[stored: TaggedSettings.scrubDays] = Int?.none
     // Each value was checked with its tag, so only a setting that this program no longer declares is skipped.
     for (name, json) in record.taggedSettings ?? [:] {
       try? ClusterSetting.named(name).setJSON(json == "null" ? nil : json, &file)

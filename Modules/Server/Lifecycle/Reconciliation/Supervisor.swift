@@ -180,7 +180,11 @@ final class Supervisor: Sendable {
   }
   /// Returns what a running cluster last reported about its backup.
   func backupStatus(of id: String) -> BackupStatus? { state.withLock { $0.workers[id] }?.observation?.status?.backup }
-  func backupCondition(of id: String) -> BackupCondition? { backups.condition(of: id, status: backupStatus(of: id)) }
+  func backupCondition(of id: String) -> BackupCondition? {
+    var condition: BackupCondition? = backups.condition(of: id, status: backupStatus(of: id))
+    condition?.schedule = store.current.scrubSchedule(ofBackup: id)
+    return condition
+  }
 
   /// Records an event of the service itself in each Region that has a cluster.
   func post(_ message: String, _ category: String) {

@@ -36,6 +36,7 @@ extension LifecycleService {
         identifier, in: region ?? original.region, source: original.source, time: original.created)
       copy.primaryBackup = original.primaryBackup
       (copy.annotations, copy.original, copy.isEmpty) = (annotations, original.id, original.isEmpty)
+      try copy.scrubDays()
       if let key {
         guard original.source.keyName != nil else {
           throw LifecycleError(
@@ -73,6 +74,7 @@ extension LifecycleService {
     let backupOwner = try ownerOfLatestBackup(of: cluster, in: catalog)
     var snapshot = try catalog.newSnapshot(identifier, in: cluster.region, source: cluster, time: Catalog.requestTime)
     (snapshot.annotations, snapshot.isEmpty) = (annotations, backupOwner.hasNoData)
+    try snapshot.scrubDays()
     snapshot.primaryBackup = backupOwner.id == cluster.id ? nil : backupOwner.backup
     snapshot.source.pendingPassword = backupOwner.pendingPassword
     catalog.snapshots.append(snapshot)

@@ -19,7 +19,9 @@ extension Catalog {
       return value
     case .snapshot:
       if let index = snapshots.firstIndex(where: { $0.region == region && $0.identifier == name }) {
-        return try body(&snapshots[index].annotations)
+        let value: Value = try body(&snapshots[index].annotations)
+        try snapshots[index].scrubDays()
+        return value
       }
     case .cluster, .instance, .endpoint:
       for (index, cluster) in clusters.enumerated() where cluster.region == region {

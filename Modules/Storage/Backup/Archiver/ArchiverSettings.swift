@@ -15,6 +15,8 @@ package struct ArchiverSettings: Sendable {
   }
   private var initialWindow: Duration
   private let changedWindow = Guarded<Duration?>(nil)
+  /// The schedule of the scrubs; all copies of these settings share the value, including those of running archivers.
+  package let scrubSchedule: Guarded<ScrubSchedule> = Guarded(.standard)
   /// The format level to which the volume was raised after it was opened; all copies of these settings share the value.
   package let raisedFormatLevel = Guarded(FormatLevel.first)
   /// Whether log files and base backups are compressed if the format level allows it.

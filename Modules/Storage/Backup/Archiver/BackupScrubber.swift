@@ -2,7 +2,7 @@ import BorealisArchive
 import BorealisCore
 import BorealisSystem
 
-/// Reads the whole backup within every `ArchiveScrub.period`, whether or not the cluster commits anything.
+/// Reads the whole backup within every `ScrubSchedule.period`, whether or not the cluster commits anything.
 final class BackupScrubber {
   private let context: ArchiverContext
   private let jobs: ArchiverJobs
@@ -10,6 +10,7 @@ final class BackupScrubber {
   private let verification: BackupVerification
   /// The hour since 1970 in which the source backups were last examined.
   private var hourOfSources: UInt64 = 0
+  private var schedule: ScrubSchedule { context.settings.scrubSchedule.withLock { $0 } }
 
   init(
     _ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress, _ verification: BackupVerification
@@ -22,9 +23,9 @@ final class BackupScrubber {
     while !Task.isCancelled {
       let (now, last) = (SystemClock.wallClock, context.status.withLock { $0.contentsVerifiedAt } ?? 0)
       if let run = progress.run, run.number == verification.verifiedRun {
-        if last + ArchiveScrub.interval < now {
+        if last + schedule.interval < now {
           let isComplete = try await scrub(
-            run.history, olderThan: ArchiveScrub.interval, urgentFrom: last + ArchiveScrub.interval + ArchiveScrub.day)
+            run.history, olderThan: schedule.interval, urgentFrom: last + schedule.lateInterval)
           if isComplete { try await verification.waitForNext() }
         }
         await scrubSources(of: run.history, hour: now / (ArchiveScrub.day / 24))
@@ -33,7 +34,7 @@ final class BackupScrubber {
       await jobs.sleep(.scrub, for: .seconds(3600))
     }
   }
-  /// Scrubs the backups that this volume or its backup depends on, if their own clusters are a day late in doing so.
+  /// Scrubs the backups that this volume or its backup depends on, if their own clusters are late in doing so.
   private func scrubSources(of history: BackupHistory, hour: UInt64) async {
     // A copy of the inherited pages reads them anyway.
     guard hour != hourOfSources, context.inherited?.origin.isCopied != true else { return }
@@ -44,7 +45,7 @@ final class BackupScrubber {
         sources = try await history.sourceHistories(context.settings.places)
       }
       for source in sources {
-        _ = try await scrub(source, olderThan: ArchiveScrub.interval + ArchiveScrub.day, urgentFrom: .max)
+        _ = try await scrub(source, olderThan: schedule.lateInterval, urgentFrom: .max)
       }
     } catch {
       if !Task.isCancelled { context.warn("the source backup could not be verified: \(error)") }
@@ -55,12 +56,14 @@ final class BackupScrubber {
     -> Bool
   {
     var (resumed, now) = (ContinuousClock.now, SystemClock.wallClock)
+    let begunWith: ScrubSchedule = schedule
     return try await history.scrub(since: now - min(now, age)) { done, _ in
       if done > 0 { jobs.setProblem(nil, of: .scrub) }
       now = SystemClock.wallClock
       if now < urgentFrom { await jobs.sleep(.scrub, for: (ContinuousClock.now - resumed) * 3) }
       resumed = .now
-      return true
+      // After a change of the period, the scrub may no longer be due. Otherwise, it continues from its last record.
+      return schedule == begunWith
     }
   }
 }

@@ -67,6 +67,7 @@ package actor LogArchiverHost {
   package nonisolated var status: BackupStatus {
     var status = context.status.withLock { $0 }
     status.windowSeconds = settings.window.nanoseconds / 1_000_000_000
+    status.scrubDays = settings.scrubSchedule.withLock { $0.days }
     let start = context.retentionStart
     if SystemClock.now < context.verifiedUntil.withLock({ $0 }), let latest = status.latest, latest >= start {
       status.earliest = status.earliest.map { max($0, start) }
