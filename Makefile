@@ -47,7 +47,7 @@ server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fP
 
 .PHONY: demo tool package image examples test test-product test-ci test-release test-long soak test-build test-list \
   test-only test-times test-baseline test-package test-hosts run-on-test-build run-on-package fleet-test mount-stress \
-  docs sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql bench-targets clean \
+  docs sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql bench-targets clean check-image-host \
   setup setup-server setup-rados setup-ceph setup-etcd setup-image setup-package setup-s3 setup-sysbench
 
 # MARK: Using Borealis
@@ -69,10 +69,12 @@ package: setup-package tool
 	SWIFT=$(SWIFT) $(DEBIAN)/link.sh .build/release .build/package/borealis
 	$(DEBIAN)/make.sh .build/package/borealis .build/package $(COMPRESSION)
 
-# Builds the container image with Podman, from the package and Debian's packages. It needs no registry.
-# IMAGE_POSTGRESQL lists its major versions of PostgreSQL, by default 15, and IMAGE_PACKAGES lists further packages.
-image: setup-image package
+# Builds the container image with Podman, from the package and Debian's packages. It needs Debian 12, and no registry.
+# IMAGE_POSTGRESQL lists its major versions of PostgreSQL, by default 14, 15, 17 and 18. IMAGE_PACKAGES adds packages.
+image: check-image-host setup-image package
 	Modules/Server/Container/make.sh $(PACKAGE_FILE) '$(IMAGE)'
+
+check-image-host: ; @Modules/Server/Container/check-host.sh
 
 # Builds every example, and runs those that need no arguments. Each one fails if what it shows is not true.
 examples: setup-server

@@ -27,7 +27,8 @@
 #   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
 #   postgresql-versions  one server of each supported major version, with its headers
 #   postgresql-extensions  a separate PostgreSQL 15 with eight packaged extensions
-#   image     mmdebstrap and Podman       compose    Docker Compose
+#   image     mmdebstrap, Podman, and what compiles PostgreSQL
+#   compose   Docker Compose
 #   headers   the system headers of Debian 13 for amd64 and arm64, which are only unpacked
 #   qemu-user  QEMU's emulation of aarch64 programs
 #   roots     mmdebstrap, which creates the root file system of another Debian release
@@ -492,7 +493,11 @@ for group in "$@"; do
   qemu-user) program qemu-aarch64-static qemu-user-static ;;
   roots) program mmdebstrap mmdebstrap ;;
   image)
-    program mmdebstrap mmdebstrap; program gcc gcc
+    program mmdebstrap mmdebstrap
+    while read -r package; do
+      state=$(dpkg-query --show --showformat "\${db:Status-Status}" "$package" 2>/dev/null) || true
+      [ "$state" = installed ] || packages+=("$package")
+    done <"$root/Modules/Server/Container/build-packages"
     program podman podman; program runc runc; program iptables iptables
     ;;
   compose) install_from_conda compose docker-compose ;;

@@ -104,7 +104,8 @@ def combinations(name: str, tier: Tier, seconds: int, options: str, *needs: str,
 
 def containers(name: str, seconds: int, *needs: str) -> Part:
     """A test of the container image, which is built from the package."""
-    command = f'env PATH="$PWD/.build-aws/bin:$PATH" Tests/EndToEnd/Containers/{name}.py "$PACKAGE"'
+    script = name.replace("-", "_")
+    command = f'env PATH="$PWD/.build-aws/bin:$PATH" Tests/EndToEnd/Containers/{script}.py "$PACKAGE"'
     needs = ("aws", "package", "image", *needs)
     return Part(
         name, LONG, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True, reads_manual=True
@@ -220,8 +221,9 @@ PARTS = [
     Part("lost-copies-service", LONG, 300, 2400, aws("service_losses.py", folder="Damage"), alone=True,
          needs=("aws", "etcd"), needs_root=True),
     Part("guarantees", LONG, 240, 1800, 'Tests/EndToEnd/Damage/guarantees.py "$BOREALIS"', alone=True),
-    Part("damaged-backups", LONG, 180, 1800,
-         scripts("Damage", backups="") + "; " + scripts("Damage", backups="stopped_in_service final_snapshot"),
+    Part("damaged-backups", LONG, 260, 1800,
+         scripts("Damage", backups="") + "; "
+         + scripts("Damage", backups="stopped_in_service period_in_service final_snapshot"),
          needs=("aws",)),
     Part("damaged-backtracks", LONG, 90, 1200, scripts("Damage", backtrack="interrupted unreachable recovered"),
          needs=("aws",)),
@@ -291,6 +293,7 @@ PARTS = [
          needs_root=True, builds=("CustomCommand",)),
     Part("settings-long", LONG, 90, 1200, 'Tests/EndToEnd/Machines/settings.py "$BOREALIS" listen_mariadb hosts',
          alone=True, needs=("etcd", "mariadb", "mysql-clients"), needs_root=True),
+    Part("etcd-unit", LONG, 10, 600, "Tests/EndToEnd/Machines/etcd_unit.py", needs=("etcd",)),
     Part("maintenance", LONG, 60, 900, 'Tests/EndToEnd/Upgrade/commands.py "$BOREALIS"', alone=True, needs=("etcd",)),
     Part("ceph-proofs", LONG, 200, 1800,
          f"""{CEPH_TOOL} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
@@ -326,7 +329,10 @@ PARTS = [
     Part("aws-postgresql", LONG, 170, 1800, aws("lifecycle.py", "postgresql history scaling regions isolation"),
          needs=("aws",)),
     Part("aws-configurations", LONG, 90, 1500, aws("configurations.py"), needs=AWS_MYSQL),
-    Part("aws-collation", LONG, 60, 1500, aws("collation_version.py"), alone=True, needs=("aws",), needs_root=True),
+    Part("aws-collation", LONG, 200, 2400, aws("collation_version.py"), alone=True, needs=("aws",), needs_root=True),
+    Part("aws-collation-0.5", LONG, 700, 3600,
+         'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
+         + aws("collation_version.py", "left_by_release"), alone=True, needs=("aws",), needs_root=True),
     Part("aws-engines", LONG, 70, 1500, aws("engines.py"), needs=AWS_MYSQL),
     Part("aws-master-user", LONG, 200, 1800, operations(master_user=""),
          needs=(*WITH_PROXY, "postgresql-versions", "pgaudit", "extensions")),
@@ -493,6 +499,7 @@ PARTS = [
          needs=("package",), needs_root=True),
     Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/EndToEnd/Containers/chart.py", needs=("helm",)),
     containers("image", 400, "compose", "mariadb"),
+    containers("image-versions", 900, "opentofu"),
     containers("kubernetes", 1600, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-levels", LONG, 120, 1500, 'Tests/Released/run.sh "$BOREALIS" levels', needs_root=True),
     Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run"),
