@@ -8,7 +8,7 @@ package struct ControlGroup: Sendable {
     /// The mount point of the hierarchy, above which no group is visible.
     let mountPoint: String
     /// Whether the hierarchy is that of cgroup v2.
-    let isUnified: Bool
+    package let isUnified: Bool
 
     /// This group and the groups that contain it.
     fileprivate var ancestry: [Directory] {
@@ -20,6 +20,10 @@ package struct ControlGroup: Sendable {
     fileprivate func numbers(in file: String) -> [UInt64] {
       let words = Files.text(of: "\(path)/\(file)")?.split(whereSeparator: \.isWhitespace) ?? []
       return words.first.flatMap { UInt64($0) } == nil ? [] : words.compactMap { UInt64($0) }
+    }
+    /// Whether a cgroup v2 group can use a controller, which its parent must have enabled.
+    package func offers(_ controller: Substring) -> Bool {
+      Files.text(of: path + "/cgroup.controllers")?.split(whereSeparator: \.isWhitespace).contains(controller) == true
     }
     /// Returns a value from a file whose lines each have a key and a number.
     func counter(_ key: String, in file: String) -> UInt64? {
@@ -78,6 +82,8 @@ package struct ControlGroup: Sendable {
   package var memoryLimit: UInt64? { memoryBound?.bytes }
   /// The CPU limit as a number of processors, or nil if there is none.
   package var processorLimit: Double? { cpuBound?.processors }
+  /// The directories of the groups that set these limits.
+  package var limitingPaths: [String] { [cpuBound?.group.path, memoryBound?.group.path].compactMap(\.self) }
   /// Returns how many more bytes can be used before the memory limit is reached, or nil without a limit.
   ///
   /// Inactive pages of the file cache count as available, because the kernel can drop them.

@@ -1,7 +1,7 @@
 /// A control group that limits the CPU and the memory of one database server.
 ///
-/// This type creates groups only below the group in which this process (or its API service) has started, shown as `OWN`
-/// here. That group must be *delegated*, which means that this process may manage it.
+/// This type creates groups only below the group in which this process has started, shown as `OWN` here. That group
+/// must be *delegated*, which means that this process may manage it.
 ///
 ///     OWN/main/                       this process, with the storage nodes and the page caches
 ///     OWN/server-CLUSTER.INSTANCE/    the processes of one server
@@ -30,13 +30,13 @@ package struct ResourceGroup: Equatable, Sendable {
       }
     }
   }
-  private static func takeOver(_ own: ControlGroup) throws(SystemError) -> ResourceGroup {
+  /// Moves the processes of a delegated group to `main`, and returns that group, which can then limit its children.
+  package static func takeOver(_ own: ControlGroup) throws(SystemError) -> ResourceGroup {
     guard let cpu = own.cpu, let memory = own.memory else {
       throw SystemError(.file, "/proc/self/cgroup", "no hierarchy with the cpu and memory controllers is mounted")
     }
     var root = ResourceGroup(cpu: cpu, memory: memory)
-    // A cluster process that the API service has started inherits the service's group `main`. The delegated group is
-    // then the parent of this process's group.
+    // In a container, the clusters of an API service share one delegated group, and all but the first start in `main`.
     if root.paths.allSatisfy({ $0.hasSuffix("/" + mainName) }) {
       (root.cpu.path, root.memory.path) = (Files.parent(of: cpu.path), Files.parent(of: memory.path))
     }
@@ -46,24 +46,33 @@ package struct ResourceGroup: Equatable, Sendable {
     where group.isUnified ? !Files.exists(group.path + "/cgroup.type") : Files.exists(group.path + "/release_agent") {
       throw SystemError(.file, group.path, "this is the control group of the whole machine; use a container or a unit")
     }
-    for path in root.paths {
-      guard mkdir("\(path)/\(mainName)", 0o755) == 0 || errno == EEXIST else {
-        throw SystemError(.file, path, "cannot create a control group: \(Files.reason())")
-      }
-      // With cgroup v2, a group that distributes resources must have no process of its own, so all processes are moved
-      // to `main`. The error of a move is ignored, because the process may have exited. If a process does remain,
-      // enabling the controllers below fails.
-      for pid in Files.text(of: path + "/cgroup.procs")?.split(separator: "\n") ?? [] {
-        try? write(String(pid), to: "\(path)/\(mainName)/cgroup.procs")
-      }
+    for (controller, group) in [("cpu", root.cpu), ("memory", root.memory)]
+    where group.isUnified && !group.offers(controller[...]) {
+      throw SystemError(.file, group.path, "the controller \(controller) has not been delegated to this control group")
     }
-    for (controller, group) in [("cpu", root.cpu), ("memory", root.memory)] where group.isUnified {
-      try write("+" + controller, to: group.path + "/cgroup.subtree_control")
+    for path in root.paths where mkdir("\(path)/\(mainName)", 0o755) != 0 && errno != EEXIST {
+      throw SystemError(.file, path, "cannot create a control group: \(Files.reason())")
     }
+    // A process can fork while the others are moved, and its child then remains.
+    for _ in 0..<10 where (try? root.enableControllers()) != nil { return root }
+    try root.enableControllers()
     return root
   }
+  /// Moves all processes to `main`, because a cgroup v2 group that has processes cannot limit its children.
+  private func enableControllers() throws(SystemError) {
+    for path in paths {
+      // The error of a move is ignored, because the process may have exited. If it remains, the next step fails.
+      for pid in Files.text(of: path + "/cgroup.procs")?.split(separator: "\n") ?? [] {
+        try? Self.write(String(pid), to: "\(path)/\(Self.mainName)/cgroup.procs")
+      }
+    }
+    // One write enables both controllers or neither. The kernel would accept `cpu` alone despite a remaining process.
+    let unified = [("+cpu", cpu), ("+memory", memory)].filter(\.1.isUnified)
+    guard let path = unified.first?.1.path else { return }
+    try Self.write(unified.map(\.0).joined(separator: " "), to: path + "/cgroup.subtree_control")
+  }
   private static func write(_ text: String, to path: String) throws(SystemError) {
-    let file = open(path, O_WRONLY | O_CLOEXEC)
+    let file = open(path, O_WRONLY | O_TRUNC | O_CLOEXEC)
     defer { if file >= 0 { close(file) } }
     guard file >= 0, writeOnce(file, text) else {
       throw SystemError(.file, path, "cannot write '\(text)': \(Files.reason())")
@@ -71,8 +80,10 @@ package struct ResourceGroup: Equatable, Sendable {
   }
 
   /// Returns the group for a server without creating it (see `prepare()`), or nil if nothing has been delegated.
-  package static func named(_ name: String) -> ResourceGroup? {
-    guard var group = delegation.withLock({ $0.root }) else { return nil }
+  package static func named(_ name: String) -> ResourceGroup? { delegation.withLock { $0.root }?.server(name) }
+  /// Returns the group for a server below this delegated group.
+  package func server(_ name: String) -> ResourceGroup {
+    var group = self
     // Without the prefix, the group of an instance `max` in a cluster `cpu` would collide with the kernel's `cpu.max`.
     group.cpu.path += "/server-" + name
     group.memory.path += "/server-" + name
@@ -87,18 +98,40 @@ package struct ResourceGroup: Equatable, Sendable {
   }
   /// Removes the group unless it still has a process.
   package func remove() { for path in paths { rmdir(path) } }
+  /// Whether a process runs in the group.
+  package var hasProcesses: Bool { paths.allSatisfy { !Files.bytes(of: $0 + "/cgroup.procs", bytesMax: 1).isEmpty } }
 
-  /// Limits the CPU time to that of a number of processors, or removes the limit for nil.
-  package func limit(processors: Double?) throws(SystemError) {
+  private var processorFile: String { cpu.path + (cpu.isUnified ? "/cpu.max" : "/cpu.cfs_quota_us") }
+  private var memoryFile: String { memory.path + (memory.isUnified ? "/memory.max" : "/memory.limit_in_bytes") }
+  private func setting(processors: Double?) -> String {
     // cgroup v1 refuses a limit above that of an enclosing group.
     let quota = processors.map { min($0, ControlGroup.own.processorLimit ?? $0) }
       .map { "\(max(1000, Int($0 * Double(Self.periodMicroseconds))))" }
-    guard cpu.isUnified else { return try Self.write(quota ?? "-1", to: cpu.path + "/cpu.cfs_quota_us") }
-    try Self.write("\(quota ?? "max") \(Self.periodMicroseconds)", to: cpu.path + "/cpu.max")
+    return cpu.isUnified ? "\(quota ?? "max") \(Self.periodMicroseconds)" : quota ?? "-1"
+  }
+  /// The kernel would round a limit down to whole pages.
+  private func setting(memoryBytes: UInt64) -> String {
+    "\(memoryBytes - memoryBytes % UInt64(sysconf(Int32(_SC_PAGESIZE))))"
+  }
+
+  /// Limits the CPU time to that of a number of processors, or removes the limit for nil.
+  package func limit(processors: Double?) throws(SystemError) {
+    try Self.write(setting(processors: processors), to: processorFile)
   }
   /// Limits the memory; beyond the limit, the kernel kills the process of the group that uses the most.
+  ///
+  /// If the group already uses more, cgroup v1 refuses the limit, whereas cgroup v2 kills processes.
   package func limit(memoryBytes: UInt64) throws(SystemError) {
-    try Self.write("\(memoryBytes)", to: memory.path + (memory.isUnified ? "/memory.max" : "/memory.limit_in_bytes"))
+    try Self.write(setting(memoryBytes: memoryBytes), to: memoryFile)
+  }
+  /// Reads the limits that the kernel applies, and describes how they differ from the given ones, if they do.
+  package func difference(processors: Double?, memoryBytes: UInt64) -> String? {
+    let settings = [(processorFile, setting(processors: processors)), (memoryFile, setting(memoryBytes: memoryBytes))]
+    for (file, wanted) in settings {
+      guard let found = Files.text(of: file)?.prefix(while: { $0 != "\n" }) else { return "\(file) cannot be read" }
+      if found != wanted { return "\(file) is '\(found)' instead of '\(wanted)'" }
+    }
+    return nil
   }
   /// The time for which the CPU limit has kept processes from running, summed over all processors.
   package var throttledNanoseconds: UInt64 {

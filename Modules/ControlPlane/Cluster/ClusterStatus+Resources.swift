@@ -15,7 +15,16 @@ extension ClusterStatus {
     /// The memory in bytes that the instances have together at their largest sizes.
     public var instanceMemoryBytes: UInt64
     /// Why the servers are not confined to the CPU and memory of their instance classes; nil if they are.
+    ///
+    /// In a cluster on several machines, it covers the servers of all hosts that respond.
     public var notEnforcedBecause: String?
+  }
+
+  /// Adds the reason why another host does not enforce the sizes of its instances, unless there already is one.
+  package mutating func addEnforcement(of other: ClusterStatus, on host: String) {
+    guard resources?.notEnforcedBecause == nil, !other.instances.isEmpty else { return }
+    let reason = other.resources == nil ? "the release is too old" : other.resources?.notEnforcedBecause
+    resources?.notEnforcedBecause = reason.map { "on host \(host), \($0)" }
   }
 }
 

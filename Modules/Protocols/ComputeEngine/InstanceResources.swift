@@ -19,15 +19,24 @@ package final class InstanceResources: Sendable {
     var isServerless = false
     /// The cache size that free memory allows, and the time at which it is next computed.
     var inFreeMemory: (bytes: UInt64, until: Instant) = (0, .zero)
-    var problem: String?
+    /// The memory limit of a former server that was still running when the next one began to start, or 0.
+    var formerLimit: UInt64 = 0
+    /// Whether the cgroup had no process when the server last answered a health check.
+    var isOutsideGroup = false
+    /// Why the limits could not be written at the last attempt.
+    var failure: String?
 
     var memoryLimit: UInt64 { memoryBytes * UInt64(max(1, servers)) }
+    var appliedLimit: UInt64 { max(memoryLimit, formerLimit) }
   }
   /// The cgroup in which the instance's server runs, or nil if instance sizes are not enforced.
   package let group: ResourceGroup?
   private let state = Guarded(State())
 
-  package init(cluster: String, instance: InstanceIdentifier) { group = .named("\(cluster).\(instance)") }
+  package init(group: ResourceGroup?) { self.group = group }
+  package convenience init(cluster: String, instance: InstanceIdentifier) {
+    self.init(group: .named("\(cluster).\(instance)"))
+  }
   deinit { CacheBudget.own.withLock { [owner = ObjectIdentifier(self)] in $0.release(owner) } }
 
   /// Gives a stopped instance's cache memory back to the budget that all instances share, and removes its cgroup.
@@ -79,15 +88,26 @@ package final class InstanceResources: Sendable {
 
   // MARK: Limits
 
-  /// Why the limits are not in effect although the instance has a cgroup.
-  package var problem: String? { state.withLock { $0.problem } }
+  /// Why the limits are not in effect although the instance has a cgroup; it reads them from the kernel.
+  package var problem: String? {
+    state.withLock { state in
+      if state.isOutsideGroup { return "a server runs outside its control group; restart its instance" }
+      return difference(state).map { state.failure ?? $0 }
+    }
+  }
+  private func difference(_ state: State) -> String? {
+    state.memoryBytes == 0 ? nil : group?.difference(processors: state.processors, memoryBytes: state.appliedLimit)
+  }
 
   /// Prepares for a server that is about to start; it has no CPU limit until `enforce()`, so that it recovers quickly.
   package func begin(_ capacity: InstanceCapacity, within bounds: ClosedRange<InstanceCapacity>) {
     group?.prepare()
     state.withLock { state in
+      // With cgroup v2, a lower limit would kill the former server, and that would be reported as a lack of memory.
+      let formerLimit = group?.hasProcesses == true ? state.appliedLimit : 0
       // `processors` starts at 0 instead of nil, so that `setProcessors` sees a change and removes any earlier limit.
       state = State(processors: 0, servers: state.servers, memoryKills: group?.memoryKills ?? 0)
+      state.formerLimit = formerLimit
       setProcessors(nil, &state)
     }
     resize(to: capacity, within: bounds)
@@ -116,15 +136,28 @@ package final class InstanceResources: Sendable {
     let before = state.memoryLimit
     change(&state)
     guard state.memoryLimit != before else { return }
-    do throws(SystemError) { try group?.limit(memoryBytes: state.memoryLimit) } catch { state.problem = "\(error)" }
+    do throws(SystemError) { try group?.limit(memoryBytes: state.appliedLimit) } catch { state.failure = "\(error)" }
   }
-  /// Applies the CPU limit of the current size.
-  package func enforce() { state.withLock { setProcessors($0.capacity.processors, &$0) } }
+  /// Applies the limits of the current size to a server that has answered a health check.
+  ///
+  /// This also restores a limit that another program has changed.
+  package func enforce() {
+    guard let group else { return }
+    state.withLock { state in
+      (state.processors, state.formerLimit, state.failure) = (state.capacity.processors, 0, nil)
+      state.isOutsideGroup = !group.hasProcesses
+      guard difference(state) != nil else { return }
+      do throws(SystemError) {
+        try group.limit(processors: state.processors)
+        try group.limit(memoryBytes: state.memoryLimit)
+      } catch { state.failure = "\(error)" }
+    }
+  }
   /// Removes the CPU limit until `enforce()`.
   package func liftProcessorLimit() { state.withLock { setProcessors(nil, &$0) } }
   private func setProcessors(_ processors: Double?, _ state: inout State) {
     guard exchange(&state.processors, with: processors) != processors else { return }
-    do throws(SystemError) { try group?.limit(processors: processors) } catch { state.problem = "\(error)" }
+    do throws(SystemError) { try group?.limit(processors: processors) } catch { state.failure = "\(error)" }
   }
   /// Returns the memory limit if the OOM killer has ended a process of the server since the last call.
   package func takeMemoryKill() -> ByteCount? {

@@ -37,8 +37,7 @@ extension ClusterHost {
         continue
       }
       replies[host] = theirs
-      status.instances += theirs.instances
-      status.failovers += theirs.failovers
+      (status.instances, status.failovers) = (status.instances + theirs.instances, status.failovers + theirs.failovers)
       status.awaitedNodes = status.awaitedNodes ?? theirs.awaitedNodes
       hostProblems += (theirs.hostTroubles ?? []).filter { $0.hasPrefix(Self.writerFailurePrefix(of: host)) }
       if let activities = theirs.underWay {
@@ -50,6 +49,7 @@ extension ClusterHost {
       if let problem = theirs.proxy?.problem { hostProblems.append("host \(host): \(problem)") }
       status.proxy?.discardedState.merge(theirs.proxy?.discardedState ?? [:]) { own, _ in own }
       status.addSecurityProblems(of: theirs, on: host)
+      status.addEnforcement(of: theirs, on: host)
       guard host == assignment?.host else { continue }
       (status.epoch, status.vdl, status.groups, status.backup) = (
         theirs.epoch, theirs.vdl, theirs.groups, theirs.backup
