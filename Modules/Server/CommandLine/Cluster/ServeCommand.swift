@@ -117,12 +117,20 @@ struct ServeCommand: AsyncParsableCommand {
       "With --machine, the machines of the service of another Region, for global clusters. You can repeat this option.",
       valueName: "region=addresses"))
   var peer: [String] = []
+  @Flag(
+    help: """
+      Limit the CPU and the memory of each database server to its instance size. It needs root, cgroup v2 and systemd \
+      252 or later, and applies to a running cluster from the next start of its process.
+      """)
+  var enforceSizes = false
   @Flag(help: .private) var lead = false
   @Flag(help: "Stop all clusters when this command exits. The next run starts them again.") var stopClusters = false
 
   #if API
     func run() async throws {
       let (options, certificate) = (try serviceOptions(), try await certificate())
+      // The leader of several machines starts no cluster.
+      if enforceSizes, !lead { try await onThread(throwing: { try ClusterScopes.enable() }) }
       let (stop, start) = (StopSignal(), SystemClock.wallClock)
       OpenFileLimit.raise()
       if options.machine != nil {

@@ -34,7 +34,8 @@ extension SystemPlatform {
     let log = open(logPath, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
     guard log >= 0 else { throw ControlError("cannot write \(logPath): \(Files.reason())") }
     defer { close(log) }
-    var up = Program.inheriting(program, ["up", directory] + options)
+    let (scopes, arguments) = (ClusterScopes.enabled, ["up", directory] + options)
+    var up = scopes?.program(program, arguments, for: directory) ?? .inheriting(program, arguments)
     up.files = (nil, log, log)
     up.signalAtDeath = 0
     let child = try ChildProcess(up, failing: SystemError.self)
@@ -45,6 +46,8 @@ extension SystemPlatform {
       }
       sleep(milliseconds: 50)
     }
+    // systemd delays a new scope while the service's unit is stopping, and would start the cluster afterwards.
+    if scopes != nil { _ = child.whileRunning { if ClusterScopes.isWaiting($0) { kill(process: $0) } } }
   }
   func kill(process: Int32) { _ = ProcessTree.signal(process, SIGKILL) }
 
