@@ -5,7 +5,7 @@ import Testing
 
 /// Checks what is written to a cgroup v2 hierarchy, which consists of ordinary files here.
 ///
-/// The part `cgroup-v2` checks how the kernel responds.
+/// The parts named `cgroup-v2-…` check how the kernel responds.
 @Suite final class EnforcementTests {
   private let root = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString).path
   private let (small, large) = (InstanceCapacity(acu: 1), InstanceCapacity(acu: 4))

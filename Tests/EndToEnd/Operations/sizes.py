@@ -135,6 +135,7 @@ def enforced(binary: str) -> None:
         with busy(place, 2):
             fleet.until("the busy instance has grown", lambda: box.processors(writer) == 1)
         equal(len(settle(place)["failovers"]), 1)
+        fleet.until("the status finds the limits in force", lambda: "sizes limit the CPU" in place.ask("status"))
 
 
 def benchmark(binary: str) -> None:
