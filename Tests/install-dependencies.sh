@@ -30,7 +30,6 @@
 #   image     mmdebstrap, Podman, and what compiles PostgreSQL
 #   compose   Docker Compose
 #   headers   the system headers of Debian 13 for amd64 and arm64, which are only unpacked
-#   qemu-user  QEMU's emulation of aarch64 programs
 #   roots     mmdebstrap, which creates the root file system of another Debian release
 #   helm      Helm and the schemas of Kubernetes
 #   kubernetes  the programs of a Kubernetes node and its control plane, with CoreDNS
@@ -490,7 +489,6 @@ for group in "$@"; do
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
   headers) install_headers amd64; install_headers arm64 ;;
-  qemu-user) program qemu-aarch64-static qemu-user-static ;;
   roots) program mmdebstrap mmdebstrap ;;
   image)
     program mmdebstrap mmdebstrap

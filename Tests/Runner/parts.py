@@ -513,13 +513,13 @@ PARTS = [
     Part("rolling-service-0.4", LONG, 800, 3600, upgrade("6bff8be8", "rolling_service.py"), alone=True,
          needs=("aws", "etcd"), needs_root=True),
 
-    # Other distributions and architectures. The long parts build the last commit, without uncommitted changes.
+    # Other distributions and architectures. The parts for Debian build the last commit, without uncommitted changes.
     Part("requirements", PRODUCT, 5, 600, "Tests/EndToEnd/Platforms/requirements.py"),
-    Part("headers", CI, 40, 1200, 'Tests/EndToEnd/Platforms/headers.py "$BUILD"', computes=True, needs=("headers",)),
+    Part("headers", CI, 60, 1200, 'Tests/EndToEnd/Platforms/headers.py "$BUILD"', computes=True, needs=("headers",)),
+    Part("headers-all", LONG, 500, 3600, 'Tests/EndToEnd/Platforms/headers.py "$BUILD" --all', computes=True,
+         needs=("headers",)),
     *(Part(f"debian-{number}", LONG, 3000, 10800, f"Tests/EndToEnd/Platforms/debian.sh {name}", needs=("roots",),
            needs_root=True) for number, name in ((12, "bookworm"), (13, "trixie"))),
-    Part("aarch64", LONG, 1500, 7200, "Tests/EndToEnd/Platforms/aarch64.sh", needs=("roots", "qemu-user"),
-         needs_root=True),
 
     # Further engines, faults and measurements.
     Part("mysql80-engine", LONG, 150, 1800, with_mysql("8.0"), tests=MYSQL_SERVERS + "MySQL(Behavior|Flush)Tests",

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""headers.py BUILD: checks the sources against the system headers of Debian 13, for x86_64 and for aarch64.
+"""headers.py BUILD [--all]: checks the sources against the system headers of Debian 13, for x86_64 and for aarch64.
 
-The C code is compiled for both architectures, without warnings. The Swift modules that import a system library or the C
-library are type-checked against the headers for x86_64, with the other modules of BUILD. aarch64.sh builds the Swift
-code for aarch64.
+The C code is compiled, and the Swift modules that import a system library are type-checked with the other modules of
+BUILD. A toolchain has Swift's libraries for only one architecture, so for the other one only the imported C
+declarations change. With --all, every module and test target is checked for aarch64.
 """
 
 import json
@@ -42,24 +42,29 @@ def c_checks(clang: Path, architecture: str, work: Path) -> list[Check]:
     return [(f"{source.name} for {architecture}", [*command, str(source)]) for source in sources]
 
 
-def swift_checks(modules: list[dict[str, Any]], work: Path) -> list[Check]:
+def swift_checks(modules: list[dict[str, Any]], architecture: str, work: Path, is_complete: bool) -> list[Check]:
     names = [re.findall(r"module (\w+)", module.read_text())[0] for module in SYSTEM_LIBRARIES]
     imports = re.compile(rf"\bimport ({'|'.join(['Glibc', *names])})\b")
+    folders = ("Modules", "Plugins", "Examples", "Tests") if is_complete else ("Modules", "Plugins")
     checks = []
     for module in modules:
         sources = [Path(source) for source in module["sources"]]
-        is_product = any(sources[0].is_relative_to(ROOT / folder) for folder in ("Modules", "Plugins"))
-        if not is_product or not any(imports.search(source.read_text()) for source in sources):
+        if not any(sources[0].is_relative_to(ROOT / folder) for folder in folders):
             continue
-        command = [module["executable"], "-typecheck", "-wmo", "-parse-as-library", "-sdk", str(headers("amd64"))]
-        command += ["-module-name", module["moduleName"], "-I", module["importPath"], "-module-cache-path", str(work)]
+        if not is_complete and not any(imports.search(source.read_text()) for source in sources):
+            continue
+        command = [module["executable"], "-wmo", "-warnings-as-errors", "-module-name", module["moduleName"]]
+        # The compiler converts a closure to a C function only when it generates SIL, which can fail for aarch64.
+        command += ["-emit-silgen", "-o", "/dev/null"] if architecture == "arm64" else ["-typecheck"]
+        command += ["-sdk", str(headers(architecture)), "-Xfrontend", "-clang-target", "-Xfrontend"]
+        command += [TARGETS[architecture], "-I", module["importPath"], "-module-cache-path", str(work)]
         words = iter(module["otherArguments"])
         for word in words:
-            if word in ("-Xcc", "-swift-version", "-enable-upcoming-feature", "-package-name"):
+            if word in ("-Xcc", "-swift-version", "-enable-upcoming-feature", "-package-name", "-plugin-path"):
                 command += [word, next(words)]
-            elif word.startswith("-D"):
+            elif word.startswith("-D") or word in ("-parse-as-library", "-enable-testing"):
                 command.append(word)
-        checks.append((f"{module['moduleName']} for amd64", [*command, "-warnings-as-errors", *map(str, sources)]))
+        checks.append((f"{module['moduleName']} for {architecture}", [*command, *map(str, sources)]))
     if not any(name.startswith("BorealisMount ") for name, _ in checks):
         sys.exit("The build lacks BorealisMount, or belongs to another checkout. Run 'make test PART=headers'.")
     return checks
@@ -71,7 +76,8 @@ def main() -> None:
     failed = 0
     with tempfile.TemporaryDirectory() as work:
         checks = [check for architecture in TARGETS for check in c_checks(clang, architecture, Path(work))]
-        checks += swift_checks(modules, Path(work))
+        checks += swift_checks(modules, "amd64", Path(work), False)
+        checks += swift_checks(modules, "arm64", Path(work), sys.argv[2:] == ["--all"])
         for name, command in checks:
             result = subprocess.run(command, check=False, capture_output=True, text=True)
             print(f"FAILED {name}\n{result.stderr[:3000]}" if result.returncode else f"ok     {name}")
