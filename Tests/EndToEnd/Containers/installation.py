@@ -37,7 +37,9 @@ class PodLogin(Login):
         if self.engine == POSTGRESQL:
             target = f"host={self.host} port={self.port} user={self.user} dbname={self.database} connect_timeout=10"
             target += " sslmode=verify-full sslrootcert=/api/database-ca.crt"
-            return [*inside, f"PGPASSWORD={self.password}", "psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", target]
+            # The newest psql finds its libraries through /proc/self, which a process from outside the pod lacks.
+            psql = "/usr/lib/postgresql/15/bin/psql"
+            return [*inside, f"PGPASSWORD={self.password}", psql, "-XAtqw", "-v", "ON_ERROR_STOP=1", target]
         client = ["mariadb", "--no-defaults", "-BNn", "--skip-reconnect", "--connect-timeout=10"]
         client += ["--ssl-ca=/api/database-ca.crt", "--ssl-verify-server-cert", f"-h{self.host}", f"-P{self.port}"]
         return [*inside, f"MYSQL_PWD={self.password}", *client, f"-u{self.user}", self.database]
