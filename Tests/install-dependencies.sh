@@ -30,6 +30,7 @@
 #   image     mmdebstrap, Podman, and what compiles PostgreSQL
 #   compose   Docker Compose
 #   headers   the system headers of Debian 13 for amd64 and arm64, which are only unpacked
+#   guest     the tools that boot an emulated machine with systemd and cgroup v2
 #   roots     mmdebstrap, which creates the root file system of another Debian release
 #   helm      Helm and the schemas of Kubernetes
 #   kubernetes  the programs of a Kubernetes node and its control plane, with CoreDNS
@@ -489,6 +490,7 @@ for group in "$@"; do
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
   headers) install_headers amd64; install_headers arm64 ;;
+  guest) program debootstrap debootstrap; program qemu-system-x86_64 qemu-system-x86; program mkfs.ext4 e2fsprogs ;;
   roots) program mmdebstrap mmdebstrap ;;
   image)
     program mmdebstrap mmdebstrap

@@ -563,6 +563,10 @@ PARTS = [
     Part("fresh-service", LONG, 600, 3600,
          'env PATH="$PWD/.build-aws/bin:$PATH" Tests/EndToEnd/Package/three-hosts.sh "$PACKAGE" service',
          alone=True, needs=("aws", "package", "hosts"), needs_root=True),
+    *(Part(f"cgroup-v2-{name}", LONG, seconds, 7200,
+           f'Tests/EndToEnd/Package/guest.sh "$PACKAGE" Tests/EndToEnd/Package/enforced-sizes.sh {name}',
+           needs=("package", "guest"), needs_root=True)
+      for name, seconds in (("cluster", 600), ("service", 700), ("machines", 1200))),
     Part("maintenance-soak", LONG, 900, 7200,
          'old=$(Tests/EndToEnd/Upgrade/build-release.sh 335734a); '
          'Tests/EndToEnd/Soak/soak.py "$BOREALIS" --released "$old"', alone=True,
