@@ -435,6 +435,8 @@ for group in "$@"; do
     install_locale
     # udev lets every user open /dev/fuse. A container has no udev.
     if [ "$(id -u)" = 0 ] && [ -c /dev/fuse ]; then chmod 666 /dev/fuse; fi
+    # fusermount3 needs this link, which systemd creates at the first boot.
+    if [ "$(id -u)" = 0 ] && [ ! -e /etc/mtab ] && [ ! -L /etc/mtab ]; then ln -s /proc/self/mounts /etc/mtab; fi
     ;;
   rados) library librados librados-dev StorageBackend/RADOS/C/shim.h ;;
   ceph) program ceph-mon ceph-mon; program ceph-osd ceph-osd; program rados ceph-common ;;

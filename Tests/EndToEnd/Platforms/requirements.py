@@ -20,7 +20,7 @@ MINIMUMS = [
     ("openssl/crypto.h", "OPENSSL_VERSION_NUMBER", "0x30000000", "0x1010117f", "OpenSSL 3.0 or later"),
     ("curl/curl.h", "LIBCURL_VERSION_NUM", "0x075700", "0x075600", "libcurl 7.87 or later"),
 ]
-UTILITIES = ("bash", "chmod", "dirname", "id", "locale", "realpath", "sed", "sort", "uname")
+UTILITIES = ("bash", "chmod", "dirname", "id", "ln", "locale", "realpath", "sed", "sort", "uname")
 
 
 def check(work: Path, header: str, text: str, programs: tuple[str, ...] = ()) -> subprocess.CompletedProcess[str]:
