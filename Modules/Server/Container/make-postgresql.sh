@@ -33,7 +33,7 @@ update_sources() {
   cat >sources.list <<LIST
 deb [signed-by=$keys] ${main:?APT has no Debian mirror; run apt-get update} bookworm main
 deb-src [signed-by=$keys] $main trixie main
-deb-src [signed-by=$keys] ${security:-http://deb.debian.org/debian-security} trixie-security main
+deb-src [signed-by=$keys] ${security:-${main%/}-security} trixie-security main
 LIST
   mkdir -p apt/partial
   private_apt apt-get update --error-on=any
