@@ -219,7 +219,7 @@ let package = Package(
       name: "BorealisManagement",
       dependencies: [
         "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel",
-        "BorealisCore", "BorealisCost", "BorealisEndpointResolver",
+        "BorealisComputeEngine", "BorealisCore", "BorealisCost", "BorealisEndpointResolver",
       ], path: "Modules/ControlPlane/Management"),
     .target(
       name: "BorealisMetrics",

@@ -31,6 +31,7 @@ package struct ClusterReading: Sendable {
     package let capacityMax: InstanceCapacity
     /// The use of resources; nil before the first measurement.
     package let usage: InstanceUsage?
+    package let externalReplication: [ExternalReplication]?
     /// The engine, if it is running and supports Performance Insights.
     package let engine: (any ActivityReportingEngineInstance)?
   }
@@ -71,12 +72,14 @@ extension Cluster {
         order: last.order, processors: member.meter.processors(),
         memoryBytes: last.engine.memoryBytes, readIOs: last.cache.readIOs)
     }
+    let report: InstanceReport = report(of: member)
     return ClusterReading.Instance(
       name: member.identifier.name, isWriter: member.role == .writer, isPaused: member.state == .paused,
       isProvisioned: member.scaler is ProvisionedScaler, generation: member.generation, run: member.run?.number ?? 0,
-      statistics: report(of: member).statistics, clients: clients(of: member),
+      statistics: report.statistics, clients: clients(of: member),
       lagMilliseconds: lagMilliseconds(member, vdl: vdl), capacity: member.capacity,
       capacityMax: member.scaler.bounds.upperBound, usage: usage,
+      externalReplication: report.externalReplication,
       engine: member.run.flatMap(host.engine) as? any ActivityReportingEngineInstance)
   }
   /// For each storage node by name, the count and total duration of its acknowledgements and of its disk flushes.

@@ -79,6 +79,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var indexProblems: [String]?
     /// The reasons why databases of the writer admit only the master user; nil if there are none.
     public var databaseRestrictions: [String]?
+    /// The writer's slots, subscriptions and other replication with servers outside the cluster; nil if not known.
+    package var externalReplication: [ExternalReplication]?
   }
   /// The capacity and resource usage of an instance.
   public struct Load: Sendable, Codable, Hashable {
@@ -341,7 +343,7 @@ extension Cluster {
       lagRecords: lag, lagMilliseconds: lagMilliseconds(member, vdl: vdl),
       readPoint: point?.value, readPointRecords: point.map { vdl > $0 ? vdl.value - $0.value : 0 },
       address: report.address?.description, load: describeLoad(member), isScaled: member.isScaled ? true : nil,
-      host: configuration.hostName)
+      host: configuration.hostName, externalReplication: report.externalReplication)
   }
   private func describeNodes(_ reports: [NodeReport], _ groups: [GroupConfiguration]) -> [ClusterStatus.Node] {
     let now = SystemClock.now

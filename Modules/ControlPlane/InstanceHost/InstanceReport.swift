@@ -36,6 +36,8 @@ package struct InstanceReport: Sendable {
   package var restartReason: String?
   /// Why the CPU or memory limit of the instance could not be set.
   package var limitProblem: String?
+  /// The writer's replication with other servers, or nil if the engine does not report it.
+  package var externalReplication: [ExternalReplication]?
 
   /// The report of an engine that does not run.
   package init() {}

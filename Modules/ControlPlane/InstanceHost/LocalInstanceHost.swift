@@ -407,6 +407,7 @@ package final class LocalInstanceHost: InstanceHost {
       engine.address, engine.statistics, engine.lagMilliseconds
     )
     report.restartReason = (engine as? any RestartRequestingEngineInstance)?.restartReason
+    report.externalReplication = (engine as? any ExternallyReplicatingEngineInstance)?.externalReplication
     report.limitProblem = state.withLock { $0.resources[run.instance] }?.problem
     return report
   }

@@ -1,4 +1,5 @@
 import BorealisCluster
+import BorealisComputeEngine
 import BorealisCore
 import BorealisCost
 
@@ -53,6 +54,14 @@ extension HealthCheck {
     },
     Rule("index-invalid", .warning) { _, seen in
       seen.status.instances.flatMap { $0.indexProblems ?? [] }.map { (nil, $0) }
+    },
+    Rule("external-replication-failed", .warning) { _, seen in
+      seen.status.externalReplication.filter { $0.state == .failed }.map { ($0.name, $0.failureMessage) }
+    },
+    Rule("external-replication-unknown", .unknown) { _, seen in
+      seen.status.externalReplication.filter { $0.state == .unknown }.map {
+        ($0.name, "the state of \($0.title) is unknown, because the writer has not answered the query for a minute")
+      }
     },
     Rule("proxy-unavailable", .critical) { _, seen in seen.status.proxy?.problem.map { [(nil, $0)] } ?? [] },
     Rule("proxy-session-state", .warning) { _, seen in

@@ -9,6 +9,7 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
   case volumeBytes, volumeReads, volumeWrites, backupBytes, globalLag
   case load, loadCPU, loadNonCPU
   case pagesPruned, bytesSaved
+  case externalReplicationFailures
 
   /// The units, whose raw values are those of CloudWatch.
   package enum Unit: String, Sendable {
@@ -70,6 +71,7 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
     case .loadNonCPU: ("borealis_active_sessions_waiting", .gauge)
     case .pagesPruned: ("borealis_parallel_query_pruned_pages_total", .counter)
     case .bytesSaved: ("borealis_parallel_query_saved_bytes_total", .counter)
+    case .externalReplicationFailures: ("borealis_external_replication_failures", .gauge)
     }
   }
 
@@ -110,6 +112,8 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
       ("ParallelQueryPagesPruned", .countPerSecond, .cluster, "The pages that the storage nodes have filtered.")
     case .bytesSaved:
       ("ParallelQueryBytesSaved", .bytesPerSecond, .cluster, "The bytes of filtered pages that were not transferred.")
+    case .externalReplicationFailures:
+      ("ExternalReplicationFailures", .count, .cluster, "The slots, subscriptions and sources that have failed.")
     }
   }
 }

@@ -33,6 +33,9 @@ extension ClusterStatus {
     for instance in instances {
       lines += [instance.databaseRestrictions, instance.indexProblems].flatMap { $0 ?? [] }.map { "  \($0)" }
     }
+    lines += externalReplication.map {
+      "  " + printable($0.state == .failed ? $0.failureMessage : "\($0.title): \($0.state.rawValue)")
+    }
     lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + (resources?.lines ?? []) + [""]
     let areRemote = nodes.contains { $0.address != nil }
     lines += table(

@@ -106,6 +106,9 @@ package struct MetricSampler: Sendable {
       sampleGauges(of: instance, source)
       sampleCounters(of: instance, source)
       if instance.isWriter, !instance.isPaused { sampleWriter(reading, source) }
+      if let replication = instance.externalReplication, !replication.contains(where: { $0.state == .unknown }) {
+        add(Double(replication.count { $0.state == .failed }), to: .externalReplicationFailures, of: .cluster)
+      }
       guard let load = loads[instance.name] else { continue }
       add(Double(load.all), to: .load, of: source)
       add(Double(load.cpu), to: .loadCPU, of: source)

@@ -31,7 +31,7 @@ final class ClusterWorker: Sendable {
   private static let categories = [
     "failoverCompleted": "failover", "paused": "serverless", "resumed": "serverless", "readersScaled": "notification",
     "failoverBegan": "failover", "backtracked": "backtrack", "parametersChanged": "configuration change",
-    "backupRepaired": "backup", "indexesValid": "notification",
+    "backupRepaired": "backup", "indexesValid": "notification", "externalReplicationResumed": "notification",
   ]
 
   /// The cluster's network, which identifies it in the machines' reports.
