@@ -80,7 +80,8 @@ class Service:
     def __exit__(self, failure: object, *_: object) -> None:
         self.stop()
         for cluster in self.cluster_directories():
-            subprocess.run([self.binary, "down", cluster], capture_output=True, timeout=TIMEOUT, check=False)
+            with contextlib.suppress(Failure):
+                wait_until(f"{cluster} is stopped", lambda cluster=cluster: self.stop_cluster(cluster))
         if failure is not None:
             print(f"The files are kept in {self.work}. The service printed:\n{self.log()[-3000:]}", file=sys.stderr)
             return
@@ -115,6 +116,15 @@ class Service:
             self.process.send_signal(how)
             self.process.wait(TIMEOUT)
             self.process = None
+
+    def stop_cluster(self, directory: Path) -> bool:
+        """Runs `borealis down`, and returns whether the cluster's process is gone.
+
+        The command does not find a process that the service started just before its own end, until that process has
+        locked the directory.
+        """
+        subprocess.run([self.binary, "down", directory], capture_output=True, timeout=TIMEOUT, check=False)
+        return not any(arguments[1:3] == ["up", str(directory)] for arguments in self.processes().values())
 
     def restart(self, how: signal.Signals = signal.SIGKILL) -> None:
         self.stop(how)
