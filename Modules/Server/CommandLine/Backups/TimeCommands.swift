@@ -12,9 +12,9 @@ struct BacktrackCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "backtrack", abstract: "Rewind a running cluster to an earlier point in time, in place.",
     discussion: """
-      A backtrack closes all connections. The undone commits remain in the backup for the retention period, so \
-      another backtrack can reverse it. The pages that have changed are first read from the backup, and nothing is \
-      changed if that fails.
+      A backtrack closes all connections, and ends replication with outside servers. The undone commits remain in the \
+      backup for the retention period, so another backtrack can recover them. The pages that have changed are first \
+      read from the backup, and nothing is changed if that fails.
 
       Example:
         borealis backtrack /srv/orders --to '10 min ago'
@@ -43,15 +43,16 @@ struct BacktrackCommand: ParsableCommand {
         """)
     }
     let point = try source.resolve(moment, needsAllParts: false).described
-    var (connections, hasProxy) = (0, false)
-    try client.ask(ControlRequest(.status)) { reply in
-      guard case .status(let status) = reply else { return }
-      (connections, hasProxy) = (status.instances.reduce(0) { $0 + $1.connections }, status.proxy != nil)
-    }
+    var status: ClusterStatus?
+    try client.ask(ControlRequest(.status)) { if case .status(let now) = $0 { status = now } }
+    let connections: Int = status?.instances.reduce(0) { $0 + $1.connections } ?? 0
     let closed = connections == 1 ? "1 connection" : "\(connections) connections"
     print("The cluster will be backtracked to \(point).")
     print("This undoes all later commits, currently up to \(last), and closes \(closed).")
-    if hasProxy { print("Clients of the proxy stay connected, and are not told that their commits were undone.") }
+    if status?.proxy != nil {
+      print("Clients of the proxy stay connected, and are not told that their commits were undone.")
+    }
+    for line in status.map({ ReplicationNotice.lines(for: $0, in: directory) }) ?? [] { print(line) }
     print("The undone commits remain in the backup for the retention period; backtrack to their LSN to recover them.")
     try confirm()
     // A snapshot is passed by name, because it can be older than the retention period, and an LSN of that age would be
@@ -73,6 +74,7 @@ struct BacktrackCommand: ParsableCommand {
     let source = owner ?? all[0]
     let point = try source.resolve(PointInTime.echoing(to), needsAllParts: false)
     print("The cluster will be backtracked to \(point.described). This undoes all later commits and password changes.")
+    if try EngineKind.named(source.manifest().engine).isServer { print(ReplicationNotice.general) }
     try confirm()
     try wait { try await source.history.requestReplacement(of: unfinished, with: point, source.places) }
     print("Backtrack requested. Start or restart the cluster within an hour, and check its events for the result.")
