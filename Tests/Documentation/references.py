@@ -56,7 +56,7 @@ SERVICES = {
 }
 # The calls that take the name of an event first, and a message or a level after it. An HTTP POST has JSON there.
 EVENT_CALLS = re.compile(
-    r"(?:\b(?:post|announce|notify|onEvent|warn|ClusterEvent)\??\(|\b(?:BackupNotice|StorageAlert)\(\s*name:"
+    r"(?:\b(?:post|announce|notify|onEvent|warn|ClusterEvent)\??\(|\b(?:BackupNotice|StorageAlert|Event)\(\s*name:"
     r"|\.event\([\w.]+,)"
     r'\s*(?:[^\n,"]+ \? "(\w+)" : )?"([a-z]\w*)",(?!\s*#?"\{)'
 )

@@ -34,7 +34,7 @@ package struct ExternalReplication: Hashable, Sendable, Codable {
   }
 
   package let kind: Kind
-  /// The name of the slot or the subscription, or the address of the other server. It never contains a password.
+  /// The name of the slot or the subscription, or the address of the other server without any password.
   package let name: String
   /// The database of a subscription or a logical slot.
   package let database: String?

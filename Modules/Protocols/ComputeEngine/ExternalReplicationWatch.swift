@@ -58,7 +58,9 @@ package struct ExternalReplicationWatch: Sendable {
     return events
   }
 
-  /// Returns the result of the last query, or nil if there was none. The states of an old result are unknown.
+  /// Returns the result of the last query, or nil if there was none.
+  ///
+  /// The states of an old result are unknown.
   package func replication(at now: Instant) -> [ExternalReplication]? {
     guard let latest else { return nil }
     guard now >= latest.at.advanced(byMilliseconds: Self.freshnessMilliseconds) else { return latest.replication }

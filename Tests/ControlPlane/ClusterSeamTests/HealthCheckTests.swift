@@ -140,6 +140,14 @@ import Testing
     #expect(try reasons { $0.status.instances[0].indexProblems = ["a"] } == "index-invalid")
     #expect(try reasons { $0.status.instances[0].databaseRestrictions = ["a"] } == "database-restricted")
   }
+  @Test func onlyReplicationThatHasFailedOrIsUnknownIsReported() throws {
+    func found(_ state: ExternalReplication.State) throws -> String {
+      try reasons { $0.status.instances[0].externalReplication = [.init(.slot, name: "a", state: state)] }
+    }
+    #expect(try found(.failed) == "external-replication-failed")
+    #expect(try found(.unknown) == "external-replication-unknown")
+    #expect(try [.running, .idle, .stopped, .retrying].map(found) == ["", "", "", ""])
+  }
   @Test func aScrubOfTheBackupIsOverdueAfterSevenDays() throws {
     let week = 7 * 86_400 * Self.second
     #expect(try !reasons { $0.now = week + 1 }.contains("backup-scrub-overdue"))

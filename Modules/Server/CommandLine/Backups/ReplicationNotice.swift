@@ -23,7 +23,9 @@ enum ReplicationNotice {
       + replication.map { "  - \(printable($0.title))" }
   }
 
-  /// Returns the writer's report, or nil if it has none. A paused cluster is resumed, as the rewind would do anyway.
+  /// Returns the writer's report, or nil if it has none.
+  ///
+  /// A paused cluster is resumed, as the rewind would do anyway.
   private static func currentReplication(_ first: ClusterStatus, in directory: String) throws -> [ExternalReplication]?
   {
     let client: ControlClient = try ControlClient(directory: directory)
