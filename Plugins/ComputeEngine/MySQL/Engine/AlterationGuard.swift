@@ -57,6 +57,7 @@
     /// The query is prepared now to avoid a deadlock. Replication can run an account statement in parallel with the
     /// DDL, and that statement blocks logins and ordinary queries while it waits for the DDL to commit first.
     func watch(_ server: MySQLServer) {
+      guard ReaderGuards.areOn else { return server.configuration.onLog(ReaderGuards.warning) }
       let processList = PreparedQuery("SHOW FULL PROCESSLIST", on: server.target())
       state.withLock { ($0.processList, $0.log) = (processList, server.configuration.onLog) }
     }
