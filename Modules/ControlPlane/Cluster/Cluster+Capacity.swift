@@ -144,12 +144,14 @@ extension Cluster {
         - min(now, clients > 0 ? Instant(nanoseconds: statistics.lastUse) : usedAt).nanoseconds)
     load.capacityMax = member.scaler.bounds.upperBound
     guard member.state == .available, let measured = member.meter.last else { return load }
-    let (own, pages) = (measured.engine.memoryBytes, measured.cache.workingSetBytes)
+    let (engine, cache) = (measured.engine, measured.cache)
+    let own: UInt64 = engine.memoryBytes - min(engine.memoryBytes, engine.backgroundMemoryBytes)
+    let pages: UInt64 = cache.workingSetBytes - min(cache.workingSetBytes, engine.backgroundReadBytes)
     // Add the time for which the CPU limit has throttled the instance, or a scaler would never see demand above that
     // limit.
     let throttled = member.meter.rate(over: Self.scalerIntervals, \.throttledNanoseconds) / 1e9
     load.processorsUsed = member.meter.processors(over: Self.scalerIntervals) + throttled
-    load.memoryUsed = ByteCount(own + measured.cache.cachedBytes)
+    load.memoryUsed = ByteCount(engine.memoryBytes + cache.cachedBytes)
     load.workingSet = ByteCount(pages)
     // The page cache gets three quarters of an instance's memory, so the working set needs 4/3 of its size.
     load.memoryWanted = ByteCount(max(own + pages, pages / 3 * 4))

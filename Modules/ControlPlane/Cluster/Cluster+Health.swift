@@ -38,6 +38,7 @@ extension Cluster {
       }
     }
     noteLag()
+    noteDifferences()
     noteWarming()
     noteWaitingCommits()
     restartReadersInTurn()

@@ -30,14 +30,17 @@ package struct OfferedInstance: Sendable {
   package let isStale: Bool
   /// Whether it is a new reader that is warming its cache.
   package let isWarming: Bool
+  /// Whether it is a reader whose data is known to differ from the writer's.
+  package let differs: Bool
   /// A number that changes whenever the instance's engine is restarted.
   package let run: UInt64
   package let engine: any EngineInstance
 
   package init(
-    _ member: EndpointMember, isDraining: Bool, isStale: Bool, isWarming: Bool, run: UInt64, engine: any EngineInstance
+    _ member: EndpointMember, isDraining: Bool, isStale: Bool, isWarming: Bool, differs: Bool = false, run: UInt64,
+    engine: any EngineInstance
   ) {
-    (self.isStale, self.isWarming) = (isStale, isWarming)
+    (self.isStale, self.isWarming, self.differs) = (isStale, isWarming, differs)
     (self.member, self.isDraining, self.run, self.engine) = (member, isDraining, run, engine)
   }
 }
@@ -95,8 +98,8 @@ extension Cluster {
   package nonisolated var offered: [OfferedInstance] {
     directory.entries.map {
       OfferedInstance(
-        $0.member, isDraining: $0.isDraining, isStale: $0.isStale, isWarming: $0.isWarming, run: $0.run?.number ?? 0,
-        engine: $0.engine)
+        $0.member, isDraining: $0.isDraining, isStale: $0.isStale, isWarming: $0.isWarming, differs: $0.differs,
+        run: $0.run?.number ?? 0, engine: $0.engine)
     }
   }
   /// Sets the instances of other hosts to which the endpoints also route.

@@ -4,8 +4,8 @@ import BorealisEndpointResolver
 import BorealisInstanceHost
 import BorealisSystem
 
-// Measures replica lag, steers the reader endpoint away from readers that lag, and performs the restarts that readers'
-// engines request.
+// Measures replica lag, steers the reader endpoint away from readers that lag or differ from the writer, and performs
+// the restarts that readers' engines request.
 extension Cluster {
   /// The length of the time slot in which one reader may begin a restart, in nanoseconds.
   private static let restartTurn: UInt64 = 2_000_000_000
@@ -29,6 +29,15 @@ extension Cluster {
         ? "reader \(name) is \(lag.components.seconds) s behind, so the reader endpoint prefers other readers"
         : "reader \(name) has caught up"
       post(members[i].isStale ? "readerStale" : "readerCurrent", text, fields: ["instance": name.name])
+    }
+  }
+  /// Takes the readers whose engines report a difference out of the reader endpoint, and returns the others to it.
+  func noteDifferences() {
+    for i in members.indices where members[i].role == .reader && members[i].state == .available {
+      guard members[i].differs == report(of: members[i]).differences.isEmpty else { continue }
+      members[i].differs.toggle()
+      directory.setDiffers(members[i].identifier, members[i].differs)
+      Task { [directory] in await directory.awaitRouters() }
     }
   }
   /// Restarts a reader whose engine has requested a restart in order to move to a newer read point.

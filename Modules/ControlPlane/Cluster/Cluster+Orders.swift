@@ -135,7 +135,7 @@ extension Cluster {
       EndpointDirectory.Entry(
         instance: name, role: member.role, zone: member.zone, isAvailable: runs && !isLeaving, run: member.run,
         engine: member.run.flatMap(host.engine) ?? UnstartedInstance(name), isDraining: runs && isLeaving,
-        isStale: member.isStale, isWarming: member.warmingSince != nil))
+        isStale: member.isStale, isWarming: member.warmingSince != nil, differs: member.differs))
   }
   func index(of name: InstanceIdentifier) throws(ClusterError) -> Int {
     if let i = members.firstIndex(where: { $0.identifier == name }) { return i }

@@ -107,6 +107,7 @@ extension EndpointDirectory.Entry {
     let member = offered.member
     self.init(
       instance: member.instance, role: member.role, zone: member.zone, isAvailable: member.isAvailable,
-      engine: offered.engine, isDraining: offered.isDraining, isStale: offered.isStale, isWarming: offered.isWarming)
+      engine: offered.engine, isDraining: offered.isDraining, isStale: offered.isStale, isWarming: offered.isWarming,
+      differs: offered.differs)
   }
 }

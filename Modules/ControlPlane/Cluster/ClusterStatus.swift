@@ -81,6 +81,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var databaseRestrictions: [String]?
     /// The writer's slots, subscriptions and other replication with servers outside the cluster; nil if not known.
     package var externalReplication: [ExternalReplication]?
+    /// One message for each table in which a reader is known to differ from the writer; nil if there are none.
+    package var differences: [String]?
   }
   /// The capacity and resource usage of an instance.
   public struct Load: Sendable, Codable, Hashable {
@@ -343,7 +345,8 @@ extension Cluster {
       lagRecords: lag, lagMilliseconds: lagMilliseconds(member, vdl: vdl),
       readPoint: point?.value, readPointRecords: point.map { vdl > $0 ? vdl.value - $0.value : 0 },
       address: report.address?.description, load: describeLoad(member), isScaled: member.isScaled ? true : nil,
-      host: configuration.hostName, externalReplication: report.externalReplication)
+      host: configuration.hostName, externalReplication: report.externalReplication,
+      differences: report.differences.isEmpty ? nil : report.differences)
   }
   private func describeNodes(_ reports: [NodeReport], _ groups: [GroupConfiguration]) -> [ClusterStatus.Node] {
     let now = SystemClock.now

@@ -24,6 +24,8 @@ final class EndpointDirectory: Sendable {
     var isStale = false
     /// Whether it is a new reader that is warming its cache.
     var isWarming = false
+    /// Whether it is a reader whose data is known to differ from the writer's.
+    var differs = false
     /// The number of idle connections to the engine in the endpoints' pools.
     var kept = IdleConnectionCount()
   }
@@ -67,13 +69,14 @@ final class EndpointDirectory: Sendable {
       offered.first { $0.instance == instance } ?? remoteEntries.first { $0.instance == instance }
     }
     func entries(for endpoint: Endpoint, at now: Instant) -> [Entry] {
-      let entries: [Entry] = offered
-      guard endpoint == .reader else { return entries + remoteEntries }
+      guard endpoint == .reader else { return offered + remoteEntries }
       if now < readersDueAt { return [] }
+      // If all readers differ from the writer, the endpoint leads to the writer.
+      let (local, remote) = (offered.filter { !$0.differs }, remoteEntries.filter { !$0.differs })
       // A current reader is preferred to a stale one, and then a warm reader to a warming one.
       func rank(_ entry: Entry) -> Int { entry.isStale ? 2 : entry.isWarming ? 1 : 0 }
-      let best = (entries + remoteEntries).filter { $0.role == .reader && $0.isAvailable }.map(rank).min() ?? .max
-      let (own, others) = (entries.filter { rank($0) <= best }, remoteEntries.filter { rank($0) <= best })
+      let best = (local + remote).filter { $0.role == .reader && $0.isAvailable }.map(rank).min() ?? .max
+      let (own, others) = (local.filter { rank($0) <= best }, remote.filter { rank($0) <= best })
       // Prefer local readers, which save each statement a network round trip.
       return own.contains { $0.role == .reader && $0.isAvailable } ? own : own + others
     }
@@ -134,6 +137,11 @@ final class EndpointDirectory: Sendable {
       if let i = state.entries.firstIndex(where: { $0.instance == instance }) { state.entries[i].isStale = isStale }
     }
   }
+  func setDiffers(_ instance: InstanceIdentifier, _ differs: Bool) {
+    state.withLock { state in
+      if let i = state.entries.firstIndex(where: { $0.instance == instance }) { state.entries[i].differs = differs }
+    }
+  }
   func setWarming(_ instance: InstanceIdentifier, _ isWarming: Bool) {
     state.withLock { state in
       guard let i = state.entries.firstIndex(where: { $0.instance == instance }) else { return }
@@ -172,7 +180,7 @@ final class EndpointDirectory: Sendable {
       let isSame = state.remoteEntries.elementsEqual(entries) {
         $0.engine === $1.engine
           && ($0.isAvailable, $0.isDraining, $0.isStale) == ($1.isAvailable, $1.isDraining, $1.isStale)
-          && $0.isWarming == $1.isWarming
+          && ($0.isWarming, $0.differs) == ($1.isWarming, $1.differs)
       }
       guard !isSame, !state.isOver else { return false }
       state.remoteEntries = entries

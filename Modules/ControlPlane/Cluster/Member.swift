@@ -46,6 +46,8 @@ struct Member: Sendable {
   var caughtUpAt: UInt64
   /// Whether the reader's lag has exceeded `maxReaderLag`, and has not fallen to half of that limit since.
   var isStale = false
+  /// Whether the reader's data is known to differ from the writer's.
+  var differs = false
   /// The time since which the reader has been warming its cache, or nil if it is not doing so.
   var warmingSince: Instant?
   /// Whether the instance must not be started, because its zone is down or it is being stopped for a reboot.
@@ -75,7 +77,7 @@ struct Member: Sendable {
   /// Records that an engine accepts connections in a role.
   mutating func begin(_ run: InstanceRun, as role: InstanceRole) {
     become(.available)
-    (self.run, self.role, warmingSince) = (run, role, nil)
+    (self.run, self.role, warmingSince, differs) = (run, role, nil, false)
     (needsStart, isStale, failureScore, retries) = (false, false, 0, 0)
     lastSeen = SystemClock.wallClock
     caughtUpAt = lastSeen

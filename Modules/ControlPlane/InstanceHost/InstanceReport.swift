@@ -38,6 +38,8 @@ package struct InstanceReport: Sendable {
   package var limitProblem: String?
   /// The writer's replication with other servers, or nil if the engine does not report it.
   package var externalReplication: [ExternalReplication]?
+  /// One message for each table in which a reader is known to differ from the writer.
+  package var differences: [String] = []
 
   /// The report of an engine that does not run.
   package init() {}

@@ -408,6 +408,7 @@ package final class LocalInstanceHost: InstanceHost {
     )
     report.restartReason = (engine as? any RestartRequestingEngineInstance)?.restartReason
     report.externalReplication = (engine as? any ExternallyReplicatingEngineInstance)?.externalReplication
+    report.differences = (engine as? any ComparingEngineInstance)?.differences ?? []
     report.limitProblem = state.withLock { $0.resources[run.instance] }?.problem
     return report
   }

@@ -1,6 +1,10 @@
-// The rules for the findings of `borealis check --compare-readers`. Other rules have a closure that detects their
-// problem. These have none, because the command compares the readers' data with the writer's and creates the findings.
+import BorealisCluster
+
+// The rules for readers whose data differs from the writer's. The status has the differences that the readers have found
+// in the background. `borealis check --compare-readers` runs a comparison of its own, and creates further findings.
 extension HealthCheck {
-  package static let readerDiffers = Rule("reader-differs", .critical)
+  package static let readerDiffers = Rule("reader-differs", .critical) { _, seen in
+    seen.status.instances.flatMap { reader in (reader.differences ?? []).map { (reader.identifier, $0) } }
+  }
   package static let readerNotCompared = Rule("reader-not-compared", .unknown)
 }

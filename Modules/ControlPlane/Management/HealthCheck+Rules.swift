@@ -90,6 +90,7 @@ extension HealthCheck {
         return (reader.identifier, "reader \(reader.identifier) is \(text(lag)) behind the writer; \(advice)")
       }
     },
+    readerDiffers,
     Rule("endpoint-empty", .warning) { _, seen in
       // Skip this rule if an instance is unavailable, which other rules report. Also skip it in a multi-host cluster,
       // where the status has only one host's view of the endpoints.

@@ -32,6 +32,7 @@ extension ClusterStatus {
     lines += pendingLines + (definitionProblems ?? []).map { "  \($0)" }
     for instance in instances {
       lines += [instance.databaseRestrictions, instance.indexProblems].flatMap { $0 ?? [] }.map { "  \($0)" }
+      lines += (instance.differences ?? []).map { "  " + printable($0) }
     }
     lines += externalReplication.map {
       "  " + printable($0.state == .failed ? $0.failureMessage : "\($0.title): \($0.state.rawValue)")

@@ -243,6 +243,10 @@ public struct EngineUsage: Hashable, Sendable {
   public var processorNanoseconds: UInt64
   /// Bytes of memory at the moment.
   public var memoryBytes: UInt64
+  /// The part of `memoryBytes` that the cluster's own background reads have filled, which is no reason to scale.
+  package var backgroundMemoryBytes: UInt64 = 0
+  /// The part of the volume's working set that those reads have added.
+  package var backgroundReadBytes: UInt64 = 0
   /// Creates a measurement.
   public init(processorNanoseconds: UInt64 = 0, memoryBytes: UInt64 = 0) {
     (self.processorNanoseconds, self.memoryBytes) = (processorNanoseconds, memoryBytes)

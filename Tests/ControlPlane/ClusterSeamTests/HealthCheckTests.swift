@@ -140,6 +140,9 @@ import Testing
     #expect(try reasons { $0.status.instances[0].indexProblems = ["a"] } == "index-invalid")
     #expect(try reasons { $0.status.instances[0].databaseRestrictions = ["a"] } == "database-restricted")
   }
+  @Test func aReaderThatDiffersIsReported() throws {
+    #expect(try reasons { $0.status.instances[1].differences = ["a"] } == "reader-differs")
+  }
   @Test func onlyReplicationThatHasFailedOrIsUnknownIsReported() throws {
     func found(_ state: ExternalReplication.State) throws -> String {
       try reasons { $0.status.instances[0].externalReplication = [.init(.slot, name: "a", state: state)] }

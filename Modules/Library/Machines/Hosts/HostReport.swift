@@ -24,6 +24,10 @@ struct HostReport: Hashable, Sendable, Codable {
     var isStale: Bool?
     /// True for a new reader that is warming its cache, and otherwise nil.
     var isWarming: Bool?
+    /// True for a reader whose data is known to differ from the writer's, and otherwise nil.
+    ///
+    /// `isStale` is then true as well, so that hosts of release 0.5.0 prefer other readers.
+    var differs: Bool?
   }
   /// The epoch, VDL and address of a writer that accepts connections.
   struct Writer: Hashable, Sendable, Codable {
@@ -79,7 +83,7 @@ extension HostReport {
       || (replica?.epoch, replica?.revision) != (old.replica?.epoch, old.replica?.revision)
       || !instances.elementsEqual(old.instances) {
         ($0.run, $0.role, $0.isAvailable, $0.isDraining) == ($1.run, $1.role, $1.isAvailable, $1.isDraining)
-          && $0.isStale == $1.isStale && $0.isWarming == $1.isWarming
+          && ($0.isStale, $0.isWarming, $0.differs) == ($1.isStale, $1.isWarming, $1.differs)
       }
   }
 }
@@ -101,7 +105,8 @@ extension HostReport.Instance {
     self.init(
       name: member.instance.name, role: member.role, zone: member.zone.value, isAvailable: member.isAvailable,
       isDraining: offered.isDraining, run: offered.run, address: offered.engine.address.map(HostReport.Address.init),
-      connections: member.connections, isStale: offered.isStale ? true : nil, isWarming: offered.isWarming ? true : nil)
+      connections: member.connections, isStale: offered.isStale || offered.differs ? true : nil,
+      isWarming: offered.isWarming ? true : nil, differs: offered.differs ? true : nil)
   }
 }
 

@@ -49,7 +49,7 @@ extension RoleDriver {
       offered.append(
         OfferedInstance(
           member, isDraining: instance.isDraining, isStale: instance.isStale == true,
-          isWarming: instance.isWarming == true, run: instance.run, engine: remote)
+          isWarming: instance.isWarming == true, differs: instance.differs == true, run: instance.run, engine: remote)
       )
       return remote
     }

@@ -169,9 +169,7 @@ struct HealthCheckCommand: ParsableCommand {
   }
   private func ignoredReasons() throws(ControlError) -> Set<String> {
     let names = ignore.flatMap { $0.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) } }
-    let known =
-      (HealthCheck.rules + HealthCheck.serviceRules + [HealthCheck.readerDiffers, HealthCheck.readerNotCompared]).map(
-        \.reason)
+    let known = (HealthCheck.rules + HealthCheck.serviceRules + [HealthCheck.readerNotCompared]).map(\.reason)
     if let unknown = names.first(where: { !known.contains($0) }) {
       throw ControlError("invalid value '\(unknown)' for --ignore: specify one of \(known.joined(separator: ", "))")
     }

@@ -113,7 +113,10 @@
       add(.up, seen != nil, labels)
       // If the cluster has not responded, most rules of the health check could not be evaluated. Rules without findings
       // are then omitted, because a count of 0 would claim that they have passed.
-      for rule in HealthCheck.rules where seen != nil || findings.contains(where: { $0.reason == rule.reason }) {
+      for rule in HealthCheck.rules {
+        // The absence of a known difference does not show that the readers have been compared.
+        let isChecked: Bool = seen != nil && rule.reason != HealthCheck.readerDiffers.reason
+        guard isChecked || findings.contains(where: { $0.reason == rule.reason }) else { continue }
         let count = findings.count { $0.reason == rule.reason }
         add(.findings, count, labels + ["reason": rule.reason, "severity": rule.severity.rawValue])
       }
