@@ -17,6 +17,8 @@ package enum OwnConnection: String, CaseIterable, Sendable {
   case role = "borealis role"
   /// Runs the checkpoints of a planned failover, and is opened in advance because clients may use up all connections.
   case handover = "borealis handover"
+  /// Queries the replication with servers outside the cluster.
+  case replication = "borealis replication"
 
   /// The `lock_timeout` in milliseconds, or 0 for none.
   ///

@@ -18,6 +18,8 @@ public struct PostgreSQLEngine: ComputeEngine {
   let hints: ConnectionHints
   /// The collation versions of the volume and of this machine at the last start of a server, by cluster.
   let collations = Guarded<[String: (record: CollationRecord?, installed: String?)]>([:])
+  /// The replication with outside servers that a writer of this process has reported last, by cluster.
+  let lastReplication: Guarded<[String: [ExternalReplication]]> = Guarded([:])
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
   package let liveNames = LiveNames()

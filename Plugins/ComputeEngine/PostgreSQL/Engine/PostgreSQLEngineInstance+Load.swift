@@ -46,12 +46,17 @@ extension PostgreSQLEngineInstance {
   /// An extension chooses the `backend_type` of its workers, so any active process of an unknown type counts as a job.
   /// Launchers and schedulers are excluded, because they never exit. PostgreSQL's auxiliary processes do not match,
   /// because they have neither a state nor a transaction.
+  ///
+  /// An enabled subscription counts even while its publisher is unreachable, because nothing would resume the cluster
+  /// when the publisher returns.
   private static let clientQuery = """
     select count(*) filter (
         where \(OwnConnection.isOther) or backend_type like 'logical replication%worker'
           or backend_type = 'walsender' and pg_get_userbyid(usesysid) <> '\(ClusterRole.name)'
           or backend_type not in ('client backend', 'walsender', 'autovacuum worker')
-            and backend_type !~* '(launcher|scheduler)$' and (state <> 'idle' or xact_start is not null)),
+            and backend_type !~* '(launcher|scheduler)$' and (state <> 'idle' or xact_start is not null))
+        + (select count(*) from pg_subscription where subenabled and not pg_is_in_recovery()
+          and current_setting('max_logical_replication_workers')::int > 0),
       count(*) filter (where backend_type = 'autovacuum worker' and query like 'autovacuum:%')
     from pg_stat_get_activity(null)
     """

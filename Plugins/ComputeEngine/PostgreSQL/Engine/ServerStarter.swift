@@ -176,6 +176,7 @@ struct ServerStarter: Sendable {
       engine.parameters.add(server)
       engine.monitorClients(of: server) { try $0.endSession(ofClient: $1) }
       if let collation { IndexWatch.start(self, on: server, files, collation) }
+      if storage.role == .writer { ReplicationMonitor.start(self, on: server, ended: []) }
       return (server, configuration.certificates)
     }
   }

@@ -28,6 +28,8 @@ package final class PostgreSQLServer: Sendable {
   private let leftovers: LeftoversOnEnd
   /// What a writer's `IndexWatch` has found last.
   package let indexProblems: Guarded<IndexProblems> = Guarded(IndexProblems())
+  /// What a writer's `ReplicationMonitor` has found last.
+  let replication: ReplicationReport = ReplicationReport()
 
   /// Whether the postmaster is running.
   package var isRunning: Bool { process.ending == nil }
@@ -101,8 +103,9 @@ package final class PostgreSQLServer: Sendable {
     Self.addEnvironment(of: configuration, to: &program)
     process = try ChildProcess(
       program,
-      onLine: { line in
+      onLine: { [replication] line in
         log.add(line)
+        replication.log.withLock { $0.note(line) }
         onLog(line)
       },
       onEnd: { [onExit] _, _ in

@@ -219,10 +219,9 @@ extension ServerParameter {
     ServerParameter(
       name: "wal_retrieve_retry_interval", value: "100ms",
       reason: "a reader reconnects promptly when the writer returns"),
-    ServerParameter(name: "wal_receiver_timeout", value: "10s", reason: "detects broken replication connections"),
   ]
 
-  /// Returns overrides for the parameters that could stop a reader's replication.
+  /// Returns the parameters of a reader's replication, and overrides for those that could stop it.
   ///
   /// Without the overrides, readers would inherit a value that a user sets on the writer with `ALTER SYSTEM`, because
   /// that value is stored on the volume.
@@ -232,6 +231,11 @@ extension ServerParameter {
       "primary_slot_name", "restore_command", "recovery_target", "recovery_target_name", "recovery_target_time",
       "recovery_target_xid", "recovery_target_lsn",
     ].map { ServerParameter(name: $0, value: "", reason: why, place: .commandLine) }
+    // A writer keeps the default for its subscriptions, whose publisher can be silent for 30 s while it decodes.
+    if settings.isTransient {
+      all.append(
+        ServerParameter(name: "wal_receiver_timeout", value: "10s", reason: "detects broken replication connections"))
+    }
     if settings.version < 16 {
       all.append(
         ServerParameter(
