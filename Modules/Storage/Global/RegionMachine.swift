@@ -297,6 +297,15 @@ package struct RegionMachine<Volume: RegionVolume> {
     try save(new)
   }
 
+  /// Durably writes to a local page of a secondary that `promote` or `found` will accept, and otherwise does nothing.
+  package mutating func writeBeforeLeaving(_ bytes: [UInt8], to page: PageID) throws(VolumeError) {
+    try stopMirroring()
+    guard let state, state.position != nil, !isPrimary else { return }
+    var transaction: MiniTransaction = MiniTransaction(pageSize: volume.pageSize)
+    transaction.write(page, at: 0, bytes)
+    try volume.commit(transaction, afterGap: 0, isWhole: state.isWhole)
+  }
+
   /// Fails over to this Region, and abandons any commits of the former primary that it has not received.
   package mutating func promote() throws(VolumeError) {
     try stopMirroring()

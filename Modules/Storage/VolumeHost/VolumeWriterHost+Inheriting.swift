@@ -36,11 +36,13 @@ extension VolumeWriterHost {
     }
     let pages = try open(origin)
     var transaction = MiniTransaction(pageSize: pageSize)
+    transaction.write(Rewind.page, at: 0, Rewind(inheriting: origin).encoded)
     transaction.write(Inheritance.headerPage, at: 0, inheritance.header)
     inheritedSlot.set(nil)
-    let lsn = try commit(transaction)
-    try waitUntilStored(lsn)
-    inheritedSlot.set(InheritedPageReader(inheritance, pages: pages, since: lsn))
+    try waitUntilStored(try commit(transaction))
+    // Reads take any other LSN of the header page for the end of the inheritance.
+    let since: LSN = try Inheritance.whole(Inheritance.headerPage, size: pageSize, readHead).lsn
+    inheritedSlot.set(InheritedPageReader(inheritance, pages: pages, since: since))
   }
 
   /// Commits like `tryCommit`, and also marks the changed pages as owned by the volume.

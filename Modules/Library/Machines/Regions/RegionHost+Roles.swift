@@ -184,7 +184,10 @@ extension RegionHost {
         throw ManagementError(.refused, "a failover to \(name) needs --allow-data-loss. \(loss ?? "")")
       }
       try await driver.serialized {
-        try await replicator.perform { machine throws(VolumeError) in try machine.promote() }
+        try await replicator.perform { machine throws(VolumeError) in
+          try machine.record(.failover)
+          try machine.promote()
+        }
       }
     }
     try await awaitWriter(in: successor)
@@ -261,7 +264,10 @@ extension RegionHost {
     guard state.position != nil else { throw ManagementError(.refused, "\(name) has not finished its initial copy") }
     let address = report.address
     try await driver.serialized {
-      try await replicator.perform { machine throws(VolumeError) in try machine.found(at: address) }
+      try await replicator.perform { machine throws(VolumeError) in
+        try machine.record(.detach)
+        try machine.found(at: address)
+      }
     }
     // The primary adds every Region whose reports name the primary's global database, so it would undo a removal that
     // came too early. Once the writer runs here, this Region's reports name its new standalone database instead.
