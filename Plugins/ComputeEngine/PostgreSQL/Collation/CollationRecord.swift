@@ -51,12 +51,8 @@ extension CollationRecord {
 
   /// Returns the record of a volume, or nil for a database with the locale C.UTF-8.
   static func read(from files: VolumeFileSystem) throws -> CollationRecord? {
-    let bytes: [UInt8]
-    do throws(FileSystemError) { bytes = try files.read(files.file(at: "/\(file)"), at: 0, count: 1 << 20) } catch {
-      guard error.code == .notFound else { throw error }
-      return nil
-    }
-    guard let record = CollationRecord(text: String(decoding: bytes, as: UTF8.self)) else {
+    guard let text = try files.text(ofRootFile: file) else { return nil }
+    guard let record = CollationRecord(text: text) else {
       throw PostgreSQLError(
         .unusableData, "the volume's file /\(file)", "has an unknown format; use the release that wrote it")
     }
@@ -64,13 +60,6 @@ extension CollationRecord {
   }
   /// Replaces the record atomically and durably, or removes it if `record` is nil.
   static func write(_ record: CollationRecord?, to files: VolumeFileSystem) throws(FileSystemError) {
-    do throws(FileSystemError) { try files.unlink(record == nil ? file : nextFile, in: .root) } catch {
-      guard error.code == .notFound else { throw error }
-    }
-    if let record {
-      _ = try files.write(files.file(at: "/\(nextFile)", .exclusive), at: 0, Array(record.text.utf8))
-      try files.rename(nextFile, in: .root, to: file, in: .root)
-    }
-    try files.syncAll()
+    try files.replaceRootFile(file, with: record?.text, through: nextFile)
   }
 }

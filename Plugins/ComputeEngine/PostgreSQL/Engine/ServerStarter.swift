@@ -149,6 +149,7 @@ struct ServerStarter: Sendable {
     let password = try engine.directories.password(of: cluster)
     var (collation, newVersion) = try checkCollation(files, isWriter: storage.role == .writer)
     if let warning = account?.warning { onLog("[\(getpid())] borealis WARNING:  \(warning)") }
+    var rewind: RewindHandler? = try RewindHandler(self, storage, files)
     return try engine.withAddress(of: cluster, instance) { error in
       error.detail.contains("could not bind") && error.detail.contains("Address already in use")
     } start: { address in
@@ -159,11 +160,13 @@ struct ServerStarter: Sendable {
       }
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
+      try rewind?.run(before: configuration)
       if let version = newVersion, let old = collation {
         collation = try rebuildIndexes(for: version, after: old, configuration, files, on: storage)
         newVersion = nil
       }
       if let collation { configuration.restrict(as: collation) }
+      configuration.overrides[RewindHandler.positionSetting] = rewind?.position
       // A writer whose database may still have an outdated password refuses clients until `setPasswords` has run.
       configuration.access.isClosed = password.isNew && storage.role == .writer
       let server = try launch(configuration, on: storage)
@@ -176,7 +179,7 @@ struct ServerStarter: Sendable {
       engine.parameters.add(server)
       engine.monitorClients(of: server) { try $0.endSession(ofClient: $1) }
       if let collation { IndexWatch.start(self, on: server, files, collation) }
-      if storage.role == .writer { ReplicationMonitor.start(self, on: server, ended: []) }
+      if let rewind { ReplicationMonitor.start(self, on: server, ended: rewind.record.ended) }
       return (server, configuration.certificates)
     }
   }

@@ -127,7 +127,11 @@ package struct BlueGreenServer {
   /// Green is a copy of a running server, so it starts with a crash recovery. It has all of blue's changes up to the
   /// position at which that recovery has ended.
   package func endOfRecovery() throws(SQLError) -> String {
-    guard let position = try client.texts("SELECT pg_last_wal_replay_lsn()::text").first else {
+    // A writer of release 0.5.0 or earlier lacks the setting, and has performed the recovery itself.
+    let query: String = """
+      SELECT coalesce(current_setting('\(RewindHandler.positionSetting)', true), pg_last_wal_replay_lsn()::text)
+      """
+    guard let position = try client.texts(query).first else {
       throw SQLError(.engine, "the copy has restarted, so the position at which it was taken is unknown; try again")
     }
     return position
@@ -327,7 +331,8 @@ package struct BlueGreenServer {
   }
   /// Closes all client connections, and waits until no write transaction is left.
   ///
-  /// A client with an open transaction gets up to a second to finish it.
+  /// A client with an open transaction gets up to a second to finish it. Outside standbys are disconnected too, because
+  /// they would otherwise keep following the cluster that is no longer production.
   package func disconnectClients() throws(SQLError) {
     let own = OwnConnection.allCases.filter { $0 != .session }.map { "'\($0.rawValue)'" }.joined(separator: ", ")
     let begin = ContinuousClock.now
@@ -337,6 +342,7 @@ package struct BlueGreenServer {
         SELECT CASE WHEN xact_start IS NULL OR \(.now > begin + .seconds(1)) THEN pg_terminate_backend(pid) END
         FROM pg_stat_activity WHERE CASE backend_type WHEN 'client backend'
           THEN application_name NOT IN (\(own)) OR backend_xid IS NOT NULL AND pid <> pg_backend_pid()
+          WHEN 'walsender' THEN usename NOT IN ('\(ClusterRole.name)', '\(Self.name)')
           ELSE backend_xid IS NOT NULL END
         """)
       guard !remaining.isEmpty else { return }
