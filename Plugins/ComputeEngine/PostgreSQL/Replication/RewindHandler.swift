@@ -91,10 +91,10 @@ struct RewindHandler {
     let hasNoWorkers: Bool = starter.engine.parameters.current["max_logical_replication_workers"] == "0"
     let isCopy: Bool = rewind == .detach || rewind == .restore && hasNoWorkers
     let all: [ListedSubscription] = try session.subscriptions(version: version)
-    let attached: [ListedSubscription] = all.filter(\.hasSlot)
-    let slots: [ExternalReplication] = try session.replicationSlots()
-    // The event precedes the changes, after which another attempt would no longer find what it has to name.
-    report(slots.filter { $0.state != .failed } + attached.map { $0.replication(.stopped) }, rewind, isCopy: isCopy)
+    // What has ended before is named only by a later attempt, because the event of the first one may have been lost.
+    let attached: [ListedSubscription] = all.filter { $0.hasSlot || isResumed && record.ended.contains($0.oid) }
+    let slots: [ExternalReplication] = try session.replicationSlots().filter { $0.state != .failed || isResumed }
+    report(slots + attached.map { $0.replication(.stopped) }, rewind, isCopy: isCopy)
     record.ended = isCopy ? [] : all.filter { $0.hasSlot || record.ended.contains($0.oid) }.map(\.oid)
     try record.write(to: files)
     // Without the name of its slot, a subscription cannot be enabled, and dropping it leaves the publisher's slot,
