@@ -40,7 +40,7 @@ PG_RARE_CASES = PG + (
     r"|FullDiskTests/roomThatWasGranted|ClusterTests/aTablespaceWithin)"
 )
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
-PG_CLUSTERS = PG + r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|PoolScheduler|Refusal)Tests"
+PG_CLUSTERS = PG + r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|PoolScheduler|Refusal|Replication)Tests"
 MYSQL_USE = 'Tests/EndToEnd/Machines/mysql_engine.py "$BOREALIS"'
 MYSQL_BASICS = "clients privileges parameters dump readers kills repeated_ddl xa hidden_ddl"
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
@@ -415,6 +415,18 @@ PARTS = [
          operations(engine_versions="killed_upgrade hosts regions", blue_green="interruptions remains passwords",
                     api="engine_versions", connection_proxy="hosts"), alone=True, needs=(*WITH_PROXY, "etcd")),
     Part("sizes", LONG, 110, 1500, operations(sizes="enforced container"), alone=True, needs=("aws",), needs_root=True),
+
+    # PostgreSQL's replication with outside servers.
+    Part("postgresql-outside", PRODUCT, 25, 900, scripts("Replication", postgresql_rewinds="backtrack"),
+         needs=("aws",)),
+    Part("postgresql-outside-long", LONG, 220, 2400, scripts("Replication", postgresql_outside="", postgresql_api=""),
+         needs=("aws",)),
+    Part("postgresql-rewinds", LONG, 330, 3000,
+         scripts("Replication", postgresql_rewinds="undo keeps_data interrupted copies regions versions major_upgrade "
+                 "blue_green"), needs=(*WITH_PROXY, "postgresql-versions")),
+    Part("postgresql-outside-0.5", LONG, 700, 3600,
+         "old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); "
+         + aws("postgresql_releases.py", '"$old"', "Replication"), alone=True, needs=("aws",)),
 
     # Several writers, Parallel Query and models.
     Part("features", PRODUCT, 30, 900, tests=targets("Feature"), width=2),
