@@ -14,28 +14,16 @@ def associate_role(d: API, number: int) -> None:
     d.on(d.production, "remove_role_from_db_cluster", **role)
 
 
-def replicate_logically(d: API, versions: set[str]) -> None:
-    # A restored or cloned cluster has no replication workers, unless its parameter group sets them.
-    values = {"rds.logical_replication": "1", "max_logical_replication_workers": "4"}
-    logical = [{"ParameterName": k, "ParameterValue": v, "ApplyMethod": "pending-reboot"} for k, v in values.items()]
-    for group in {d.production.settings["DBClusterParameterGroup"], *map(d.group_name, versions)}:
-        d.rds("modify_db_cluster_parameter_group", DBClusterParameterGroupName=group, Parameters=logical)
-    d.settle()
-    for name in sorted(d.production.instances):
-        d.rds("reboot_db_instance", DBInstanceIdentifier=name)
-        d.settle()
-
-
 @operation(
     "blue-green",
     weight=3,
-    when=lambda d: d.is_postgresql and not d.was_global and "table t0" not in d.writers.state,
+    when=lambda d: d.is_postgresql and not d.was_global and not d.partners and "table t0" not in d.writers.state,
     has_only_rows=True,
 )
 def blue_green(d: API, number: int) -> None:
     """Creates a deployment under writes, and then deletes it or switches over."""
     blue, version = d.production, NEW_VERSION if d.is_upgradable and number % 4 else d.version
-    replicate_logically(d, {version})
+    d.replicate_logically({version})
     target = {"TargetEngineVersion": version, "TargetDBClusterParameterGroupName": d.group_name(version)}
     target = target if version != d.version else {}
     try:

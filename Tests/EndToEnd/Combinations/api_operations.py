@@ -76,6 +76,7 @@ def lose_directory(d: API, number: int) -> None:
     shutil.rmtree(d.service.directory / ("clusters" if number % 2 else ""))
     d.start_service()
     d.eventually(lambda: read_state(d.writer()), "the backup destination is enough to rebuild a service")
+    d.writers.rewinds += 1
     d.points = [point for point in d.points if is_snapshot(point)]
 
 
@@ -249,7 +250,7 @@ def invalid_request(d: API, number: int) -> None:
 
 @operation(
     "versions",
-    when=lambda d: d.is_upgradable and d.version == OLD_VERSION,
+    when=lambda d: d.is_upgradable and d.version == OLD_VERSION and not d.partners,
     may_refuse=lambda d: d.was_global,
     has_only_rows=True,
 )
@@ -433,6 +434,7 @@ def move_to(d: API, cluster: Cluster, state: State, point: Point) -> None:
         d.parameters = {}
     d.production, d.version, d.was_global, d.points = cluster, point.version, False, snapshots(d)
     d.writers.begin_epoch(state)
+    d.writers.rewinds += 1
     d.retired_passwords.clear()
     set_password(d)
 
@@ -528,7 +530,12 @@ def await_members(d: API) -> None:
     d.eventually(check)
 
 
-@operation("regions", weight=2, when=is_alone, may_refuse=lambda d: d.describe(d.production).get("CloneGroupId"))
+@operation(
+    "regions",
+    weight=2,
+    when=lambda d: is_alone(d) and not d.partners,
+    may_refuse=lambda d: d.describe(d.production).get("CloneGroupId"),
+)
 def add_secondary(d: API, number: int) -> None:
     """Adds a secondary cluster, with an instance or without."""
     region = next(region for region in REGIONS if region != d.production.region)

@@ -27,7 +27,7 @@ def patch(d: API, number: int) -> None:
 
 
 # The attempts with retired passwords would keep the cluster running.
-@operation("instances", when=lambda d: not (d.was_global or d.proxy_address or d.retired_passwords))
+@operation("instances", when=lambda d: not (d.was_global or d.proxy_address or d.retired_passwords or d.partners))
 def pause(d: API, number: int) -> None:
     """Makes all instances serverless until the cluster has paused, and a client has resumed it."""
     cluster, limits = d.production, {"MinCapacity": 0, "MaxCapacity": 1, "SecondsUntilAutoPause": 2}

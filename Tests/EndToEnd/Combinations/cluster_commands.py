@@ -216,7 +216,7 @@ def scale_readers(d: CommandLine, number: int) -> None:
 
 
 def can_pause(d: CommandLine) -> bool:
-    return d.layout in ("single", "nodes") and is_whole(d) and not d.standby and "subscription" not in d.rules
+    return d.layout in ("single", "nodes") and is_whole(d) and not d.standby and not d.partners
 
 
 @operation("instances", when=can_pause)
@@ -319,12 +319,13 @@ def patch(d: CommandLine, number: int) -> None:
 @operation(
     "versions",
     when=lambda d: d.is_upgradable and d.version == OLD_VERSION,
-    may_refuse=lambda d: "subscription feed" in d.writers.state,
+    may_refuse=lambda d: d.partners,
     has_only_rows=True,
 )
 def upgrade(d: CommandLine, number: int) -> None:
     d.ask(d.source(), "upgrade apply", "--engine-version", NEW_VERSION)
     d.version = NEW_VERSION
+    d.writers.rewinds += 1
 
 
 @operation("machines", when=lambda d: d.layout == "hosts")
@@ -502,6 +503,7 @@ def lose_primary_region(d: CommandLine, number: int) -> None:
     d.eventually(lambda: d.ask(new, "global failover", "--allow-data-loss"))
     if not is_synchronous:
         d.writers.rewind(Point("the failover", d.writers.epoch, 0, time.time()), began)
+    d.writers.rewinds += 1
     exchange_regions(d)
     d.ask(new, "global recovery-point", "none")
     d.start(old)

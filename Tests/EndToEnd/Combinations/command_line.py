@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+import outside_operations  # noqa: F401
 import sql_operations
 from deployment import CLIENT_ADDRESS, OUTSIDE_ADDRESS, PATIENCE, Deployment, Operation, Refused, pick, registering
 from history import Point, require
@@ -278,6 +279,9 @@ class CommandLine(Deployment):
         if self.standby and operation.name == "switch-to-standby":
             return self.is_standby_in_doubt()
         return bool(self.repair or self.standby and operation.name not in HARMLESS_FOR_STANDBY)
+
+    def allows_partners(self) -> bool:
+        return not self.standby and not self.should_be_paused
 
     def is_standby_in_doubt(self) -> bool:
         """Whether something has happened during the deployment that replication may not carry."""

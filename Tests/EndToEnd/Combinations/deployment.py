@@ -135,6 +135,8 @@ class Deployment:
         self.performed: list[str] = []
         # Further rules that hold from an operation on.
         self.rules: dict[str, Callable[[], None]] = {}
+        # The outside servers with which production replicates: "publisher", "subscriber" or both.
+        self.partners: set[str] = set()
         if self.is_upgradable:
             os.environ["PATH"], self.version = path_with_package(self.work), OLD_VERSION
             install(self.fleet, "17.9")
@@ -188,6 +190,13 @@ class Deployment:
 
     def may_refuse(self, operation: Operation) -> bool:
         return bool(self.repair)
+
+    def allows_partners(self) -> bool:
+        """Whether replication with an outside server can be set up now."""
+        raise NotImplementedError
+
+    def allow_logical_replication(self) -> None:
+        """Sets the parameters of PostgreSQL that slots and subscriptions need, if the cluster lacks them."""
 
     # Helpers for operations.
 

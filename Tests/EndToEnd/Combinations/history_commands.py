@@ -105,7 +105,6 @@ def copy(d: CommandLine, command: str, number: int) -> None:
     """Starts and checks a copy. On a single machine, the application then sometimes moves to it."""
     source, place = d.source(), d.fleet.place(f"copy{next(d.writers.numbers)}")
     is_move = number % 3 == 0 and d.layout == "single" and not d.repair and not d.standby
-    is_move &= "subscription" not in d.rules
     options = ["--backup-to", d.fleet.backup, "--live"] if is_move else ["--replication", "single", "--readers", "0"]
     options += ["--port", str(6000 + next(d.writers.numbers) % 200 * 2)] * d.is_server
     earlier_holds = holds(d)
@@ -131,6 +130,7 @@ def copy(d: CommandLine, command: str, number: int) -> None:
     d.stop(source)
     d.places, d.points, d.is_clone = [place], [], command == "clone"
     d.writers.begin_epoch(state)
+    d.writers.rewinds += 1
     d.trust(place)
     change_version(d, point.version)
     d.has_tokens, d.has_six_copies = d.chosen[place]["tokens"], d.chosen[place]["copies"] == 6
@@ -224,7 +224,7 @@ def lose_directory(d: CommandLine, number: int) -> None:
 
 
 def has_obstacle(d: CommandLine) -> bool:
-    return d.layout != "single" or any(key in d.writers.state for key in ("table t0", "subscription feed"))
+    return d.layout != "single" or "table t0" in d.writers.state or bool(d.partners)
 
 
 @operation(

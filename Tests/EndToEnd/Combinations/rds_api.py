@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import outside_operations  # noqa: F401
 import sql_operations
 from botocore.exceptions import ClientError
 from deployment import CLIENT_ADDRESS, Deployment, Operation, Refused, registering
@@ -153,6 +154,28 @@ class API(Deployment):
 
     def groups(self, region: str) -> list[Description]:
         return self.rds("describe_db_cluster_parameter_groups", region)["DBClusterParameterGroups"]
+
+    def allows_partners(self) -> bool:
+        # The other Region has parameter groups of its own.
+        return not self.secondary
+
+    def allow_logical_replication(self) -> None:
+        settings = "SELECT current_setting('wal_level'), current_setting('max_logical_replication_workers')"
+        if query(self.writer(), settings) != [["logical", "4"]]:
+            self.replicate_logically({self.version})
+
+    def replicate_logically(self, versions: set[str]) -> None:
+        # A restored or cloned cluster has no replication workers, unless its parameter group sets them.
+        values = {"rds.logical_replication": "1", "max_logical_replication_workers": "4"}
+        logical = [
+            {"ParameterName": k, "ParameterValue": v, "ApplyMethod": "pending-reboot"} for k, v in values.items()
+        ]
+        for group in {self.production.settings["DBClusterParameterGroup"], *map(self.group_name, versions)}:
+            self.rds("modify_db_cluster_parameter_group", DBClusterParameterGroupName=group, Parameters=logical)
+        self.settle()
+        for name in sorted(self.production.instances):
+            self.rds("reboot_db_instance", DBInstanceIdentifier=name)
+            self.settle()
 
     # Requests.
 

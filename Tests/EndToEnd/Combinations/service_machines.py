@@ -238,4 +238,5 @@ def lose_directory(d: Machines, number: int) -> None:
         d.lose(name, with_disk=True)
     d.start_service()
     d.eventually(lambda: read_state(d.writer()), "the backup destination is enough to rebuild a service")
+    d.writers.rewinds += 1
     d.points = [point for point in d.points if is_snapshot(point)]

@@ -157,7 +157,6 @@ CATALOG = {
         " WHERE rolname ~ '^r[0-9]+$'",
         f"SELECT 'guest', 'connects', has_database_privilege('guest', '{DATABASE}', 'CONNECT')::int",
         "SELECT 'guest', 'setting', setconfig[1] FROM pg_db_role_setting WHERE setrole = 'guest'::regrole",
-        "SELECT 'subscription', subname, 1 FROM pg_subscription WHERE subname = 'feed'",
     ],
     "mysql": [
         "SELECT 'table', table_name, count(*) FROM information_schema.columns"

@@ -1,10 +1,7 @@
 """Operations that a user performs with SQL, with either front end."""
 
 import contextlib
-import glob
-import subprocess
 from dataclasses import replace
-from pathlib import Path
 
 from deployment import Deployment, Operation, registering
 from history import ANY, require
@@ -76,41 +73,3 @@ def xa_on_reader(d: Deployment, number: int) -> None:
     is_shown = d.eventually(lambda: has_row(prepared))
     require(not is_shown, "a reader has no row that the writer did not have", f"row {prepared}")
     d.eventually(lambda: d.commit(f"XA ROLLBACK '{prepared}'", {f"row {prepared}": None}))
-
-
-def can_subscribe(d: Deployment) -> bool:
-    return d.is_postgresql and d.layout == "single" and "subscription" not in d.rules
-
-
-@operation("versions", when=can_subscribe)
-def subscribe(d: Deployment, number: int) -> None:
-    """Subscribes to a plain PostgreSQL server, whose rows must arrive for as long as the subscription exists."""
-    folder = d.work / "publisher"
-    programs = Path(min(glob.glob("/usr/lib/postgresql/*/bin/initdb"))).parent
-
-    def run(program: str, *arguments: object) -> None:
-        command = ["runuser", "-u", "postgres", "--", str(programs / program), *map(str, arguments)]
-        subprocess.run(command, cwd="/", stdout=subprocess.DEVNULL, check=True)
-
-    def publish(statement: str) -> None:
-        run("psql", "-X", "-h", "127.0.0.1", "-p", "5999", "-c", statement)
-
-    table = "CREATE TABLE IF NOT EXISTS feed (n BIGINT PRIMARY KEY)"
-    if not folder.exists():
-        subprocess.run(["install", "-d", "-o", "postgres", folder], check=True)
-        run("initdb", "--no-sync", "--auth=trust", folder / "data")
-        options = f"-p 5999 -k {folder} -c wal_level=logical -c fsync=off"
-        run("pg_ctl", "start", "-D", folder / "data", "-l", folder / "log", "-o", options)
-        publish(f"{table}; CREATE PUBLICATION feed FOR TABLE feed")
-    d.commit(table, {}, as_master=True)
-    source = "CONNECTION 'host=127.0.0.1 port=5999 user=postgres' PUBLICATION feed"
-    d.commit(f"CREATE SUBSCRIPTION feed {source}", {"subscription feed": "1"}, as_master=True)
-
-    def follows() -> None:
-        if "subscription feed" in d.writers.state:
-            row = next(d.writers.numbers)
-            publish(f"INSERT INTO feed VALUES ({row})")
-            statement, rule = f"SELECT 1 FROM feed WHERE n = {row}", "a subscription keeps following"
-            d.eventually(lambda: require(query(d.master(), statement), rule, f"row {row} has not arrived"))
-
-    d.rules["subscription"] = follows

@@ -21,6 +21,8 @@ class Writers:
         self.state: State = {}
         self.epoch = Epoch({})
         self.lock = threading.Lock()
+        # How often production has been rewound or replaced with a copy, which may end replication with other servers.
+        self.rewinds = 0
         self.stopping = threading.Event()
         self.threads: list[threading.Thread] = []
         # When the last row that was acknowledged at an address began, and the last error there.
@@ -38,6 +40,7 @@ class Writers:
     def rewind(self, point: Point, began: float) -> None:
         with self.lock:
             self.epoch = self.epoch.rewound(point, began)
+        self.rewinds += 1
 
     def start(self, targets: list[Target], has_only_rows: bool) -> None:
         """Starts a client that inserts rows at each address, and one client of each other kind."""

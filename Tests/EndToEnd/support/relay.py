@@ -5,9 +5,9 @@ import random, socket, threading, time
 class Proxy:
     """Set `fault` to None, "delay", "blackhole" (nothing passes, and nobody is told) or "cut" (in the middle of a message)."""
 
-    def __init__(self, host, port):
+    def __init__(self, host, port, listen=None):
         self.target, self.fault, self.cuts = (host, port), None, 0
-        self.listener = socket.create_server((host, 0))
+        self.listener = socket.create_server((listen or host, 0))
         self.address = "%s:%d" % self.listener.getsockname()
         threading.Thread(target=self.accept, daemon=True).start()
 
