@@ -419,6 +419,7 @@ PARTS = [
     # PostgreSQL's replication with outside servers.
     Part("postgresql-outside", PRODUCT, 25, 900, scripts("Replication", postgresql_rewinds="backtrack"),
          needs=("aws",)),
+    Part("replication-notices", LONG, 30, 900, scripts("Replication", notices=""), needs=("aws",)),
     Part("postgresql-outside-long", LONG, 220, 2400, scripts("Replication", postgresql_outside="", postgresql_api=""),
          needs=("aws",)),
     Part("postgresql-rewinds", LONG, 330, 3000,
