@@ -104,6 +104,10 @@ struct NewClusterOptions: ParsableArguments {
     file.spares = spares ?? (storage == nil && machines.nodes == nil ? file.spares : 0)
     file.isBegun = true
     try machines.apply(to: &file, in: directory)
+    // Without this value, a MySQL or MariaDB writer stops the replication from its source after any restore.
+    if live, file.engineKind.copyParameters["skip_replica_start"] != nil {
+      file.set(ClusterFile.key(ofParameter: "skip_replica_start"), to: "OFF")
+    }
     try parameters.apply(to: &file, isLive: live || isReplacement)
   }
   private func setReaders(_ count: Int, in file: inout ClusterFile) {

@@ -35,6 +35,22 @@
       let data = try files.lookup(folder, in: .root).inode
       if try lookup("auto.cnf", in: data) != nil { try files.unlink("auto.cnf", in: data) }
     }
+    /// Whether the only relay log is the first one.
+    var hasOnlyFirstRelayLog: Bool {
+      let entries = (try? files.all(of: files.lookup(folder, in: .root).inode)) ?? []
+      return entries.map(\.name.description).filter { $0.hasPrefix("relay.") }.sorted() == [
+        "relay.000001", "relay.index",
+      ]
+    }
+    /// Runs `body` while the data directory has an empty file, which the server must not open.
+    func withEmptyFile(named name: String, _ body: () throws -> Void) throws {
+      let path: String = "/\(folder)/\(name)"
+      let file: OpenFile = try files.file(at: path, .openExisting)
+      try? files.close(file)
+      let (directory, entry) = try files.parent(of: path)
+      defer { try? files.unlink(entry, in: directory) }
+      try body()
+    }
 
     /// Returns whether a file is a log or a system tablespace, which must be allowed to grow even if space is low.
     ///

@@ -16,6 +16,8 @@
     /// The installed version of the procedures and tables that the cluster adds (`SystemObjects`), or 0 before the
     /// database is set up.
     var setup = 0
+    /// Whether the time zone tables have been filled, which an even `setup` indicates.
+    var hasTimeZones: Bool { setup > 0 && setup.isMultiple(of: 2) }
 
     init(series: String) { self.series = series }
     init(_ text: String) throws(ServerError) {

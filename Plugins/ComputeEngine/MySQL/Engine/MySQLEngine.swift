@@ -26,6 +26,9 @@
     /// A reader does so, for example, when its overlay has grown too large. It runs two servers during the replacement,
     /// and this flag makes the other readers of this engine postpone their own replacements.
     let isReplacing = Guarded(false)
+    /// For each cluster, the external replication of its last writer in this process, which an event names after a
+    /// backtrack.
+    let lastReplication: Guarded<[String: [ExternalReplication]]> = Guarded([:])
 
     /// Creates the engine without accessing the disk.
     ///

@@ -29,6 +29,8 @@
     let limit: GrowthLimit?
     /// A reader's view and its replication; nil for the writer.
     let replica: Replica?
+    /// Watches a writer's replication with external servers; nil for a reader.
+    let monitor: ExternalReplicationMonitor?
     let meter = Guarded(ServerMeter())
     private let maintenance: WriterMaintenance?
     private let isEnded = Atomic(false)
@@ -56,7 +58,7 @@
           (view, files) = (new, new.files)
         }
         let data = DataDirectory(files: files, flavor: engine.options.flavor)
-        let record = try starter.prepare(data, in: path, account)
+        let (record, history) = try starter.prepare(data, in: path, account)
         let promised = PromisedSpace(pageSize: files.pageSize, reserved: files.reservedBytes)
         limit = view == nil ? GrowthLimit(engine.options, promised: promised) { start.onWait($0 ?? "") } : nil
         let scratch = try starter.temporaryFiles(in: files, on: path, account)
@@ -71,11 +73,11 @@
         if let view {
           try server.applyTimeZone()
           let seconds = Double(SystemClock.now.nanoseconds(since: begin)) / 1e9
-          (replica, maintenance) = (try Replica(server, view, starter, startSeconds: seconds), nil)
+          (replica, maintenance, monitor) = (try Replica(server, view, starter, startSeconds: seconds), nil, nil)
         } else {
-          try starter.setUp(server, data, record)
-          try server.applyTimeZone()
+          try starter.prepareWriter(server, data, record, history)
           (replica, maintenance) = (nil, WriterMaintenance(server, start))
+          monitor = ExternalReplicationMonitor(server, starter)
         }
       } catch {
         view?.end()
@@ -100,6 +102,7 @@
       server.terminate()
       replica?.end()
       maintenance?.end()
+      monitor?.end()
       _ = WorkerThread { [server, mount, release] in
         // Aborting the mount fails its pending requests, so that server threads that are waiting for them can exit.
         mount.abort()
@@ -118,6 +121,7 @@
         return server.waitForEnd(milliseconds: 10_000)
       }
       maintenance?.end()
+      monitor?.end()
       server.admin.close()
       server.beginStop()
       var (progress, isClean) = ((lsn: volume.vdl, at: SystemClock.now), true)
@@ -145,7 +149,8 @@
     /// Every reader gets a new `server_id` and `server_uuid`. A writer gets them after a restore, a clone or a
     /// backtrack, because GTIDs are derived from these IDs. With the old IDs, it would repeat the GTIDs that the
     /// original database assigned after the commit from which this one continues.
-    fileprivate func prepare(_ data: DataDirectory, in path: String, _ account: ServerAccount?) throws -> DatabaseRecord
+    fileprivate func prepare(_ data: DataDirectory, in path: String, _ account: ServerAccount?) throws
+      -> (DatabaseRecord, WriterHistory)
     {
       let known = try data.record()
       if known == nil { try engine.checkVolume(data.files, of: start.cluster, isFreeFor: data.folder) }
@@ -155,16 +160,24 @@
         }
         try data.removeServerUUID()
         record.serverID = .random(in: 1...UInt32.max)
-        return record
+        return (record, WriterHistory())
       }
       var record = try known ?? create(data, in: path + "/new", account)
       let generation = volume.inheritanceGeneration
-      guard record.isForked(volume: volume.access.volume.value, generation: generation) else { return record }
+      let isForked: Bool = record.isForked(volume: volume.access.volume.value, generation: generation)
+      var history: WriterHistory = WriterHistory(hasUnusedRelayLog: data.hasOnlyFirstRelayLog)
+      history.rewind = try volume.pendingRewind(witness: nil)
+      // Release 0.5.0 and earlier do not record a rewind. Another volume that inherits nothing means a switchover.
+      if history.rewind == nil, isForked, generation != nil {
+        history.rewind = record.volume == volume.access.volume.value ? .backtrack : .restore
+      }
+      guard isForked || history.rewind != nil else { return (record, history) }
       try data.removeServerUUID()
-      (record.serverID, record.volume) = (.random(in: 1...UInt32.max), volume.access.volume.value)
-      record.generation = generation ?? 0
+      record.serverID = .random(in: 1...UInt32.max)
       try data.write(record)
-      return record
+      // `setUp` stores these fields, so that the next writer finds the fork again if this one crashes before then.
+      (record.volume, record.generation) = (volume.access.volume.value, generation ?? 0)
+      return (record, history)
     }
     /// Gives the server of an encrypted cluster a folder in the mount for temporary files, which are stored as
     /// encrypted scratch files.
@@ -223,9 +236,19 @@
       }
     }
 
+    /// Makes a writer's server, which has just started, ready for clients.
+    fileprivate func prepareWriter(
+      _ server: MySQLServer, _ data: DataDirectory, _ record: DatabaseRecord, _ history: WriterHistory
+    ) throws {
+      let replicates: Bool = try settleReplication(server, data, history)
+      try setUp(server, data, record)
+      if history.rewind != nil, case .writer(let volume) = storage { try volume.clearRewind() }
+      try server.applyTimeZone()
+      if replicates { try resumeReplication(server) }
+    }
     /// Gives a new, upgraded or copied database the procedures and tables that the cluster adds, and the master user's
     /// password.
-    fileprivate func setUp(_ server: MySQLServer, _ data: DataDirectory, _ record: DatabaseRecord) throws {
+    private func setUp(_ server: MySQLServer, _ data: DataDirectory, _ record: DatabaseRecord) throws {
       let password = try engine.directories.password(of: start.cluster)
       var statements: [String] = []
       if record.setup == 0 {
@@ -234,15 +257,16 @@
         // socket. That account had all privileges, and is created again with only those of a master user.
         if engine.options.superuser == "root" { statements += server.configuration.accounts.ownStatements }
         statements += ["CREATE DATABASE IF NOT EXISTS `\(engine.options.database)`"]
+        if data.flavor == .mysql { statements += SystemObjects.rewriteRules + [server.resetStatement] }
       }
-      if record.setup < SystemObjects.version { statements += SystemObjects(flavor: data.flavor).statements }
+      if record.setup < SystemObjects.version { statements += try systemObjects(for: server) }
       if record.setup == 0 || password.isNew, !password.text.isEmpty {
         statements += server.configuration.accounts.masterStatements(password: password.text)
       }
       var version = SystemObjects.version
       do throws(ServerError) {
-        if record.setup < SystemObjects.versionWithTimeZones { try server.loadTimeZones() }
-        version = SystemObjects.versionWithTimeZones
+        if !record.hasTimeZones { try server.loadTimeZones() }
+        version += 1
       } catch {
         guard error.code == .notInstalled else { throw error }
         start.warn("\(error)")
@@ -252,8 +276,16 @@
       try server.runUnlogged(statements + ["FLUSH LOCAL ENGINE LOGS"])
       var new = record
       new.setup = max(record.setup, version)
-      if new == record { try data.files.syncAll() } else { try data.write(new) }
+      if try new == data.record() { try data.files.syncAll() } else { try data.write(new) }
       if password.isNew { try engine.directories.passwordIsSet(of: start.cluster) }
+    }
+    private func systemObjects(for server: MySQLServer) throws(SQLError) -> [String] {
+      let session: MySQLSession = try server.unloggedSession()
+      let objects: SystemObjects = SystemObjects(flavor: server.flavor, retentionHours: try session.retentionHours())
+      // A role or an account of this name that the user has created must not gain privileges.
+      let role: String = "SELECT 1 FROM mysql.user WHERE user = '\(Accounts.superuserRole)'"
+      guard server.flavor == .mysql, try session.query(role).isEmpty else { return objects.statements }
+      return objects.statements + server.configuration.accounts.superuserRoleStatements
     }
   }
 

@@ -6,6 +6,7 @@
   /// the local socket, which this process uses.
   struct Accounts: Sendable {
     static let clusterUser = "borealisadmin"
+    static let superuserRole: String = "rds_superuser_role"
 
     let flavor: MySQLFlavor
     let master: String
@@ -26,6 +27,14 @@
     func masterStatements(password: String) -> [String] {
       create("'\(master)'@'%'", password: password, connections: 0) + grants(to: "'\(master)'@'%'")
         + (flavor == .mysql ? ["ALTER USER '\(master)'@'%' DISCARD OLD PASSWORD"] : [])
+    }
+    /// The statements that create MySQL's role with the privileges of the master user, which must not exist yet.
+    ///
+    /// It gets its name last, so that a crash cannot leave it with write access to the grant tables.
+    var superuserRoleStatements: [String] {
+      let draft: String = "borealis_new_role"
+      return ["DROP ROLE IF EXISTS \(draft)", "CREATE ROLE \(draft)"] + grants(to: draft)
+        + ["RENAME USER \(draft) TO \(Self.superuserRole)"]
     }
 
     /// Creates or resets an account with a limit of `connections`; 0 selects the server's `max_user_connections`.

@@ -36,6 +36,11 @@
     var changeSource: (statement: String, prefix: String) {
       self == .mysql ? ("CHANGE REPLICATION SOURCE TO", "SOURCE") : ("CHANGE MASTER TO", "MASTER")
     }
+    /// The options with which a writer keeps trying to reach an external source; MySQL 8.4 would give up after ten
+    /// attempts.
+    var sourceRetries: String {
+      self == .mysql ? "SOURCE_CONNECT_RETRY = 5, SOURCE_RETRY_COUNT = 1000000000" : "MASTER_CONNECT_RETRY = 5"
+    }
 
     /// Returns the statements that make a reader's server replicate from `writer`, starting at its recovered GTIDs.
     func follow(_ writer: EngineAddress, password: String, authority: String) -> [String] {

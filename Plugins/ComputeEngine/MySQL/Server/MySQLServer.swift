@@ -55,6 +55,7 @@
       var lastLines: [String] = []
       var isReady = false
       var hasAccessControl = false
+      var hasFailedAtRDSTable: Bool = false
     }
     let configuration: ServerConfiguration
     /// The cluster's connection for brief statements.
@@ -73,6 +74,10 @@
     var flavor: MySQLFlavor { configuration.settings.flavor }
     /// Whether the server has loaded the `AccessLibrary`, which checks clients' IP addresses and IAM tokens.
     var hasAccessControl: Bool { log.withLock { $0.hasAccessControl } }
+    /// Returns whether MariaDB has failed to replicate a change of a table of RDS since the last call.
+    ///
+    /// The log is needed for this, because `SHOW REPLICA STATUS` may show the error of another worker.
+    func takeFailureAtRDSTable() -> Bool { log.withLock { exchange(&$0.hasFailedAtRDSTable, with: false) } }
     /// The last lines of the server's log, formatted to be appended to an error message.
     var logExcerpt: String {
       let lines = log.withLock { $0.lastLines }
@@ -107,6 +112,7 @@
         guard line != AccessLibrary.announcement else { return log.withLock { $0.hasAccessControl = true } }
         log.withLock { log in
           log.isReady = log.isReady || line.contains(": ready for connections.")
+          if line.contains("[ERROR] Slave"), line.contains("mysql.rds_") { log.hasFailedAtRDSTable = true }
           log.lastLines = log.lastLines.suffix(11) + [line]
         }
         configuration.onLog(line)
@@ -170,13 +176,17 @@
         place: .socket(directory.path + "/socket"), user: user, password: configuration.accounts.clusterPassword,
         instance: configuration.instance.name)
     }
+    /// Opens a session of the cluster's account whose statements are not written to the binary log.
+    func unloggedSession() throws(SQLError) -> MySQLSession {
+      let session: MySQLSession = try MySQLSession(target(), connectSeconds: 60)
+      try session.execute(KeptConnection.preamble + "; SET sql_log_bin = 0, lock_wait_timeout = 60")
+      return session
+    }
     /// Runs statements as the cluster's account without writing them to the binary log.
     func runUnlogged(_ statements: [String]) throws(ServerError) {
       do throws(SQLError) {
-        let session = try MySQLSession(target(), connectSeconds: 60)
-        for statement in [KeptConnection.preamble, "SET sql_log_bin = 0, lock_wait_timeout = 60"] + statements {
-          try session.execute(statement)
-        }
+        let session = try unloggedSession()
+        for statement in statements { try session.execute(statement) }
       } catch {
         // The statement is left out, because it may contain a password.
         throw ServerError(

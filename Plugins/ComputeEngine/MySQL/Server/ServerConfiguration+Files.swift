@@ -5,6 +5,8 @@
 
   // The files and the command line of a server.
   extension ServerConfiguration {
+    /// The path of the Unix socket, relative to the data directory.
+    static let socket: String = "../../local/socket"
     var startupScript: String {
       let path = directory + "/server/startup.sql"
       return encryptedFolder?.plaintextPath(for: path) ?? path
@@ -48,7 +50,7 @@
       let files = encryptedFolder == nil ? local : "\(directory)/data-mount/\(Self.encryptedTemporaryFolder)"
       var all = [
         "datadir": "\(directory)/data-mount/\(settings.flavor.name)", "bind_address": address.host,
-        "port": "\(address.port)", "socket": "../../local/socket", "pid_file": local + "/pid", "tmpdir": files,
+        "port": "\(address.port)", "socket": Self.socket, "pid_file": local + "/pid", "tmpdir": files,
         "innodb_temp_data_file_path": temporary + "/ibtmp1:12M:autoextend", "init_file": startupScript,
         "server_id": "\(serverID)", "slow_query_log_file": slowLog,
         "relay_log": settings.isReader ? files + "/relay" : "relay",
@@ -71,7 +73,19 @@
         all["gtid_domain_id"] = "\(serverID)"
       }
       if let certificates { (all["ssl_cert"], all["ssl_key"]) = (certificates.certificate, certificates.key) }
-      return all
+      return settings.isReader ? all : all.merging(externalSourceValues) { $1 }
+    }
+    /// The writer's values for replication from an external source.
+    ///
+    /// They override the user's parameters, but leave those in the configuration file, where the server checks them.
+    private var externalSourceValues: [String: String] {
+      guard settings.flavor == .mysql else {
+        return ["skip_slave_start": "ON", "loose_master_retry_count": "1000000000"]
+      }
+      return [
+        "skip_replica_start": "ON", "relay_log_recovery": "ON", "replica_parallel_workers": "0",
+        "replicate_wild_ignore_table": SystemObjects.tablePattern,
+      ]
     }
   }
 

@@ -3,18 +3,22 @@
   struct SystemObjects {
     /// The version that is recorded for a database in which `statements` have run.
     ///
-    /// When the statements change, raise this and `versionWithTimeZones` above all earlier values of both, so that
-    /// existing databases run the new statements at their next start.
-    static let version = 1
-    /// The version of a database whose time zone tables have been filled, too.
-    static let versionWithTimeZones = 2
+    /// It is odd, and the next number means that the time zone tables have been filled, too. When the statements
+    /// change, raise it by 2, so that existing databases run the new statements at their next start.
+    static let version = 3
     /// Selects the user's binary log retention in hours, which is NULL if it is not set.
     static let retentionQuery = "SELECT value FROM mysql.rds_configuration WHERE name = 'binlog retention hours'"
+    /// The view that stores the retention; Plugins/ComputeEngine/MySQL.md explains why it is not a table.
+    static let retentionView: String = "mysql.rds_borealis_retention"
+    /// The replication filter for the tables and views of RDS, and for those of another cluster.
+    static let tablePattern: String = #"mysql.rds\_%"#
 
     let flavor: MySQLFlavor
+    /// The retention that the database has now.
+    var retentionHours: Int?
 
     /// The statements, all of which can be repeated.
-    var statements: [String] { configuration + sessions + externalSource + (flavor == .mysql ? rewriteRules : []) }
+    var statements: [String] { configuration + sessions + externalSource + replicationControl }
 
     private func procedure(_ name: String, _ parameters: String = "", _ body: String) -> [String] {
       ["DROP PROCEDURE IF EXISTS mysql.\(name)", "CREATE PROCEDURE mysql.\(name)(\(parameters)) BEGIN \(body) END"]
@@ -22,30 +26,38 @@
     private func refuse(if condition: String, _ message: String) -> String {
       "IF \(condition) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = \(BoundStatement.quoted(message)); END IF; "
     }
-    /// The SQL that makes a procedure fail when it is called on a reader.
+    /// The beginning of a procedure that changes something: it fails on a reader, and otherwise commits as DDL does.
     ///
     /// A reader's `read_only` setting would not stop the procedure from writing, because procedures run as the
     /// cluster's own account, which is exempt from that setting.
-    private var onWriter: String { refuse(if: "@@GLOBAL.read_only", "call this procedure on the writer") }
+    private var onWriter: String { refuse(if: "@@GLOBAL.read_only", "call this procedure on the writer") + commit }
+    private var commit: String { "COMMIT AND NO CHAIN NO RELEASE; " }
+    /// Returns the SQL that runs the statement which `expression` yields.
+    private func run(_ expression: String) -> String {
+      "SET @rds_statement = \(expression); PREPARE rds_statement FROM @rds_statement; SET @rds_statement = NULL; "
+        + "EXECUTE rds_statement; DEALLOCATE PREPARE rds_statement; "
+    }
+    private func store(_ record: SourceRecord) -> String { record.statement + "; " }
 
     private var configuration: [String] {
-      [
+      let create: String = "CREATE OR REPLACE SQL SECURITY INVOKER VIEW"
+      let (head, tail): (String, String) = ("\(create) \(Self.retentionView) AS SELECT CAST(", " AS SIGNED) AS hours")
+      return [
+        head + (retentionHours.map { "\($0)" } ?? "NULL") + tail,
+        // This was a table up to release 0.5.0, which still reads the view after a rollback.
+        "DROP TABLE IF EXISTS mysql.rds_configuration",
         """
-        CREATE TABLE IF NOT EXISTS mysql.rds_configuration (name VARCHAR(100) PRIMARY KEY, value INT, \
-        description VARCHAR(300) NOT NULL) ENGINE = InnoDB
-        """,
-        """
-        INSERT IGNORE INTO mysql.rds_configuration VALUES ('binlog retention hours', NULL, \
-        'The hours for which binary logs are kept. With NULL, the newest 256 MiB are kept.')
+        \(create) mysql.rds_configuration AS SELECT 'binlog retention hours' AS name, hours AS value, \
+        'The hours for which binary logs are kept. With NULL, the newest 256 MiB are kept.' AS description \
+        FROM \(Self.retentionView)
         """,
       ]
         + procedure("rds_show_configuration", "", "SELECT name, value, description FROM mysql.rds_configuration;")
         + procedure(
           "rds_set_configuration", "setting VARCHAR(100), hours INT",
-          onWriter
-            + refuse(if: "NOT setting <=> 'binlog retention hours'", "the only setting is 'binlog retention hours'")
-            + refuse(if: "hours NOT BETWEEN 1 AND 2160", "the value must be NULL, or from 1 to 2160")
-            + "UPDATE mysql.rds_configuration SET value = hours WHERE name = 'binlog retention hours';")
+          refuse(if: "NOT setting <=> 'binlog retention hours'", "the only setting is 'binlog retention hours'")
+            + refuse(if: "hours NOT BETWEEN 1 AND 2160", "the value must be NULL, or from 1 to 2160") + onWriter
+            + run("CONCAT('\(head)', COALESCE(hours, 'NULL'), '\(tail)')"))
     }
 
     private var sessions: [String] {
@@ -81,22 +93,54 @@
         )
       let statement = """
         CONCAT('\(change) \(prefix)_HOST = ', QUOTE(host), ', \(prefix)_PORT = ', port, ', \(prefix)_USER = ', \
-        QUOTE(account), ', \(prefix)_PASSWORD = ', QUOTE(secret), ', \(prefix)_SSL = ', encrypts <> 0, ', \(position)')
+        QUOTE(account), ', \(prefix)_PASSWORD = ', QUOTE(secret), ', \(prefix)_SSL = ', encrypts <> 0, \
+        ', \(flavor.sourceRetries), \(position)')
         """
-      return procedure(
-        name, "host VARCHAR(255), port INT, account VARCHAR(96), secret VARCHAR(96), \(parameters), encrypts INT",
-        onWriter + preparation + "SET @rds_statement = \(statement); PREPARE rds_statement FROM @rds_statement; "
-          + "SET @rds_statement = NULL; EXECUTE rds_statement; DEALLOCATE PREPARE rds_statement;")
-        + procedure("rds_start_replication", "", onWriter + "START REPLICA;")
-        + procedure("rds_stop_replication", "", onWriter + "STOP REPLICA;")
-        + procedure("rds_reset_external_source", "", onWriter + "STOP REPLICA; RESET REPLICA ALL;")
+      let login: String = "host VARCHAR(255), port INT, account VARCHAR(96), secret VARCHAR(96)"
+      let body: String = onWriter + preparation + run(statement) + store(.stopped)
+      let advice: String = "call mysql.rds_set_external_master_gtid with the source's BINLOG_GTID_POS(file, position)"
+      return procedure(name, "\(login), \(parameters), encrypts INT", body)
+        + procedure(
+          "rds_set_external_master", "\(login), log_file VARCHAR(255), log_position BIGINT, encrypts INT",
+          flavor == .mysql ? body : refuse(if: "TRUE", advice))
+    }
+
+    /// The procedures that start and stop that replication, and record it for the next writer.
+    private var replicationControl: [String] {
+      // The parameter may have been changed since the server was started without workers.
+      let start: String =
+        (flavor == .mysql ? "SET GLOBAL replica_parallel_workers = 0; " : "") + "START REPLICA; " + store(.running)
+      // The first record keeps `ExternalReplicationMonitor` from starting the threads again, and the second corrects
+      // what it has recorded if they took long to stop.
+      let stop: String = onWriter + store(.stopped) + "STOP REPLICA; " + store(.stopped)
+      let unfilter: String = flavor == .mariadb ? "SET GLOBAL replicate_wild_ignore_table = ''; " : ""
+      let reset: String = stop + unfilter + "RESET REPLICA ALL; " + store(.stopped)
+      // A procedure cannot read the applier's error, so it waits for `ExternalReplicationMonitor` to record it. The
+      // lock keeps two callers from both skipping for the same error.
+      let skip: String = """
+        DECLARE attempts INT DEFAULT 50; DECLARE has_failed INT DEFAULT 0; \
+        DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN DO RELEASE_LOCK('rds_skip_repl_error'); RESIGNAL; END; \(onWriter)\
+        \(refuse(if: "NOT GET_LOCK('rds_skip_repl_error', 0) <=> 1", "another session is skipping a transaction"))\
+        REPEAT SELECT can_skip INTO has_failed FROM \(SourceRecord.view); \(commit)SET attempts = attempts - 1; \
+        DO SLEEP(IF(has_failed, 0, 0.1)); UNTIL has_failed OR attempts = 0 END REPEAT; \
+        \(refuse(if: "NOT has_failed", "replication has not failed at a transaction; if you have stopped it, start it first"))\
+        STOP REPLICA; SET GLOBAL \(flavor == .mysql ? "sql_replica_skip_counter" : "sql_slave_skip_counter") = 1; \
+        \(start)DO RELEASE_LOCK('rds_skip_repl_error');
+        """
+      return procedure("rds_start_replication", "", onWriter + start)
+        + procedure("rds_stop_replication", "", stop)
+        + procedure("rds_reset_external_source", "", reset) + procedure("rds_reset_external_master", "", reset)
+        + procedure("rds_skip_repl_error", "", skip)
     }
 
     /// The rules that make queries of `innodb_read_only` return the value of `read_only`.
     ///
     /// Clients recognize Aurora's readers by `innodb_read_only`. A reader here cannot enable that variable, because it
     /// must write to InnoDB to apply the writer's binary log.
-    private var rewriteRules: [String] {
+    ///
+    /// Only a new MySQL database gets them, because the plugin logs its own updates of the table, even without
+    /// `sql_log_bin`, and those would stop an external replica.
+    static var rewriteRules: [String] {
       let rules = [
         ("SELECT @@innodb_read_only", "`@@innodb_read_only`"),
         ("SELECT @@global.innodb_read_only", "`@@global.innodb_read_only`"),
