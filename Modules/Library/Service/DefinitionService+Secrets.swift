@@ -132,7 +132,7 @@ extension ServerEngine {
     // This resumes a paused cluster, and waits for a failover to end.
     _ = try await running.writer.rows("select 1")
     let change = try await onThread(throwing: { try engine.passwordChange(to: wanted) })
-    do { _ = try await running.writer.execute(change.statement) } catch {
+    do throws(SQLError) { try await run(passwordChange: change.statement, in: running) } catch {
       // The error's full description contains the statement, and so may contain the password.
       throw ManagementError(.failed, "the password change did not complete: \(error.message); run the command again")
     }

@@ -129,16 +129,17 @@ extension PostgreSQLAdapter {
       defer { connection.close() }
       let change = try await onThread(throwing: { try server.engine.passwordChange(to: password) }).statement
       let account = "'\(user)'@'%'"
+      func alter(_ statements: [String]) async throws {
+        try await onThread(throwing: { try (server.engine as? MySQLEngine)?.alterMasterUser(statements) })
+      }
       guard overlap > 0 else {
-        try await connection.run(change)
-        if flavor == .mysql { try await connection.run("ALTER USER \(account) DISCARD OLD PASSWORD") }
-        return
+        return try await alter([change] + (flavor == .mysql ? ["ALTER USER \(account) DISCARD OLD PASSWORD"] : []))
       }
       guard flavor == .mariadb else {
         guard let address = await cluster.writerState.writer?.address,
           let isSet = await onThread({ server.engine.accepts(password: password, at: address, of: server.cluster) })
         else { throw ManagementError(.failed, "the writer does not accept connections") }
-        if !isSet { try await connection.run(change + " RETAIN CURRENT PASSWORD") }
+        if !isSet { try await alter([change + " RETAIN CURRENT PASSWORD"]) }
         return
       }
       let definition = try await connection.text("SHOW CREATE USER \(account)") ?? ""
@@ -148,10 +149,22 @@ extension PostgreSQLAdapter {
       }
       guard hashes[0] != hashes[1] else { return }
       let methods = hashes.map { "mysql_native_password USING '\($0)'" }.joined(separator: " OR ")
-      try await connection.run("ALTER USER \(account) IDENTIFIED VIA \(methods)")
+      try await alter(["ALTER USER \(account) IDENTIFIED VIA \(methods)"])
     }
   }
 #endif
+
+extension ServerEngine {
+  /// Runs the statement of `passwordChange(to:)` on the writer.
+  func run(passwordChange statement: String, in cluster: Cluster) async throws(SQLError) {
+    #if MySQL
+      if let engine = engine as? MySQLEngine {
+        return try await onThread(throwing: { () throws(SQLError) in try engine.alterMasterUser([statement]) })
+      }
+    #endif
+    _ = try await cluster.writer.execute(statement)
+  }
+}
 
 extension SQLConnection {
   fileprivate func run(_ sql: String) async throws { _ = try await execute(sql, parameters: [SQLValue]()) }

@@ -105,7 +105,8 @@
       }
       let password = wanted ?? ServerDirectories.randomPassword()
       let session = try MySQLSession(server.target())
-      var secret = BoundStatement.quoted(password, hasEscapes: session.hasEscapes)
+      // The statement is for `alterMasterUser`, whose session treats a backslash as an escape character.
+      var secret = BoundStatement.quoted(password)
       // MariaDB is given the hash, because unlike MySQL it would write the plain password to its logs.
       if options.flavor == .mariadb, let row = try session.query("SELECT PASSWORD($1)", password).first {
         secret = "PASSWORD '\(try row.get(0, as: String.self))'"

@@ -50,12 +50,12 @@
     /// Restores the two accounts with which the cluster itself logs in, if the server refuses the login of either one.
     ///
     /// They are `borealisadmin` and the master user's account for `localhost`, which a user may have changed or
-    /// dropped. The statements run on `connection`, which is still logged in, and replicate to the readers.
+    /// dropped. The statements run on `connection`, which is still logged in, and reach only the readers.
     private func restoreAccounts() throws(SQLError) {
       for asMaster in [false, true] {
         do throws(SQLError) { try MySQLSession(server.target(asMaster: asMaster)).close() } catch {
           guard error.isAnswer, error.code != .tooManyConnections else { return }
-          for statement in server.configuration.accounts.ownStatements { try connection.query(statement) }
+          try server.configuration.accounts.restoration.apply { sql throws(SQLError) in try connection.query(sql) }
           return context.warn("an account of the cluster could not log in (\(error.message)), so it was restored")
         }
       }

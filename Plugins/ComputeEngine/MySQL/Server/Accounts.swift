@@ -36,6 +36,11 @@
       return ["DROP ROLE IF EXISTS \(draft)", "CREATE ROLE \(draft)"] + grants(to: draft)
         + ["RENAME USER \(draft) TO \(Self.superuserRole)"]
     }
+    /// The change that restores the accounts of `ownStatements` while the server runs.
+    var restoration: AccountChange {
+      AccountChange(
+        flavor: flavor, statements: ownStatements, accounts: [(Self.clusterUser, "%"), (master, "localhost")])
+    }
 
     /// Creates or resets an account with a limit of `connections`; 0 selects the server's `max_user_connections`.
     private func create(_ account: String, password: String, connections: Int = 100_000) -> [String] {
