@@ -43,6 +43,8 @@ SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|PoolScheduler|Refusal|Replication)Tests"
 MYSQL_USE = 'Tests/EndToEnd/Machines/mysql_engine.py "$BOREALIS"'
 MYSQL_BASICS = "clients privileges parameters dump readers kills repeated_ddl xa hidden_ddl"
+MYSQL_OUTSIDE = 'Tests/EndToEnd/Replication/mysql_outside.py "$BOREALIS"'
+MYSQL_OUTSIDE_LONG = "running errors backtrack backtrack_source copies master_user awake replacement regions"
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
 KEY_SERVICES = r"^SecurityTests\.KeyServiceTests"
 S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
@@ -235,6 +237,13 @@ PARTS = [
     Part("restore-long", LONG, 110, 1800,
          'Tests/EndToEnd/Time/rounds.py "$BOREALIS" sqlite 15; Tests/EndToEnd/Time/rounds.py "$BOREALIS" postgresql 5'),
     Part("mysql-use", LONG, 110, 1500, f"{with_mysql('8.4')} {MYSQL_USE} mysql parallel_ddl {MYSQL_BASICS}",
+         needs=("mysql", "mysql-clients")),
+    Part("mariadb-outside", PRODUCT, 35, 900, f"{MYSQL_OUTSIDE} mariadb stopped own_statements",
+         needs=("mariadb", "mysql-clients")),
+    Part("mariadb-outside-long", LONG, 240, 2400,
+         f"{MYSQL_OUTSIDE} mariadb {MYSQL_OUTSIDE_LONG}", needs=("mariadb", "mysql-clients")),
+    Part("mysql-outside", LONG, 360, 3000,
+         f"{with_mysql('8.4')} {MYSQL_OUTSIDE} mysql stopped own_statements {MYSQL_OUTSIDE_LONG}",
          needs=("mysql", "mysql-clients")),
     Part("mariadb-use", LONG, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} acknowledged migration history serverless",
          needs=("mariadb", "mysql-clients")),
@@ -516,6 +525,10 @@ PARTS = [
     containers("kubernetes", 1600, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-levels", LONG, 120, 1500, 'Tests/Released/run.sh "$BOREALIS" levels', needs_root=True),
     Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run"),
+    Part("mysql-outside-upgrade", LONG, 200, 3600,
+         "old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); for engine in mysql mariadb; do "
+         f'{with_mysql("8.4")} {MYSQL_OUTSIDE} $engine upgrade --old "$old"; done',
+         alone=True, needs=("mysql", "mariadb", "mysql-clients")),
     Part("mixed-releases", LONG, 900, 3600, upgrade("d8bf3f08", "mixed.py"), alone=True, needs=("etcd",)),
     Part("mixed-releases-0.4", LONG, 900, 3600, upgrade("6bff8be8", "mixed.py"), alone=True, needs=("etcd",)),
     Part("mixed-releases-0.2", LONG, 900, 3600, upgrade("335734a", "mixed.py"), alone=True, needs=("etcd",)),

@@ -16,7 +16,7 @@ from support.waiting import PATIENCE, wait_until
 
 def program(engine: str, name: str) -> str:
     """The path of a program of the engine. MariaDB installs links with MySQL's names, which do not count as MySQL."""
-    folders = glob.glob(f"/opt/{engine}*/bin") + os.environ["PATH"].split(":") + ["/usr/sbin"]
+    folders = os.environ["PATH"].split(":") + ["/usr/sbin"] + sorted(glob.glob(f"/opt/{engine}*/bin"), reverse=True)
     for path in filter(os.path.exists, (f"{folder}/{name}" for folder in folders)):
         if engine == "mariadb" or "maria" not in os.path.realpath(path):
             return path
@@ -49,7 +49,12 @@ class OutsideMySQL:
         else:
             shared += ["--innodb-log-file-size=16M"]
             self.command = [program(engine, "mariadbd"), *shared]
-            run(program(engine, "mariadb-install-db"), *shared, "--skip-test-db", "--auth-root-authentication-method=normal")
+            run(
+                program(engine, "mariadb-install-db"),
+                *shared,
+                "--skip-test-db",
+                "--auth-root-authentication-method=normal",
+            )
         self.command += [f"--port={self.port}", "--bind-address=127.0.0.1", "--socket=socket", "--skip-name-resolve"]
         self.command += [f"--server-id={self.port}", "--log-bin=binlog", "--relay-log=relay", "--binlog-format=ROW"]
         self.start()
@@ -112,7 +117,11 @@ class OutsideMySQL:
         """Loads a dump of databases, and replicates from its position. `login` is that of `support.sessions.login`."""
         is_mysql = self.engine == "mysql"
         self.sql("STOP REPLICA", "RESET REPLICA ALL", *(f"DROP DATABASE IF EXISTS {name}" for name in databases))
-        self.sql("RESET MASTER" if not is_mysql or self.sql("SELECT @@version")[0][0] < "8.2" else "RESET BINARY LOGS AND GTIDS")
+        self.sql(
+            "RESET MASTER"
+            if not is_mysql or self.sql("SELECT @@version")[0][0] < "8.2"
+            else "RESET BINARY LOGS AND GTIDS"
+        )
         command = [program(self.engine, "mysqldump" if is_mysql else "mariadb-dump"), "--no-defaults", "--protocol=tcp"]
         command += [f"-h{login['host']}", f"-P{login['port']}", f"-u{login['user']}", "--single-transaction"]
         command += ["--source-data=2"] if is_mysql else ["--master-data=2", "--gtid", "--ssl"]
@@ -127,7 +136,11 @@ class OutsideMySQL:
         options += [f"PASSWORD = '{login['password']}'", "CONNECT_RETRY = 1"] + ["RETRY_COUNT = 100000"] * is_mysql
         if not by_gtid:
             file, offset = re.search(r"_LOG_FILE=('.*?'), \w+=(\d+)", text).groups()
-            options += [f"LOG_FILE = {file}", f"LOG_POS = {offset}", "AUTO_POSITION = 0" if is_mysql else "USE_GTID = no"]
+            options += [
+                f"LOG_FILE = {file}",
+                f"LOG_POS = {offset}",
+                "AUTO_POSITION = 0" if is_mysql else "USE_GTID = no",
+            ]
         elif is_mysql:
             options += ["AUTO_POSITION = 1"]
         else:
