@@ -24,6 +24,7 @@
 #   postgresql-suites  the regression and isolation suites of the installed PostgreSQL 15
 #   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
 #   extensions  pg_cron, pg_partman and wal2json for PostgreSQL 15
+#   postgis   PostGIS for PostgreSQL 15
 #   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
 #   postgresql-versions  one server of each supported major version, with its headers
 #   postgresql-extensions  a separate PostgreSQL 15 with eight packaged extensions
@@ -465,6 +466,7 @@ for group in "$@"; do
       [ -e "/usr/lib/postgresql/15/lib/${pair%:*}.so" ] || packages+=("postgresql-15-${pair#*:}")
     done
     ;;
+  postgis) [ -e /usr/lib/postgresql/15/lib/postgis_raster-3.so ] || packages+=(postgresql-15-postgis-3) ;;
   mariadb-audit) [ -e /usr/lib/mysql/plugin/server_audit.so ] || packages+=(mariadb-server) ;;
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;

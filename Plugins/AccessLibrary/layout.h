@@ -14,7 +14,9 @@ struct layout {
   int privileges_offset;
   // The node tags of the statements.
   int create_extension, update_extension, create_publication, create_subscription, alter_subscription;
-  int create_role, alter_role, set_for_role, drop_role, grant_role, set_for_database, rename, comment, set, grant;
+  int create_role, alter_role, set_for_role, drop_role, grant_role, set_for_database, rename, comment, set, grant, alter_owner;
+  // OBJECT_SUBSCRIPTION, and ALTER_SUBSCRIPTION_ENABLED, which follows the kinds that change the tables of a subscription.
+  int subscription_object, enable_subscription;
 
   // The other values belong to the session reports. These are the node tag of ReturnSetInfo, and IDLE_SESSION_TIMEOUT.
   int result_tag, idle_timer;

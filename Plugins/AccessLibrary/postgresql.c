@@ -111,7 +111,9 @@ static void process(void *plan, const char *text, bool is_read_only, int kind, v
   struct call call = {plan, text, is_read_only, kind, {a, b, c, d}, statement_of(plan)};
   drop_script_privileges();
   GetUserIdAndSecContext(&call.user, &call.context);
-  if (call.context & OWN_STATEMENT || !(process_object_statement(&call) || process_role_statement(&call))) run_call(&call, 0);
+  bool has_run = !(call.context & OWN_STATEMENT)
+    && (process_object_statement(&call) || process_subscription_statement(&call) || process_role_statement(&call));
+  if (!has_run) run_call(&call, 0);
 }
 
 static void process_old(void *plan, const char *text, int kind, void *a, void *b, void *c, void *d) {
@@ -140,4 +142,5 @@ void install_master_user(void) {
   next_authenticated = ClientAuthentication_hook;
   ClientAuthentication_hook = authenticated;
   install_guards();
+  if (layout->version == 13) install_origin_functions();
 }

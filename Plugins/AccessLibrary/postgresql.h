@@ -46,8 +46,6 @@ void drop_script_privileges(void);
 int set_temporarily(const char *name, const char *value);
 // Sends a message. From LEVEL_ERROR on it does not return, and the abort restores the user and the settings.
 void raise_message(int level, const char *message, const char *hint);
-// Returns whether `user` has the privileges of rds_superuser without being a superuser.
-bool is_master(uint32_t user);
 // Returns the first value of a query, or null. The query runs as the superuser, and sees the latest commits.
 const char *first_value(const char *query);
 // Runs each value of a query as a statement of the superuser.
@@ -60,7 +58,8 @@ void *editable_statement(struct call *call);
 struct option *find_option(const struct list *options, const char *name);
 
 // These run the statement and return true, or return false if it needs no special treatment.
-bool process_object_statement(struct call *call), process_role_statement(struct call *call);
+bool process_object_statement(struct call *call), process_subscription_statement(struct call *call);
+bool process_role_statement(struct call *call);
 const char *creatable_extensions(void);
 bool is_privileged_role(uint32_t role), may_set_for_others(const char *setting);
 void install_guards(void), install_dispatcher(void), guard_connection(int socket);

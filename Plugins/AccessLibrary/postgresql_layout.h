@@ -7,6 +7,8 @@ enum { SUPERUSER = 10, CATALOG_SCHEMA = 11, AUTHID = 1260, AUTHID_TOAST = 4175, 
 enum { LOCAL_USER_CHANGE = 1, UNTIL_END_OF_LEVEL = 2, BEFORE_COMMIT = 5, NESTED_STATEMENT = 1 };
 enum { ORDINARY_LOCKS = 1, SHARE_UPDATE_EXCLUSIVE = 4, CLEAR_TEXT = 0, PASSWORD_MATCHES = 0 };
 enum { NAMED_ROLE = 0, ROLE_OBJECT = 33, SCHEMA_OBJECT = 36 };
+// The kinds of ALTER SUBSCRIPTION. SKIP has this number in version 15.
+enum { CHANGE_CONNECTION = 1, SKIP_TRANSACTION = 7 };
 
 // The first fields of the server's nodes. An empty list is null.
 struct list { int tag, length, capacity; void **items; };
@@ -27,6 +29,7 @@ struct grant { int tag; bool is_grant; int scope, kind; struct list *objects, *p
 struct create_publication { int tag; const char *name; void *options, *tables; bool is_for_all_tables; };
 struct create_subscription { int tag; const char *name, *connection; };
 struct alter_subscription { int tag, kind; const char *name, *connection; };
+struct alter_owner { int tag, kind; void *relation; struct named *object; struct role *owner; };
 struct create_role { int tag, kind; const char *name; struct list *options; };
 struct alter_role { int tag; struct role *role; struct list *options; };
 struct drop_role { int tag; struct list *roles; };
@@ -36,6 +39,7 @@ struct rename { int tag, kind, relation_kind; void *relation, *object; const cha
 struct comment { int tag, kind; struct named *object; };
 // The fields after `is_grant` are those of version 16 and later.
 struct grant_role { int tag; struct list *roles, *members; bool is_grant; struct list *options; struct role *grantor; };
+struct old_grant_role { int tag; struct list *roles, *members; bool is_grant, has_option; struct role *grantor; };
 
 // LOCKTAG, and the first fields of SPITupleTable.
 struct lock_tag { uint32_t database, table, page; uint16_t row; uint8_t kind, method; };

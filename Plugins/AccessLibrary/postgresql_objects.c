@@ -1,53 +1,37 @@
-// Lets the members of rds_superuser create extensions, publications FOR ALL TABLES and subscriptions, and restore dumps.
+// Lets the members of rds_superuser create extensions and publications FOR ALL TABLES, and restore dumps.
 // Such an object is created by the superuser, and is then given to the user.
 #include "postgresql.h"
 
-#include <dlfcn.h>
-
 // Trusted extensions need no entry. MasterUser.md says what to check before adding one.
 static const char *const extensions[] = {
-  "amcheck", "bloom", "dblink", "earthdistance", "hypopg", "pg_buffercache", "pg_cron", "pg_freespacemap", "pg_partman",
-  "pg_prewarm", "pg_stat_statements", "pg_visibility", "pgaudit", "pgrowlocks", "pgstattuple", "postgis",
-  "postgis_topology", "postgres_fdw", "sslinfo", "vector", NULL,
+  "amcheck", "bloom", "dblink", "earthdistance", "hypopg", "moddatetime", "pg_buffercache", "pg_cron", "pg_freespacemap",
+  "pg_partman", "pg_prewarm", "pg_stat_statements", "pg_visibility", "pgaudit", "pgrowlocks", "pgstattuple", "postgis",
+  "postgis_raster", "postgis_topology", "postgres_fdw", "sslinfo", "vector", NULL,
 };
 // Drivers recognize Aurora by this name in rds.extensions.
 static const char aurora_extension[] = "aurora_stat_utils";
 
-// PQconninfoOption of libpq.
-struct connection_option { const char *keyword, *variable, *compiled, *value, *label, *display; int size; };
+// The extensions that RDS offers, but with which a user could gain the privileges of a superuser or of the server's process.
+static const struct { const char *name, *reason; } unsafe_extensions[] = {
+  {"address_standardizer", "It writes to memory at positions that its table of rules chooses. Standardize addresses in the application."},
+  {"pg_repack", "Its trigger function runs any SQL as a superuser. Use VACUUM FULL, CLUSTER or REINDEX CONCURRENTLY."},
+  {"pglogical", "It applies changes and replicated DDL as a superuser. Use CREATE PUBLICATION and CREATE SUBSCRIPTION."},
+};
 
 SERVER char my_exec_path[];
-SERVER void load_file(const char *, bool), get_share_path(const char *program, char *path);
+SERVER void get_share_path(const char *program, char *path);
 SERVER void PreventCommandIfReadOnly(const char *);
 SERVER uint32_t get_extension_oid(const char *, bool is_optional);
 SERVER const char *ExtractSetVariableArgs(const struct set *);
 SERVER struct address { uint32_t catalog, object, part; } InsertExtensionTuple(
   const char *name, uint32_t owner, uint32_t schema, bool is_relocatable, const char *version, void *, void *, void *);
 
-// Refuses a connection string without a password, for which libpq could fall back on a reader's password file. That
-// file has the password of the cluster's own superuser role.
-static void require_password(const char *connection) {
-  load_file("libpqwalreceiver", false);
-  struct connection_option *(*parse)(const char *, char **) = dlsym(RTLD_DEFAULT, "PQconninfoParse");
-  void (*release)(struct connection_option *) = dlsym(RTLD_DEFAULT, "PQconninfoFree");
-  struct connection_option *options = parse && release ? parse(connection, NULL) : NULL;
-  bool has_password = false;
-  for (struct connection_option *one = options; one && one->keyword; one++) {
-    if (strcmp(one->keyword, "password") == 0) has_password = one->value && *one->value;
-  }
-  if (options) release(options);
-  if (!has_password) raise_message(LEVEL_ERROR, "password is required", "Specify a valid connection string with a password.");
-}
-
 // Returns the SQL that makes `user` the owner of the object `name` in a catalog whose column names begin with `prefix`.
 static const char *giving(const char *catalog, const char *prefix, const char *name, uint32_t user) {
-  const char *database = "(SELECT oid FROM pg_database WHERE datname = current_database())";
-  bool is_shared = strcmp(catalog, "pg_subscription") == 0;
   return psprintf(
-    "WITH given AS (UPDATE %s SET %sowner = %u WHERE %sname = %s AND %sowner = %d AND %s = %s RETURNING tableoid, oid) "
-    "INSERT INTO pg_shdepend SELECT %s, tableoid, oid, 0, 'pg_authid'::regclass, %u, 'o' FROM given",
-    catalog, prefix, user, prefix, quote_literal_cstr(name), prefix, SUPERUSER, is_shared ? "subdbid" : database,
-    database, is_shared ? "0" : database, user);
+    "WITH given AS (UPDATE %s SET %sowner = %u WHERE %sname = %s AND %sowner = %d RETURNING tableoid, oid) "
+    "INSERT INTO pg_shdepend SELECT (SELECT oid FROM pg_database WHERE datname = current_database()), tableoid, oid, 0, "
+    "'pg_authid'::regclass, %u, 'o' FROM given", catalog, prefix, user, prefix, quote_literal_cstr(name), prefix, SUPERUSER, user);
 }
 
 // MARK: Extensions
@@ -116,6 +100,10 @@ static bool process_extension(struct call *call, bool is_update) {
   if (!is_update && strcmp(name, aurora_extension) == 0) {
     return (superuser() || is_master(call->user)) && create_aurora_extension(call);
   }
+  for (size_t i = 0; i < sizeof unsafe_extensions / sizeof *unsafe_extensions; i++) {
+    if (is_update || strcmp(name, unsafe_extensions[i].name) != 0 || superuser() || get_extension_oid(name, true) != 0) continue;
+    raise_message(LEVEL_ERROR, psprintf("permission denied to create extension \"%s\"", name), unsafe_extensions[i].reason);
+  }
   if (layout->version < 15) return false;
   bool is_cron = strcmp(name, "pg_cron") == 0, is_partman = strcmp(name, "pg_partman") == 0;
   // The update scripts of pg_partman use tables that the user owns, so they never run as the superuser.
@@ -164,21 +152,11 @@ bool process_object_statement(struct call *call) {
   if (layout->version < 15) return false;
   if (tag == layout->grant) return is_redundant_grant(call);
   if (tag == layout->set) replace_session_authorization(call);
-  // Later versions have the role pg_create_subscription.
-  bool has_subscriptions = layout->version == 15;
-  if (has_subscriptions && tag == layout->alter_subscription && !superuser()) {
-    const char *connection = ((const struct alter_subscription *)statement)->connection;
-    if (connection) require_password(connection);
-  }
   // A row filter can call a user's function, so a publication that lists tables runs as its user.
   bool is_publication =
     tag == layout->create_publication && ((const struct create_publication *)statement)->is_for_all_tables;
-  bool is_subscription = has_subscriptions && tag == layout->create_subscription;
-  if (!(is_publication || is_subscription) || !is_master(call->user)) return false;
-  if (is_subscription) require_password(((const struct create_subscription *)statement)->connection);
+  if (!is_publication || !is_master(call->user)) return false;
   run_call(call, ELEVATED);
-  run_as_superuser(
-    is_publication ? giving("pg_publication", "pub", statement->name, call->user)
-                   : giving("pg_subscription", "sub", statement->name, call->user));
+  run_as_superuser(giving("pg_publication", "pub", statement->name, call->user));
   return true;
 }

@@ -1,8 +1,11 @@
 // Lets the members of rds_superuser that have CREATEROLE manage all ordinary roles, which since version 16 otherwise
 // needs ADMIN OPTION on each. Also gives the members of rds_replication the attribute REPLICATION, which is not inherited.
+// They may also set BYPASSRLS, and load the role statements of pg_dumpall.
 #include "postgresql.h"
 
-SERVER bool has_createrole_privilege(uint32_t), XactReadOnly;
+SERVER bool has_createrole_privilege(uint32_t), has_privs_of_role(uint32_t, uint32_t), has_rolreplication(uint32_t), XactReadOnly;
+SERVER bool defGetBoolean(struct option *);
+SERVER struct list *list_delete_ptr(struct list *, void *);
 SERVER uint32_t select_best_admin(uint32_t user, uint32_t role);
 SERVER const char *GetUserNameFromId(uint32_t, bool is_optional), *quote_identifier(const char *);
 
@@ -59,6 +62,28 @@ static const struct list *option_list(const struct list *options, const char *na
   return option ? option->value : NULL;
 }
 
+// MARK: Attributes that only a superuser may name
+
+// Removes an option from a statement if it has the value `unchanged`. pg_dumpall names every attribute of a role.
+static void omit_unchanged(struct list **options, const char *name, bool unchanged) {
+  struct option *option = find_option(*options, name);
+  if (option && defGetBoolean(option) == unchanged) *options = list_delete_ptr(*options, option);
+}
+
+// Removes BYPASSRLS or NOBYPASSRLS from a statement and returns it, so that the superuser can set it afterwards. The server
+// still checks the rest of the statement for its user.
+static const char *take_bypass(struct list **options) {
+  struct option *option = find_option(*options, "bypassrls");
+  if (option == NULL) return NULL;
+  const char *attribute = defGetBoolean(option) ? "BYPASSRLS" : "NOBYPASSRLS";
+  *options = list_delete_ptr(*options, option);
+  return attribute;
+}
+
+static void set_attribute(const char *role, const char *attribute) {
+  if (attribute) run_as_superuser(psprintf("ALTER ROLE %s %s", quote_identifier(role), attribute));
+}
+
 // MARK: Statements
 
 static void create_role(struct call *call, bool may_elevate) {
@@ -77,15 +102,23 @@ static void create_role(struct call *call, bool may_elevate) {
   }
   bool grants_later = may_elevate && lacks_option;
   if (grants_later) find_option(statement->options, "addroleto")->value = NULL;
+  const char *bypass = is_manager(call->user) ? take_bypass(&statement->options) : NULL;
   run_call(call, 0);
+  set_attribute(statement->name, bypass);
   if (grants_later) run_as_superuser(psprintf("GRANT %s TO %s", names, quote_identifier(statement->name)));
 }
 
 static void alter_role(struct call *call, bool may_elevate) {
   struct alter_role *statement = editable_statement(call);
-  const struct list *options = statement->options, *members = option_list(options, "rolemembers");
   uint32_t role = resolve(statement->role);
-  resolve_members(members);
+  resolve_members(option_list(statement->options, "rolemembers"));
+  const char *bypass = NULL;
+  if (is_manager(call->user) && is_ordinary(role)) {
+    omit_unchanged(&statement->options, "superuser", false);
+    omit_unchanged(&statement->options, "isreplication", has_rolreplication(role));
+    bypass = take_bypass(&statement->options);
+  }
+  const struct list *options = statement->options;
   if (layout->version == 15) {
     // Version 15 lets only a superuser alter a role that has REPLICATION, so that is removed during the statement.
     run_generated(psprintf(
@@ -96,6 +129,7 @@ static void alter_role(struct call *call, bool may_elevate) {
     find_option(options, "superuser") || find_option(options, "isreplication") || find_option(options, "bypassrls");
   bool is_elevated = may_elevate && !is_restricted && is_ordinary(role) && select_best_admin(call->user, role) == 0;
   run_call(call, is_elevated ? ELEVATED : 0);
+  set_attribute(statement->role->name, bypass);
 }
 
 static void drop_role(struct call *call, bool may_elevate) {
@@ -137,9 +171,19 @@ static bool is_own_grant(const struct grant_role *statement, uint32_t user) {
   return true;
 }
 
+// pg_dumpall names the grantor of each membership, which is usually the superuser of another server. If the user cannot act
+// for that role, the clause is ignored.
+static void omit_foreign_grantor(struct grant_role *statement, uint32_t user) {
+  struct role **grantor = layout->version < 16 ? &((struct old_grant_role *)statement)->grantor : &statement->grantor;
+  if (*grantor == NULL || !statement->is_grant || !is_manager(user)) return;
+  uint32_t id = get_rolespec_oid(*grantor, true);
+  if (layout->version < 16 || id == 0 || !has_privs_of_role(user, id)) *grantor = NULL;
+}
+
 static void grant_role(struct call *call, bool may_elevate) {
   struct grant_role *statement = editable_statement(call);
   resolve_members(statement->members);
+  omit_foreign_grantor(statement, call->user);
   if (!may_elevate || statement->grantor || is_own_grant(statement, call->user)) return run_call(call, 0);
   const struct list roles = *statement->roles, members = *statement->members;
   for (int i = 0; i < roles.length; i++) {
@@ -216,7 +260,7 @@ bool process_role_statement(struct call *call) {
   // The cluster's own ALTER ROLE must never wait for a row of another role.
   if (tag == layout->alter_role && !superuser()) run = alter_role;
   if (layout->version < 15) {
-    // These versions get only the restriction of memberships.
+    // These versions get only BYPASSRLS, the statements of pg_dumpall, and the restriction of memberships.
     if (run == NULL || superuser()) return false;
     run(call, false);
     return true;

@@ -345,6 +345,12 @@ PARTS = [
     Part("aws-engines", LONG, 70, 1500, aws("engines.py"), needs=AWS_MYSQL),
     Part("aws-master-user", LONG, 200, 1800, operations(master_user=""),
          needs=(*WITH_PROXY, "postgresql-versions", "pgaudit", "extensions")),
+    Part("aws-master-data", PRODUCT, 20, 900, operations(master_data="version_15"),
+         needs=("aws", "postgresql-versions")),
+    Part("aws-master-data-long", LONG, 130, 1800,
+         'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
+         + operations(master_data="version_13 version_14 version_16 version_17 version_18 extensions earlier_release"),
+         needs=("aws", "postgresql-versions", "postgis")),
     Part("aws-blue-green", LONG, 110, 1800, operations(api_blue_green=""), needs=WITH_PROXY),
     Part("aws-mysql", LONG, 190, 1800, aws("lifecycle.py", "commands mysql storage_limit"), needs=AWS_MYSQL),
     Part("aws-recovery", LONG, 110, 1800, aws("recovery.py", "times headless lost_disk lost_files"), needs=("aws",)),

@@ -138,12 +138,39 @@ static void check_guards(void) {
   SAME(layout->privileges_offset, offsetof(RangeTblEntry, requiredPerms));
   SAME(layout->privileges_offset + sizeof(uint32_t), offsetof(RangeTblEntry, checkAsUser));
   FIELD(range_entry, table, RangeTblEntry, relid);
+  FIELD(old_grant_role, grantor, GrantRoleStmt, grantor);
 #else
   HOOK(ExecutorCheckPerms_hook, bool, List *, List *, bool);
   FIELD(permission, table, RTEPermissionInfo, relid);
   FIELD(permission, privileges, RTEPermissionInfo, requiredPerms);
   FIELD(permission, user, RTEPermissionInfo, checkAsUser);
   FIELD(grant_role, grantor, GrantRoleStmt, grantor);
+#endif
+}
+
+static void check_subscriptions(void) {
+  SAME(layout->create_subscription, T_CreateSubscriptionStmt);
+  SAME(layout->alter_subscription, T_AlterSubscriptionStmt);
+  FIELD(create_subscription, name, CreateSubscriptionStmt, subname);
+  FIELD(create_subscription, connection, CreateSubscriptionStmt, conninfo);
+  FIELD(alter_subscription, kind, AlterSubscriptionStmt, kind);
+  FIELD(alter_subscription, name, AlterSubscriptionStmt, subname);
+  FIELD(alter_subscription, connection, AlterSubscriptionStmt, conninfo);
+  SAME(sizeof(struct builtin), sizeof(FmgrBuiltin));
+  FIELD(builtin, name, FmgrBuiltin, funcName);
+  FIELD(builtin, function, FmgrBuiltin, func);
+#if MAJOR < 16
+  SAME(layout->alter_owner, T_AlterOwnerStmt);
+  SAME(layout->subscription_object, OBJECT_SUBSCRIPTION);
+  FIELD(alter_owner, kind, AlterOwnerStmt, objectType);
+  FIELD(alter_owner, object, AlterOwnerStmt, object);
+  FIELD(alter_owner, owner, AlterOwnerStmt, newowner);
+#endif
+#if MAJOR < 15
+  SAME(CHANGE_CONNECTION, ALTER_SUBSCRIPTION_CONNECTION);
+  SAME(layout->enable_subscription, ALTER_SUBSCRIPTION_ENABLED);
+#elif MAJOR == 15
+  SAME(SKIP_TRANSACTION, ALTER_SUBSCRIPTION_SKIP);
 #endif
 }
 
@@ -184,13 +211,6 @@ static void check_privileges(void) {
   FIELD(comment, object, CommentStmt, object);
 #if MAJOR < 18
   SAME(AUTHID_TOAST, PgAuthidToastTable);
-#endif
-#if MAJOR == 15
-  SAME(layout->create_subscription, T_CreateSubscriptionStmt);
-  SAME(layout->alter_subscription, T_AlterSubscriptionStmt);
-  FIELD(create_subscription, name, CreateSubscriptionStmt, subname);
-  FIELD(create_subscription, connection, CreateSubscriptionStmt, conninfo);
-  FIELD(alter_subscription, connection, AlterSubscriptionStmt, conninfo);
 #endif
 }
 
@@ -238,7 +258,6 @@ static void check_reports(void) {
   HOOK(object_access_hook, void, ObjectAccessType, Oid, Oid, int, void *);
   SAME(sizeof(struct scan_key), sizeof(ScanKeyData));
   SAME(sizeof(struct prepared), sizeof(PreparedStatement));
-  SAME(sizeof(struct builtin), sizeof(FmgrBuiltin));
   SAME(sizeof(struct output), sizeof(PQcommMethods));
   SAME(sizeof(struct bytes), sizeof(StringInfoData));
   SAME(sizeof(struct table_scan) >= sizeof(HASH_SEQ_STATUS), true);
@@ -266,8 +285,6 @@ static void check_reports(void) {
   FIELD(call, is_null, FunctionCallInfoBaseData, isnull);
   FIELD(call, arguments, FunctionCallInfoBaseData, args);
   FIELD(call_result, context, ReturnSetInfo, econtext);
-  FIELD(builtin, name, FmgrBuiltin, funcName);
-  FIELD(builtin, function, FmgrBuiltin, func);
   FIELD(output, flush, PQcommMethods, flush);
   FIELD(output, put, PQcommMethods, putmessage);
 }
@@ -278,6 +295,7 @@ int main(void) {
   if (layout == NULL) return printf("layout.c has no row for version %d\n", MAJOR), 1;
   check_common();
   check_guards();
+  check_subscriptions();
 #if MAJOR >= 15
   check_privileges();
   check_reports();

@@ -78,7 +78,7 @@ def check_old_roles(shop: Login) -> None:
 def check_role_limits(shop: Login, superuser: Superuser) -> None:
     superuser("CREATE ROLE exporter IN ROLE pg_write_server_files")
     statements = [
-        *(f"ALTER ROLE readers {option}" for option in ("SUPERUSER", "BYPASSRLS", "REPLICATION")),
+        *(f"ALTER ROLE readers {option}" for option in ("SUPERUSER", "REPLICATION")),
         *(f"ALTER ROLE rdsadmin {change}" for change in ("PASSWORD 'x'", "RENAME TO x", "SET app.x = 1")),
         "CREATE ROLE x IN ROLE readers, rdsadmin",
         "CREATE ROLE x ROLE rdsadmin",
@@ -166,7 +166,9 @@ def check_dump(home: Login) -> None:
 
 def check_extensions(shop: Login) -> None:
     for name in shop.sql("SHOW rds.extensions").split(", "):
-        shop.sql(f"CREATE EXTENSION IF NOT EXISTS {name} CASCADE")
+        # PostGIS refuses to be created while pgaudit logs anything. master_data.py tests it.
+        if not name.startswith("postgis"):
+            shop.sql(f"CREATE EXTENSION IF NOT EXISTS {name} CASCADE")
     shop.denied("CREATE EXTENSION pg_cron VERSION '1.0'", "default version")
     shop.sql("SELECT pg_create_logical_replication_slot('changes', 'wal2json')")
     shop.sql("CREATE TABLE runs AS SELECT 'first'::name AS who")
@@ -182,9 +184,12 @@ def check_extensions(shop: Login) -> None:
     shop.sees("SELECT to_regclass('events_p80')", "events_p80")
 
     shop.sql("GRANT USAGE ON SCHEMA cron TO worker; GRANT INSERT ON runs TO worker")
+    shop.sql("ALTER ROLE worker BYPASSRLS")
     for name in ("own", "privileged"):
         worker.sql(f"SELECT cron.schedule('{name}', '* * * * *', 'INSERT INTO runs VALUES (session_user)')")
     shop.sql("UPDATE cron.job SET username = 'rdsadmin' WHERE jobname = 'privileged'")
+    worker.denied("UPDATE cron.job SET username = 'rdsadmin'", "permission denied")
+    shop.sql("ALTER ROLE worker NOBYPASSRLS")
     equal(worker.sql("SELECT jobname FROM cron.job"), "own")
     trigger = "BEFORE UPDATE ON cron.job_run_details EXECUTE FUNCTION suppress_redundant_updates_trigger()"
     shop.denied(f"CREATE TRIGGER t {trigger}", "permission denied")
@@ -196,9 +201,10 @@ def check_extensions(shop: Login) -> None:
     outcomes = "SELECT DISTINCT username, status FROM cron.job_run_details WHERE status ~ 'failed|succeeded' ORDER BY 1"
     shop.sees(outcomes, "rdsadmin|failed\nworker|succeeded")
     equal(shop.sql("SELECT DISTINCT who FROM runs ORDER BY 1").split(), ["first", "worker"])
-    dump = client(shop, "pg_dump", "-Fc", "--enable-row-security", "--inserts", "-e", "pg_cron", "-n", "cron")
+    shop.sql("ALTER ROLE CURRENT_USER BYPASSRLS")
+    dump = client(shop, "pg_dump", "-Fc", "-e", "pg_cron", "-n", "cron")
     shop.sql("DROP EXTENSION pg_cron")
-    client(shop, "pg_restore", "--enable-row-security", "--single-transaction", data=dump)
+    client(shop, "pg_restore", "--single-transaction", data=dump)
     equal(worker.sql("SELECT jobname FROM cron.job"), "own")
 
 

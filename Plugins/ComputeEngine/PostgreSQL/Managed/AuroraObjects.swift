@@ -10,7 +10,8 @@ extension AdminClient {
   /// The functions are in `pg_catalog`, so `pg_dump` omits them, and they have to be created again after a major
   /// upgrade. New databases get them from their templates.
   package func installAuroraObjects() throws(SQLError) {
-    guard try lacks("borealis_record_grants") else {
+    let lacksCorrections = [try lacks("borealis_record_grants"), try lacksOriginStatus()].contains(true)
+    guard lacksCorrections else {
       // On version 14, the access library of release 0.5.0 lets ANALYZE copy password verifiers into the statistics,
       // which `pg_read_all_data` can read. That can happen again after a rollback, so no marker records the removal.
       guard try majorVersion() == 14 else { return }
@@ -42,6 +43,13 @@ extension AdminClient {
   }
   private func lacks(_ function: String) throws(SQLError) -> Bool {
     try texts("SELECT to_regprocedure('pg_catalog.\(function)()')::text").isEmpty
+  }
+  /// Returns whether `masterGroup` lacks the grant on `pg_replication_origin_status` that `corrections` makes.
+  private func lacksOriginStatus() throws(SQLError) -> Bool {
+    try texts(
+      "SELECT 'granted'::text FROM pg_class, aclexplode(relacl) WHERE oid = 'pg_replication_origin_status'::regclass "
+        + "AND grantee = to_regrole('\(Self.masterGroup)')"
+    ).isEmpty
   }
 
   /// The SQL that creates the roles, grants `masterGroup` its privileges, and denies the master user the roles that
@@ -125,11 +133,21 @@ extension AdminClient {
       END LOOP;
     END $$
     """
-  /// The SQL that removes password verifiers from the statistics, and keeps the grants on extensions out of dumps.
+  /// The view `pg_replication_origin_status` and its function, with their privileges.
+  private static let originObjects = """
+    (SELECT tableoid, oid, proacl FROM pg_proc WHERE oid = 'pg_show_replication_origin_status'::regproc
+      UNION ALL SELECT tableoid, oid, relacl FROM pg_class WHERE oid = 'pg_replication_origin_status'::regclass) objects
+    """
+  /// The SQL that lets `masterGroup` read the status of replication origins, removes password verifiers from the
+  /// statistics, and keeps the grants on extensions out of dumps.
   ///
   /// The access library grants `masterGroup` privileges on the objects of an extension, and then calls the function,
   /// which records them as initial privileges. The function fails unless a superuser calls it.
   private static let corrections = """
+    GRANT EXECUTE ON FUNCTION pg_show_replication_origin_status TO \(masterGroup) WITH GRANT OPTION;
+    GRANT SELECT ON pg_replication_origin_status TO \(masterGroup) WITH GRANT OPTION;
+    DELETE FROM pg_init_privs WHERE objsubid = 0 AND (classoid, objoid) IN (SELECT tableoid, oid FROM \(originObjects));
+    INSERT INTO pg_init_privs SELECT oid, tableoid, 0, 'i', proacl FROM \(originObjects);
     DELETE FROM pg_statistic WHERE starelid = 'pg_authid'::regclass;
     CREATE OR REPLACE FUNCTION pg_catalog.borealis_record_grants() RETURNS void
     LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
