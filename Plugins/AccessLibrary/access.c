@@ -7,7 +7,7 @@
 // - Durable sequences on MariaDB, whose `fdatasync` of the binary log flushes InnoDB first where that is necessary.
 // - On a MySQL reader, for which BOREALIS_IS_READER is set, the refusal of XA statements and the check of ALTER TABLE.
 //
-// PostgreSQL loads the library only for the other source files.
+// mysql_clients.c has further plugins. PostgreSQL loads the library only for the other source files.
 //
 // One file serves both servers and needs the headers of neither, so it declares the few structures that it uses.
 // Both servers check the interface versions below, and refuse the plugin if their own differ in the first byte.
@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "keepalive.h"
+#include "mysql_clients.h"
 #include "topology.h"
 
 // MARK: The allow-list
@@ -63,7 +64,8 @@ static int is_allowed(int client) {
 // server, which can neither read from it nor write to it.
 static int admit(int client) {
   if (client >= 0) borealis_set_keepalive(client);
-  if (client < 0 || is_allowed(client)) return client;
+  if (client < 0) return client;
+  if (is_allowed(client)) return note_accepted(client), client;
   static const char text[] = "This address is not in the cluster's allow-list; add it with `borealis allow`";
   // An error packet with the sequence number 0 and the code 1130, ER_HOST_NOT_PRIVILEGED.
   uint8_t packet[7 + sizeof text - 1] = {3 + sizeof text - 1, 0, 0, 0, 0xFF, 1130 & 255, 1130 >> 8};
@@ -277,7 +279,7 @@ struct mariadb_plugin {
 };
 int _maria_plugin_interface_version_ = 0x0100;
 int _maria_sizeof_struct_st_plugin_ = sizeof(struct mariadb_plugin);
-struct mariadb_plugin _maria_plugin_declarations_[2] = {
+struct mariadb_plugin _maria_plugin_declarations_[3] = {
   {AUTHENTICATION_PLUGIN, &mariadb_method, PLUGIN_NAME, "Borealis", PLUGIN_SUMMARY, PERMISSIVE_LICENSE, {0}, 0x0100, {0},
    "1.0", STABLE}};
 
@@ -293,7 +295,7 @@ struct mysql_plugin {
 };
 int _mysql_plugin_interface_version_ = 0x010B;
 int _mysql_sizeof_struct_st_plugin_ = sizeof(struct mysql_plugin);
-struct mysql_plugin _mysql_plugin_declarations_[4] = {
+struct mysql_plugin _mysql_plugin_declarations_[5] = {
   {AUTHENTICATION_PLUGIN, &mysql_method, PLUGIN_NAME, "Borealis", PLUGIN_SUMMARY, PERMISSIVE_LICENSE, {0}, 0x0100}};
 
 __attribute__((constructor)) static void declare_optional_plugins(void) {
@@ -303,6 +305,13 @@ __attribute__((constructor)) static void declare_optional_plugins(void) {
     *next++ = (struct mysql_plugin){
       AUDIT_PLUGIN, audit, "aurora", "Borealis", "Reports the topology", PERMISSIVE_LICENSE, {0}, 0x0100,
       {NULL, topology_variables}};
+  }
+  if ((audit = mysql_client_audit()) != NULL) {
+    *next++ = (struct mysql_plugin){AUDIT_PLUGIN, audit, "borealis_clients", "Borealis", "Limits clients", PERMISSIVE_LICENSE, {0}, 0x0100};
+  }
+  if ((audit = mariadb_client_audit()) != NULL) {
+    _maria_plugin_declarations_[1] = (struct mariadb_plugin){
+      AUDIT_PLUGIN, audit, "borealis_clients", "Borealis", "Limits clients", PERMISSIVE_LICENSE, {0}, 0x0100, {0}, "1.0", STABLE};
   }
   statement_names = dlsym(RTLD_DEFAULT, "sql_statement_names");
   if (getenv("BOREALIS_IS_READER") == NULL || statement_names == NULL) return;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "keepalive.h"
+#include "mysql_clients.h"
 
 #ifndef TCP_RTO_MAX_MS
 #define TCP_RTO_MAX_MS 44
@@ -54,6 +55,8 @@ void borealis_set_keepalive(int client) {
 }
 
 int setsockopt(int socket, int level, int name, const void *value, socklen_t size) {
+  // MySQL and MariaDB set this option just before a login, in the thread that handles it.
+  if (level == SOL_SOCKET && name == SO_KEEPALIVE) note_login_thread(socket);
   int is_time = name == TCP_KEEPIDLE || name == TCP_KEEPINTVL || name == TCP_KEEPCNT || name == TCP_USER_TIMEOUT;
   if (level == IPPROTO_TCP && is_time && server_port != 0 && port_if_remote(socket) == server_port) return 0;
   return (int)syscall(SYS_setsockopt, socket, level, name, value, size);

@@ -42,6 +42,7 @@ PG_RARE_CASES = PG + (
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|PoolScheduler|Refusal|Replication)Tests"
 MYSQL_USE = 'Tests/EndToEnd/Machines/mysql_engine.py "$BOREALIS"'
+READER_CLIENTS = 'Tests/EndToEnd/Replication/reader_clients.py "$BOREALIS"'
 MYSQL_BASICS = "clients privileges parameters dump readers kills repeated_ddl xa hidden_ddl"
 MYSQL_OUTSIDE = 'Tests/EndToEnd/Replication/mysql_outside.py "$BOREALIS"'
 MYSQL_OUTSIDE_LONG = "running errors backtrack backtrack_source copies master_user awake replacement regions"
@@ -245,6 +246,12 @@ PARTS = [
     Part("mysql-outside", LONG, 360, 3000,
          f"{with_mysql('8.4')} {MYSQL_OUTSIDE} mysql stopped own_statements {MYSQL_OUTSIDE_LONG}",
          needs=("mysql", "mysql-clients")),
+    Part("reader-clients", PRODUCT, 20, 900, f"{READER_CLIENTS} mariadb binary_log connections locks --conflicts row",
+         needs=("mariadb", "mysql-clients")),
+    Part("reader-clients-long", LONG, 360, 2400,
+         f"{READER_CLIENTS} mariadb locks replica own_limit; {with_mysql('8.4')} {READER_CLIENTS} mysql "
+         "locks account_statement binary_log replica connections own_limit",
+         needs=("mysql", "mariadb", "mysql-clients")),
     Part("mariadb-use", LONG, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} acknowledged migration history serverless",
          needs=("mariadb", "mysql-clients")),
     Part("compare-readers", LONG, 50, 900,

@@ -221,7 +221,7 @@ def readers(place: Place) -> None:
     line.run("SELECT count(*) FROM items")
     sql(place, "ALTER TABLE items ADD INDEX (k)", "UPDATE items SET k = k + 1")
     agree(place, "items")
-    expect("replication of DDL" in place.said("up"), "no event tells why the session was ended")
+    expect("blocked replication" in place.said("up"), "no event tells why the session was ended")
     before = login(place, next(one["identifier"] for one in place.status()["instances"] if one["role"] == "reader"))
     is_old = fleet.engine == "mariadb" or value(place, "SELECT @@version").startswith("8.0")
     sql(place, "RESET MASTER" if is_old else "RESET BINARY LOGS AND GTIDS", "UPDATE items SET k = k + 1")

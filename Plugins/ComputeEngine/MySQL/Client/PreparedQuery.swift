@@ -28,11 +28,11 @@
     deinit { discard() }
 
     /// Runs the query, and returns its rows; blocks.
-    func rows() throws(SQLError) -> [[String?]] {
+    func rows(_ parameters: [UserParameter] = []) throws(SQLError) -> [[String?]] {
       let result = lock.withLock(within: 10_000) { _ in
         Result { () throws(SQLError) in
-          if let rows = try? prepared?.statement.rows() { return rows }
-          return try prepare().rows()
+          if let rows = try? prepared?.statement.rows(parameters) { return rows }
+          return try prepare().rows(parameters)
         }
       }
       guard let result else { throw SQLError(.unavailable, "the server does not respond", instance: target.instance) }

@@ -27,13 +27,17 @@
     func prepare(_ sql: String) -> ServerFailure? {
       mysql_stmt_prepare(statement, sql, UInt(sql.utf8.count)) == 0 ? nil : ServerFailure(of: statement)
     }
-    /// Runs a query without parameters that `prepare` has sent, and returns its rows; can be called repeatedly.
-    func rows() throws(SQLError) -> [[String?]] {
+    /// Runs the statement that `prepare` has sent, and returns its rows; can be called repeatedly.
+    func rows(_ parameters: [UserParameter] = []) throws(SQLError) -> [[String?]] {
       func failure() -> SQLError { ServerFailure(of: statement).error(.engine, sql: nil, instance: nil) }
+      guard parameters.isEmpty || mysql_stmt_bind_param(statement, keep(parameters.map(binding))) == 0 else {
+        throw failure()
+      }
       guard mysql_stmt_execute(statement) == 0 else { throw failure() }
       // Each execution binds new buffers, so those of the previous one are released.
       for memory in allocations { memory.deallocate() }
       allocations = []
+      guard mysql_stmt_field_count(statement) > 0 else { return [] }
       guard let bindings = bindColumns() else { throw failure() }
       var rows: [[String?]] = []
       while true {

@@ -50,7 +50,7 @@
       }
       if state.isTerminated { throw state.ended }
       try state.checkNotFenced(database.storage)
-      guard isAnswered == true else {
+      guard isAnswered == true || !isIsolated && database.replica?.conflicts.isResolving == true else {
         throw EngineError(.unresponsive, name, "the server did not respond within \(timeoutMilliseconds) ms")
       }
       database.limit?.recheck()

@@ -18,6 +18,8 @@
     /// The value of `privateBytes` above which the server is replaced.
     var limit: UInt64 = .max
     /// The age of the oldest commit that the reader has not applied, or 0 while the writer is unreachable.
+    ///
+    /// It excludes the time for which replication has waited for clients' locks, because ending those clients is enough.
     var backlogSeconds = 0.0
     /// The time that the server took to start.
     ///

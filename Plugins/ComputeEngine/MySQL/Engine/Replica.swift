@@ -10,9 +10,6 @@
   /// The thread asks the writer for its binary log position, and waits until the reader has applied the log up to
   /// there. The lag is therefore what a client would see, whatever holds replication up.
   final class Replica: Sendable {
-    /// The seconds after which client sessions that block the replication of DDL are ended.
-    private static let conflictSeconds = 5
-
     private struct State: Sendable {
       var isEnded = false
       /// The writer's positions that the reader has not applied, oldest first.
@@ -36,8 +33,8 @@
       var failure: (error: String, since: Instant)? { resetAt.map { ("RESET was run on the writer", $0) } ?? stop }
     }
     let view: ReaderView
+    let conflicts: ConflictWatch
     private let server: MySQLServer
-    private let context: InstanceContext
     private let startSeconds: Double
     private let writer: KeptConnection
     private let own: KeptConnection
@@ -52,6 +49,7 @@
       }
       let password = server.configuration.accounts.clusterPassword
       view.alterations.watch(server)
+      try server.runUnlogged(BlockerQuery(flavor: server.flavor).setup)
       try server.runUnlogged(server.flavor.follow(address, password: password, authority: authority))
       // The view has the writer's old binary logs. Unless they are removed here, their pages would have to be copied
       // into the overlay to stay readable after the writer has purged them from the volume.
@@ -60,7 +58,8 @@
           try server.admin.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(current)"))")
         }
       } catch { starter.start.log("[Note] The reader could not purge its copy of the binary logs: \(error.message)") }
-      (self.server, self.view, context, self.startSeconds) = (server, view, starter.start, startSeconds)
+      (self.server, self.view, self.startSeconds) = (server, view, startSeconds)
+      conflicts = ConflictWatch(server, starter.start) { [state] in state.withLock { $0.outstanding.first?.askedAt } }
       own = KeptConnection(server.target())
       writer = KeptConnection(
         MySQLTarget(
@@ -72,6 +71,7 @@
       state.withLock { $0.isEnded = true }
       signal.raise()
       for connection in [writer, own] { connection.close() }
+      conflicts.end()
       view.end()
     }
 
@@ -91,8 +91,9 @@
         guard state.unresponsiveSince == nil else { return }
         condition.replicationError = view.alterations.refusal ?? state.failure?.error
         guard !state.isWaitingForEvents else { return }
-        condition.backlogSeconds =
-          state.outstanding.first.map { Double(SystemClock.now.nanoseconds(since: $0.askedAt)) / 1e9 } ?? 0
+        guard let askedAt = state.outstanding.first?.askedAt else { return }
+        let seconds = Double(SystemClock.now.nanoseconds(since: askedAt)) / 1e9
+        condition.backlogSeconds = seconds - conflicts.excusedSeconds(since: askedAt)
       }
       return condition
     }
@@ -133,7 +134,7 @@
         if isCurrent, position != nil { view.note(appliedUpTo: now) }
         if now >= checkedAt.advanced(byMilliseconds: isCurrent && !isNew ? 5000 : 200) {
           checkedAt = now
-          inspect(isCurrent: isCurrent)
+          inspect()
           server.rotateSlowLog()
         }
         signal.wait(milliseconds: !isCurrent ? 50 : isNew ? 250 : 1000)
@@ -151,8 +152,8 @@
       return true
     }
 
-    /// Looks for an error that has stopped replication, and for sessions that hold it up.
-    private func inspect(isCurrent: Bool) {
+    /// Looks for an error that has stopped replication.
+    private func inspect() {
       guard let rows = try? own.query("SHOW REPLICA STATUS") else { return }
       var error: String? = rows.isEmpty ? "it is not configured" : nil
       for thread in ["IO", "SQL"] {
@@ -170,26 +171,6 @@
         // events that it has received.
         state.isWaitingForEvents = rows.first?["Seconds_Behind_Master"] == 0
       }
-      guard !isCurrent, let session = (try? own.query(Self.conflictQuery))?.first?[0],
-        (try? own.query("KILL CONNECTION $1", session)) != nil
-      else { return }
-      context.onEvent(
-        "replicationConflict", .warning,
-        "session \(session) on \(context.instance) was ended, because replication of DDL had waited for a lock for "
-          + "\(Self.conflictSeconds) s and this session had the oldest open transaction")
     }
-    /// Finds the oldest transaction of a client, if it has been open for `conflictSeconds` and the applier is waiting
-    /// for a metadata lock.
-    ///
-    /// The applier is the replication thread that executes the writer's events. Its `time` in the process list is the
-    /// age of its current event, which is an upper bound on how long it has waited for the lock.
-    private static let conflictQuery = """
-      SELECT client.id FROM information_schema.innodb_trx AS open_one \
-      JOIN information_schema.processlist AS client ON client.id = open_one.trx_mysql_thread_id \
-      WHERE client.user NOT IN ('system user', '\(Accounts.clusterUser)') \
-      AND open_one.trx_started <= NOW() - INTERVAL \(conflictSeconds) SECOND \
-      AND EXISTS (SELECT 1 FROM information_schema.processlist WHERE user = 'system user' \
-      AND state LIKE 'Waiting for%metadata lock' AND time >= \(conflictSeconds)) ORDER BY open_one.trx_started LIMIT 1
-      """
   }
 #endif

@@ -26,7 +26,13 @@
         : "CONCAT(@@GLOBAL.gtid_domain_id, '-'), @@GLOBAL.gtid_binlog_pos"
     }
     /// Asks a reader for the GTID position that it has applied.
-    var appliedPosition: String { self == .mysql ? writtenPosition : "SELECT @@GLOBAL.gtid_slave_pos" }
+    ///
+    /// MySQL gives a client's `FLUSH` statement a GTID even on a reader. No other server has it, so it is left out.
+    var appliedPosition: String {
+      self == .mysql
+        ? "SELECT GTID_SUBTRACT(@@GLOBAL.gtid_executed, CONCAT(@@GLOBAL.server_uuid, ':1-\(Int64.max - 1)'))"
+        : "SELECT @@GLOBAL.gtid_slave_pos"
+    }
     /// Waits for at most `$2` seconds until a reader has applied the position `$1`, and returns 1 if it has.
     var waitForPosition: String {
       self == .mysql ? "SELECT WAIT_FOR_EXECUTED_GTID_SET($1, $2) = 0" : "SELECT MASTER_GTID_WAIT($1, $2) = 0"

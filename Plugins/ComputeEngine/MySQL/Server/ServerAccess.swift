@@ -37,7 +37,7 @@
       guard hasAccessLibrary, let port = access.loginPort else { return [] }
       return [
         "LD_PRELOAD=../server/plugins/\(AccessLibrary.name)", "BOREALIS_ALLOWED_NETWORKS=\(allowList)",
-        "BOREALIS_LOGIN_PORT=\(port)",
+        "BOREALIS_LOGIN_PORT=\(port)", "BOREALIS_RESERVED_CONNECTIONS=\(ServerSettings.reservedConnections)",
       ] + (settings.isReader ? ["BOREALIS_IS_READER=1"] : []) + topologyEnvironment
     }
     /// The variables with which the library answers Aurora's queries for the cluster's instances and for its version.

@@ -28,7 +28,9 @@
         name, value in
         "\(name) = \"\(value.escaping("\\\"", with: "\\"))\"\n"
       }
-      let script = ["SET sql_mode = '', sql_log_bin = 0"] + accounts.ownStatements + accounts.masterReset
+      // MariaDB tells the access library of a login only after `log_output` has been assigned, even with the same value.
+      let first = ["SET sql_mode = '', sql_log_bin = 0", "SET GLOBAL log_output = 'FILE'"]
+      let script = first + accounts.ownStatements + accounts.masterReset
       for (path, text) in [
         (
           file,
@@ -42,7 +44,7 @@
       // With this first argument, the server ignores the machine's option files, such as /etc/my.cnf.
       return ["--defaults-file=\(file)"]
         + settings.fixed.merging(ownValues) { $1 }.merging(overrides) { $1 }.map { "--\($0.key)=\($0.value)" }.sorted()
-        + (try preparePlugins())
+        + settings.lockInstrumentation(parameters) + (try preparePlugins())
     }
 
     /// The values that depend on the instance; relative paths start at the data directory.

@@ -56,8 +56,7 @@
       let workers = "\(max(2, min(8, Int(bounds.upperBound.processors))))"
       let shared = [
         "character_set_server": "utf8mb4", "log_bin_trust_function_creators": "ON", "slow_query_log": "ON",
-        "max_connections": "\(bounds.connectionsMax + Self.ownConnections)", "local_infile": "ON",
-        "max_user_connections": "\(bounds.connectionsMax)",
+        "max_connections": "\(bounds.connectionsMax)", "local_infile": "ON",
         "max_allowed_packet": "64M", "performance_schema": "OFF", name("replica_net_timeout"): "10",
       ]
       let own =
@@ -71,8 +70,13 @@
         : ["slave_parallel_threads": workers, "log_warnings": "1"]
       return shared.merging(own) { $1 }
     }
-    /// The connections that are added to `max_connections` for the cluster itself and for up to 15 readers.
-    private static let ownConnections = 36
+    /// The connections that are added to `max_connections`, and that the access library keeps clients from using.
+    ///
+    /// The cluster's account needs ten for the instance, and on the writer six for each of up to 15 readers. The library
+    /// uses the others for logins in progress, and for a few sessions of the master user on the Unix socket.
+    static let reservedConnections = 160
+    /// The lowest `innodb_lock_wait_timeout` of a reader, with which replication outlasts the sessions that block it.
+    private static let readerLockSeconds = 30
 
     /// Translates MySQL's name of a variable to the name that this server, MySQL or MariaDB, uses.
     func name(_ name: String) -> String {
@@ -84,12 +88,42 @@
       var all = defaults
       // The default collation is valid only for the default character set.
       if parameters["character_set_server"] != nil { all["collation_server"] = nil }
-      if parameters["max_connections"] != nil { all["max_user_connections"] = nil }
       for (key, value) in parameters { all[name(key)] = value }
+      // Any other value is left to the server, which reports that it is invalid.
+      if let clients = all["max_connections"].flatMap({ Int(MySQLServer.literal($0)) }), (1...100_000).contains(clients)
+      {
+        all["max_connections"] = "\(min(100_000, clients + Self.reservedConnections))"
+        // Without the access library, this at least keeps a single account from using the reserved connections.
+        all["max_user_connections"] = parameters["max_user_connections"] ?? "\(clients)"
+      }
+      if isReader, let seconds = all["innodb_lock_wait_timeout"].flatMap({ Int($0) }) {
+        all["innodb_lock_wait_timeout"] = "\(max(seconds, Self.readerLockSeconds))"
+      }
       // The cluster sets this variable itself from `AccessRules`, which combine the user's value with other reasons to
       // require TLS, such as IAM authentication.
       all["require_secure_transport"] = nil
       return all.filter { fixed[$0.key] == nil }
+    }
+
+    /// Returns the options with which a reader shows `BlockerQuery` who holds which lock.
+    ///
+    /// That needs the Performance Schema. Unless the user has enabled it, everything else in it gets no memory.
+    func lockInstrumentation(_ parameters: [String: String]) -> [String] {
+      let isEnabled = ["on", "1", "true"].contains(parameters["performance_schema"]?.lowercased() ?? "")
+      guard isReader, !isEnabled else { return [] }
+      let histories = ["stages", "statements", "transactions", "waits"].flatMap {
+        ["events_\($0)_history_size", "events_\($0)_history_long_size"]
+      }
+      let instruments = ["cond", "file", "mutex", "rwlock", "socket"].flatMap {
+        ["max_\($0)_classes", "max_\($0)_instances"]
+      }
+      let others = [
+        "accounts_size", "digests_size", "hosts_size", "users_size", "session_connect_attrs_size", "max_digest_length",
+        "max_file_handles", "max_index_stat", "max_memory_classes", "max_prepared_statements_instances",
+        "max_program_instances", "max_sql_text_length", "max_statement_classes",
+      ]
+      let unused = histories + instruments + others + (flavor == .mysql ? ["error_size", "max_stage_classes"] : [])
+      return ["--performance_schema=ON"] + unused.map { "--loose_performance_schema_\($0)=0" }
     }
 
     /// The step in which the buffer pool is resized.
