@@ -4,7 +4,6 @@
 //   BOREALIS_ALLOWED_NETWORKS names. Each line of that file is "all" or a range in CIDR notation.
 // - IAM database authentication. The library is also the authentication plugin AWSAuthenticationPlugin, which passes
 //   the user and the token to the cluster's process at the loopback port BOREALIS_LOGIN_PORT, as an LDAP bind request.
-// - Durable sequences on MariaDB, whose `fdatasync` of the binary log flushes InnoDB first where that is necessary.
 // - On a MySQL reader, for which BOREALIS_IS_READER is set, the refusal of XA statements and the check of ALTER TABLE.
 //
 // mysql_clients.c has further plugins. PostgreSQL loads the library only for the other source files.
@@ -14,19 +13,17 @@
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <dlfcn.h>
-#include <fcntl.h>
-#include <limits.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <sys/time.h>
 #include <unistd.h>
 
 #include "keepalive.h"
 #include "mysql_clients.h"
+#include "mysql_guards.h"
 #include "topology.h"
 
 // MARK: The allow-list
@@ -96,53 +93,6 @@ __attribute__((constructor)) static void announce(void) {
   unsetenv("LD_PRELOAD");
 }
 
-// MARK: Durable sequences
-
-// MariaDB syncs a change of a sequence only to the binary log, but crash recovery restores sequences only from InnoDB's
-// log. This is the server's function that flushes that log.
-static void (*flush_engines)(void);
-
-__attribute__((constructor)) static void find_flush(void) { flush_engines = dlsym(RTLD_DEFAULT, "_Z13ha_flush_logsv"); }
-
-// Returns whether a file is the binary log and may have received a query event since the last call. A change of a
-// sequence writes such an event, and an ordinary InnoDB transaction does not. The static variables need no lock,
-// because the server syncs its binary log in one thread at a time.
-static int has_new_query(int file) {
-  enum { HEADER_BYTES = 19, QUERY_EVENT = 2, COMPRESSED_QUERY_EVENT = 165 };
-  static char known[PATH_MAX];
-  static uint8_t events[1 << 16];
-  static int reading = -1;
-  static off_t checked;
-  char link[32], path[PATH_MAX];
-  snprintf(link, sizeof link, "/proc/self/fd/%d", file);
-  ssize_t length = readlink(link, path, sizeof path - 1);
-  if (length <= 0) return 0;
-  path[length] = 0;
-  const char *name = strrchr(path, '/');
-  if (name == NULL || strncmp(name, "/binlog.", 8) != 0 || name[8] < '0' || name[8] > '9') return 0;
-  off_t start = checked, end = checked = lseek(file, 0, SEEK_CUR);
-  if (strcmp(path, known) != 0 || end <= start) {
-    if (reading >= 0) close(reading);
-    reading = open(link, O_RDONLY | O_CLOEXEC);
-    strcpy(known, path);
-    return 1;
-  }
-  off_t count = end - start, at = 0;
-  if (count > (off_t)sizeof events || pread(reading, events, (size_t)count, start) != count) return 1;
-  while (at + HEADER_BYTES <= count) {
-    const uint8_t *event = events + at;
-    uint32_t size = event[9] | event[10] << 8 | event[11] << 16 | (uint32_t)event[12] << 24;
-    if (event[4] == QUERY_EVENT || event[4] == COMPRESSED_QUERY_EVENT || size < HEADER_BYTES) return 1;
-    at += size;
-  }
-  return at != count;
-}
-
-int fdatasync(int file) {
-  if (flush_engines != NULL && has_new_query(file)) flush_engines();
-  return (int)syscall(SYS_fdatasync, file);
-}
-
 // MARK: Statements on a MySQL reader
 
 // An audit plugin can refuse a statement. The numbers are those of plugin_audit.h.
@@ -157,20 +107,6 @@ static int refuse(const char *text) {
   return 1;
 }
 
-// The reader's mount checks the replicated statements whenever a new tablespace file grows; see `AlterationGuard`. The
-// rebuild of a table in the system tablespace creates no file, so this function creates one to request that check. The
-// server's working directory is its data directory.
-static int may_repeat_alteration(unsigned long connection) {
-  char name[48];
-  snprintf(name, sizeof name, "#sql-check-%lu.ibd", connection);
-  int file = open(name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-  if (file < 0) return 0;
-  int is_allowed = write(file, "", 1) == 1;
-  close(file);
-  unlink(name);
-  return is_allowed;
-}
-
 static int check_statement(void *session, int class, const struct query_event *event) {
   // Only a client's thread sees command events, which distinguishes it from the replication threads.
   static __thread int serves_client;
@@ -181,7 +117,8 @@ static int check_statement(void *session, int class, const struct query_event *e
   if (serves_client && strncmp(name, "xa_", 3) == 0 && strcmp(name, "xa_recover") != 0) {
     return refuse("This instance is read-only, so it cannot execute XA statements; connect to the cluster endpoint");
   }
-  if (!serves_client && strcmp(name, "alter_table") == 0 && !may_repeat_alteration(event->connection)) {
+  // The rebuild of a table in the system tablespace creates no file, which `AlterationGuard` would otherwise notice.
+  if (!serves_client && strcmp(name, "alter_table") == 0 && !ask_reader_guard("#sql-check", event->connection)) {
     return refuse("This reader does not repeat this ALTER TABLE; it gets a new server with the writer's table");
   }
   return 0;
@@ -279,7 +216,7 @@ struct mariadb_plugin {
 };
 int _maria_plugin_interface_version_ = 0x0100;
 int _maria_sizeof_struct_st_plugin_ = sizeof(struct mariadb_plugin);
-struct mariadb_plugin _maria_plugin_declarations_[3] = {
+struct mariadb_plugin _maria_plugin_declarations_[4] = {
   {AUTHENTICATION_PLUGIN, &mariadb_method, PLUGIN_NAME, "Borealis", PLUGIN_SUMMARY, PERMISSIVE_LICENSE, {0}, 0x0100, {0},
    "1.0", STABLE}};
 
@@ -295,8 +232,24 @@ struct mysql_plugin {
 };
 int _mysql_plugin_interface_version_ = 0x010B;
 int _mysql_sizeof_struct_st_plugin_ = sizeof(struct mysql_plugin);
-struct mysql_plugin _mysql_plugin_declarations_[5] = {
+struct mysql_plugin _mysql_plugin_declarations_[6] = {
   {AUTHENTICATION_PLUGIN, &mysql_method, PLUGIN_NAME, "Borealis", PLUGIN_SUMMARY, PERMISSIVE_LICENSE, {0}, 0x0100}};
+
+static void declare_guards(struct mysql_plugin **next) {
+  const char *name = "borealis_guards", *summary = "Keeps readers equal to the writer";
+  struct mariadb_plugin *last = _maria_plugin_declarations_;
+  while (last->name != NULL) last++;
+  void *audit = mariadb_guards_audit();
+  if (audit != NULL) {
+    *last = (struct mariadb_plugin){
+      AUDIT_PLUGIN, audit, name, "Borealis", summary, PERMISSIVE_LICENSE, {start_mariadb_guards}, 0x0100,
+      {ddl_status_variables}, "1.0", STABLE};
+  } else if ((audit = mysql_guards_audit()) != NULL) {
+    *(*next)++ = (struct mysql_plugin){
+      AUDIT_PLUGIN, audit, name, "Borealis", summary, PERMISSIVE_LICENSE, {start_mysql_guards}, 0x0100,
+      {ddl_status_variables}};
+  }
+}
 
 __attribute__((constructor)) static void declare_optional_plugins(void) {
   struct mysql_plugin *next = &_mysql_plugin_declarations_[1];
@@ -313,6 +266,7 @@ __attribute__((constructor)) static void declare_optional_plugins(void) {
     _maria_plugin_declarations_[1] = (struct mariadb_plugin){
       AUDIT_PLUGIN, audit, "borealis_clients", "Borealis", "Limits clients", PERMISSIVE_LICENSE, {0}, 0x0100, {0}, "1.0", STABLE};
   }
+  declare_guards(&next);
   statement_names = dlsym(RTLD_DEFAULT, "sql_statement_names");
   if (getenv("BOREALIS_IS_READER") == NULL || statement_names == NULL) return;
   *next = (struct mysql_plugin){

@@ -1,10 +1,11 @@
 #if MySQL
   import BorealisComputeEngine
   import BorealisCore
+  import BorealisDatabaseServer
   import BorealisFileSystem
   import BorealisSystem
 
-  /// Stops a reader before an `ALTER TABLE` that could give its rows other values than the writer's.
+  /// Stops a reader before a statement that could give it other rows, indexes or definitions than the writer has.
   ///
   /// The binary log has only the text of DDL, which a reader runs again, so a default such as `UUID()` would differ. To
   /// fill in such values, the server rebuilds the table in a new, initially empty file. Whenever an empty file is about
@@ -13,7 +14,9 @@
   /// stops replication, and the reader gets a new server, which starts from the writer's files.
   ///
   /// MySQL rebuilds a table in the system tablespace without a new file. The access library therefore writes a file of
-  /// its own before each replicated `ALTER TABLE`, and refuses the statement if that write fails.
+  /// its own before replicated DDL, and refuses the statement if that write fails.
+  ///
+  /// The guard also refuses DDL that the writer has run under other `DDLSettings` than the reader has.
   final class AlterationGuard: Sendable {
     /// A row of the process list that belongs to replication.
     struct ReplicationThread: Equatable {
@@ -28,8 +31,18 @@
         statement == nil && !["waiting for", "row"].contains(where: { state.lowercased().contains($0) })
       }
     }
+    /// What is needed to compare the settings of the writer's DDL with those of the reader's replication threads.
+    private struct SettingsCheck: Sendable {
+      let writer: KeptConnection
+      let own: DDLSettings
+      /// The end of the writer's binary log in the view, which has the results of all earlier DDL.
+      let position: UInt64
+      /// Returns the variables that have been set since the server started.
+      let changedVariables: @Sendable () -> Set<String>
+    }
     private struct State: Sendable {
       var processList: PreparedQuery?
+      var settings: SettingsCheck?
       var log: @Sendable (String) -> Void = { _ in }
       var refusal: String?
     }
@@ -49,26 +62,58 @@
       options.refusesGrowth = { true }
       options.alwaysGrows = { [self] inode in
         ((try? data.files.attributes(of: inode).size) ?? 0) > 0 || data.isEssential(inode)
-          || allowsNewFile { data.mayBeRebuiltTable(inode) }
+          || allowsNewFile(named: data.name(of: inode), in: data)
       }
     }
     /// Begins to watch a server after its crash recovery and before it replicates; until then, every file may grow.
     ///
     /// The query is prepared now to avoid a deadlock. Replication can run an account statement in parallel with the
     /// DDL, and that statement blocks logins and ordinary queries while it waits for the DDL to commit first.
-    func watch(_ server: MySQLServer) {
+    func watch(_ server: MySQLServer, writer: KeptConnection) throws(ServerError) {
       guard ReaderGuards.areOn else { return server.configuration.onLog(ReaderGuards.warning) }
+      let settings: SettingsCheck
+      do throws(SQLError) {
+        let own = DDLSettings(try server.admin.query(DDLSettings.sessionQuery).first.map { "\($0[1])" } ?? "")
+        // The server has begun the last file itself.
+        let position = try server.admin.query("SHOW BINARY LOGS").dropLast().last.flatMap {
+          DDLSettings.position(file: "\($0[0])", bytes: UInt64("\($0[1])") ?? 0)
+        }
+        settings = SettingsCheck(writer: writer, own: own, position: position ?? 0) { [weak server] in
+          server?.changedVariables.withLock { $0 } ?? []
+        }
+      } catch {
+        throw ServerError(.notStarted, "server of \(server.instance)", "did not report its settings: \(error.message)")
+      }
       let processList = PreparedQuery("SHOW FULL PROCESSLIST", on: server.target())
-      state.withLock { ($0.processList, $0.log) = (processList, server.configuration.onLog) }
+      state.withLock { ($0.processList, $0.settings, $0.log) = (processList, settings, server.configuration.onLog) }
     }
     func end() { state.withLock { $0.processList }?.close() }
 
-    private func allowsNewFile(isRebuild: () -> Bool) -> Bool {
-      guard let processList = state.withLock({ $0.processList }) else { return true }
+    /// Returns whether an empty file may grow; `name` is nil if the file was not found.
+    private func allowsNewFile(named name: String?, in data: DataDirectory) -> Bool {
+      guard let (processList, settings) = state.withLock({ state in state.processList.map { ($0, state.settings) } })
+      else { return true }
+      // MariaDB continues after an `OPTIMIZE TABLE` that has failed, so the library asks whether that was a refusal.
+      if name?.hasPrefix("#refusal-check") == true { return refusal == nil }
       let reason: String
       do throws(SQLError) {
-        let objection = try Self.objection(isRebuild: isRebuild) { () throws(SQLError) in
-          try Self.replicationThreads(in: processList.rows())
+        var (objection, statements): (String?, [String]) = (nil, [])
+        if name?.hasPrefix("#versioned-check") == true {
+          objection = Self.versioningObjection
+        } else if let name, name.hasPrefix("#ddl-check") {
+          guard let text = try? data.text(ofFile: name.replacing(".ibd", with: ".sql")) else {
+            throw SQLError(.engine, "its text cannot be read")
+          }
+          statements = [text]
+        } else {
+          objection = try Self.objection(isRebuild: { name?.hasPrefix("#sql") != false }) { () throws(SQLError) in
+            let threads = try Self.replicationThreads(in: processList.rows())
+            statements = threads.compactMap(\.statement)
+            return threads
+          }
+        }
+        if objection == nil, let settings {
+          objection = try Self.objection(to: Self.settings(affecting: statements, file: name ?? ""), settings)
         }
         guard let objection else { return true }
         reason = objection
@@ -78,6 +123,35 @@
         log("[Warning] [Borealis] Replication stops, because \(reason). The server may misreport this as a full disk.")
       }
       return false
+    }
+    /// The reason for the file that the access library writes before MariaDB commits a change of such a table.
+    private static let versioningObjection: String =
+      "the writer changed a table that is versioned by transaction IDs, which a reader cannot repeat; to avoid a "
+      + "replacement after each change, give the table's ROW START and ROW END columns the type TIMESTAMP(6)"
+
+    /// Returns the settings that can affect the statements of replication while one of them creates a file.
+    static func settings(affecting statements: [String], file: String) -> [String] {
+      (file.lowercased().hasPrefix("fts_") ? DDLSettings.ofFullText : [])
+        + statements.flatMap { DDLSettings.names(affecting: words(of: $0)) }
+    }
+    /// Returns an objection if one of the settings has had another value in the writer's DDL; blocks.
+    private static func objection(to names: [String], _ check: SettingsCheck) throws(SQLError) -> String? {
+      guard !names.isEmpty else { return nil }
+      // A replication thread keeps the session's values from its start, and the global ones can be newer than the DDL.
+      if let name = names.first(where: check.changedVariables().subtracting([DDLSettings.loggedMode]).contains) {
+        return "the parameter \(name), which affects DDL, has changed since the server started"
+      }
+      guard !check.own.entries.isEmpty else { return nil }
+      // The connection has a short timeout, which a busy writer can exceed.
+      var rows: [SQLRow]?
+      for _ in 0..<3 where rows == nil { rows = try? check.writer.query(DDLSettings.loggedQuery) }
+      if rows == nil { rows = try check.writer.query(DDLSettings.loggedQuery) }
+      let logged = DDLSettings(rows?.first.map { "\($0[1])" } ?? "")
+      return logged.difference(from: check.own, after: check.position, among: names).map {
+        $0 == DDLSettings.loggedMode
+          ? "the writer created a table under an sql_mode that omits the table's options from the binary log"
+          : "the writer ran DDL under another value of \($0), which the binary log does not carry"
+      }
     }
     private static func replicationThreads(in rows: [[String?]]) throws(SQLError) -> [ReplicationThread] {
       // The list has at least the guard's own connection.

@@ -66,13 +66,22 @@
         return name == "mysql.ibd" || folder != data || !name.hasSuffix(".ibd")
       }
     }
-    /// Returns false only if a file is in a database's folder, and is not the intermediate table of an `ALTER TABLE`.
-    func mayBeRebuiltTable(_ inode: InodeNumber) -> Bool {
-      for database in (try? files.all(of: files.lookup(folder, in: .root).inode)) ?? [] {
+    /// Returns the name of a file in the data directory or in a database's folder, or nil if it is in neither.
+    func name(of inode: InodeNumber) -> String? {
+      let top = (try? files.all(of: files.lookup(folder, in: .root).inode)) ?? []
+      if let file = top.first(where: { $0.inode == inode }) { return file.name.description }
+      for database in top {
         guard let file = (try? files.all(of: database.inode))?.first(where: { $0.inode == inode }) else { continue }
-        return file.name.description.hasPrefix("#sql")
+        return file.name.description
       }
-      return true
+      return nil
+    }
+    /// Returns the contents of a file at the top of the data directory.
+    func text(ofFile name: String) throws -> String {
+      let file = try files.file(at: "/\(folder)/\(name)")
+      defer { try? files.close(file) }
+      let size = try files.attributes(of: file).size
+      return String(decoding: try files.read(file, at: 0, count: Int(size)), as: UTF8.self)
     }
 
     /// Copies a new database from the local disk; after a crash, it is complete or absent.

@@ -48,7 +48,11 @@
         throw ServerError(.notStarted, "reader \(server.instance)", "the writer has not reported an address")
       }
       let password = server.configuration.accounts.clusterPassword
-      view.alterations.watch(server)
+      writer = KeptConnection(
+        MySQLTarget(
+          place: .network(address, authority: authority), user: Accounts.clusterUser, password: password,
+          timeoutSeconds: 3))
+      try view.alterations.watch(server, writer: writer)
       try server.runUnlogged(BlockerQuery(flavor: server.flavor).setup)
       try server.runUnlogged(server.flavor.follow(address, password: password, authority: authority))
       // The view has the writer's old binary logs. Unless they are removed here, their pages would have to be copied
@@ -61,10 +65,6 @@
       (self.server, self.view, self.startSeconds) = (server, view, startSeconds)
       conflicts = ConflictWatch(server, starter.start) { [state] in state.withLock { $0.outstanding.first?.askedAt } }
       own = KeptConnection(server.target())
-      writer = KeptConnection(
-        MySQLTarget(
-          place: .network(address, authority: authority), user: Accounts.clusterUser, password: password,
-          timeoutSeconds: 3))
       _ = WorkerThread("replica") { [self] in run() }
     }
     func end() {

@@ -212,6 +212,7 @@
       let (options, cluster, instance) = (engine.options, start.cluster, start.instance)
       let installation = try MySQLInstallation.find(options.flavor, series: record.series, in: options.places)
       if let warning = account?.warning { start.warn(warning) }
+      let overrides = settingsOfWriter().merging(options.overrides) { $1 }
       return try engine.withAddress(of: cluster, instance, isTaken: MySQLServer.isAddressTaken) { address in
         var configuration = ServerConfiguration(
           instance: instance, installation: installation,
@@ -220,7 +221,7 @@
           serverID: record.serverID, account: account, capacity: capacity)
         configuration.certificates = try engine.certificates(of: cluster, instance, at: address, account)
         configuration.requiresTLS = options.encryptsLocally || !address.host.hasPrefix("127.")
-        (configuration.parameters, configuration.overrides) = (engine.parameters.current, options.overrides)
+        (configuration.parameters, configuration.overrides) = (engine.parameters.current, overrides)
         let folder = engine.directories.folder(of: cluster)
         (configuration.access, configuration.encryptedFolder) = (
           engine.access.current, folder.isEncrypted ? folder : nil

@@ -2,6 +2,7 @@
   import BorealisClusterModel
   import BorealisComputeEngine
   import BorealisDatabaseServer
+  import BorealisSystem
 
   extension MySQLServer: RunningServer {
     var instance: InstanceIdentifier { configuration.instance }
@@ -41,6 +42,7 @@
       // the server refuses to set needs a restart, unless the server was started with the new value.
       for name in Set(first.keys).union(old.keys).union(new.keys).sorted()
       where new[name] != old[name] || new[name] != first[name] {
+        changedVariables.withLock { _ = $0.insert(name) }
         do throws(SQLError) {
           try admin.query("SET GLOBAL \(name) = \(new[name].map(Self.literal) ?? "DEFAULT")")
         } catch {

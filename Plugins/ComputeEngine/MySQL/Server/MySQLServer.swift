@@ -32,8 +32,8 @@
     var parameters: [String: String] = [:]
     /// The directory of the slow query log, or nil to keep that log with the temporary files.
     var slowLogDirectory: String?
-    /// Values that override the mandatory system variables in `ServerSettings.fixed`, so that tests can show what fails
-    /// without those settings.
+    /// Values that override all others: those that a reader takes from its writer, and those with which tests show what
+    /// fails without `ServerSettings.fixed`.
     var overrides: [String: String] = [:]
     var onLog: @Sendable (String) -> Void = { _ in }
 
@@ -62,6 +62,8 @@
     let admin: KeptConnection
     /// Is called when the server has exited.
     let onExit = Callback<@Sendable () -> Void>()
+    /// The variables that `reload` has set, or has tried to set, since the server started.
+    let changedVariables = Guarded(Set<String>())
     private let process: ChildProcess
     private let log = Guarded(Log())
     /// An open descriptor of the socket's directory, which provides a short path to the socket.

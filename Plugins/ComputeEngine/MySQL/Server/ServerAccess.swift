@@ -38,7 +38,8 @@
       return [
         "LD_PRELOAD=../server/plugins/\(AccessLibrary.name)", "BOREALIS_ALLOWED_NETWORKS=\(allowList)",
         "BOREALIS_LOGIN_PORT=\(port)", "BOREALIS_RESERVED_CONNECTIONS=\(ServerSettings.reservedConnections)",
-      ] + (settings.isReader ? ["BOREALIS_IS_READER=1"] : []) + topologyEnvironment
+      ] + (settings.isReader ? ["BOREALIS_IS_READER=1"] : [])
+        + (ReaderGuards.areOn ? ["BOREALIS_GUARDS_READERS=1"] : []) + topologyEnvironment
     }
     /// The variables with which the library answers Aurora's queries for the cluster's instances and for its version.
     private var topologyEnvironment: [String] {

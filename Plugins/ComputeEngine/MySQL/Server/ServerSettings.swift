@@ -47,6 +47,8 @@
       all["innodb_file_per_table"] = "ON"
       // The guard reads the statement from the process list, which the Performance Schema would cut at 1,024 bytes.
       if flavor == .mysql { all["performance_schema_show_processlist"] = "OFF" }
+      // The rows of the writer's triggers are in the binary log, so a reader must not run the triggers again.
+      if flavor == .mariadb, ReaderGuards.areOn { all["slave_run_triggers_for_rbr"] = "NO" }
       for name in ["sync_relay_log", "sync_relay_log_info", "sync_master_info"] { all["loose_" + name] = "0" }
       return all
     }
@@ -102,6 +104,10 @@
       // The cluster sets this variable itself from `AccessRules`, which combine the user's value with other reasons to
       // require TLS, such as IAM authentication.
       all["require_secure_transport"] = nil
+      // With `YES`, a MariaDB reader would repeat DDL at its own time instead of the writer's.
+      if isReader, ReaderGuards.areOn, ["YES", "3"].contains(all["secure_timestamp"]?.uppercased()) {
+        all["secure_timestamp"] = "REPLICATION"
+      }
       return all.filter { fixed[$0.key] == nil }
     }
 
