@@ -72,6 +72,11 @@ def with_mysql(series: str) -> str:
     return f'env PATH="/opt/mysql-{series}/bin:$PWD/.build-mysql-{series}/bin:$PATH" BOREALIS_MYSQL_SERIES={series}'
 
 
+READER_NEEDS = ("mysql", "mariadb", "mysql-clients")
+READER_SETTINGS = f'{with_mysql("8.4")} Tests/EndToEnd/Replication/reader_settings.py "$BOREALIS"'
+RANDOM_READERS = f'{with_mysql("8.4")} Tests/EndToEnd/Replication/random_readers.py "$BOREALIS" mysql mariadb'
+
+
 def servers(*versions: str) -> str:
     """The directories with the programs of the servers that install-dependencies.sh provides."""
     # As in install_postgresql, the place depends on the user.
@@ -254,6 +259,14 @@ PARTS = [
          needs=("mysql", "mariadb", "mysql-clients")),
     Part("mariadb-use", LONG, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} acknowledged migration history serverless",
          needs=("mariadb", "mysql-clients")),
+    Part("reader-variables", PRODUCT, 25, 900,
+         "; ".join(f"{READER_SETTINGS} {engine} classification generated_columns" for engine in ("mysql", "mariadb")),
+         needs=READER_NEEDS),
+    Part("reader-settings", LONG, 350, 2400, f"{READER_SETTINGS} mysql; {READER_SETTINGS} mariadb", needs=READER_NEEDS),
+    Part("reader-settings-8.0", LONG, 200, 2400, READER_SETTINGS.replace("8.4", "8.0") + " mysql",
+         needs=("mysql80", "mysql-clients")),
+    Part("random-readers", LONG, 240, 2400, f"{RANDOM_READERS} --seed 1", needs=READER_NEEDS),
+    Part("random-readers-soak", SOAK, 1800, 5400, f'{RANDOM_READERS} --seed "$SEED" --minutes 30', needs=READER_NEEDS),
     Part("compare-readers", LONG, 50, 900,
          f'{with_mysql("8.4")} Tests/EndToEnd/Machines/compare.py "$BOREALIS" sqlite postgresql mysql mariadb',
          needs=("mysql", "mariadb", "mysql-clients")),
