@@ -233,6 +233,12 @@ def major_upgrade(space: Workspace) -> None:
         exchange.has_ended(rewind(shop, outside))
         contains(shop.ask("upgrade", "--engine-version", "18", code=1), "slot export")
         exchange.set_up_again()
+        outside.sql("ALTER SUBSCRIPTION export DISABLE")
+        shop.reports(export="idle", feed="running")
+        exchange.write()
+        contains(shop.ask("upgrade", "--engine-version", "18", code=1), "has not consumed the WAL")
+        outside.sql("ALTER SUBSCRIPTION export ENABLE")
+        exchange.flows()
         with OutsidePostgreSQL(shop.login, programs=f"{installation('17.10')}/bin") as standby:
             with exchange.load():
                 shop.ask("upgrade", "--engine-version", "18")
