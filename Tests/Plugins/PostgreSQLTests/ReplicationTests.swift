@@ -1,5 +1,5 @@
+import Borealis
 import BorealisCore
-import BorealisVolumeHost
 import Testing
 
 @testable import BorealisPostgreSQL
