@@ -118,13 +118,6 @@ static void after_replicated_statement(void *session, const char *text, size_t l
   may_have_failed |= is_reader && (statement_contains(session, "optimize") || statement_contains(session, "repair"));
 }
 
-// A plugin cannot make a commit fail. The thread therefore waits until its server is killed, which follows each refusal
-// of `AlterationGuard`.
-static void stop_unless_allowed(const char *question, unsigned long connection) {
-  if (ask_reader_guard(question, connection)) return;
-  for (;;) pause();
-}
-
 static void on_replication(void *session, const struct table_event *event) {
   if (event->kind != LOCKED || event->is_read_only || strcmp(event->database.bytes, "mysql") != 0) return;
   if (strcmp(event->table.bytes, "gtid_slave_pos") == 0) {

@@ -103,6 +103,13 @@ int ask_reader_guard(const char *prefix, unsigned long connection) {
   return is_allowed;
 }
 
+// A plugin cannot make a commit fail. The thread therefore waits until its server is killed, which follows each refusal
+// of `AlterationGuard`.
+void stop_unless_allowed(const char *prefix, unsigned long connection) {
+  if (ask_reader_guard(prefix, connection)) return;
+  for (;;) pause();
+}
+
 // Asks the guard about the settings of DDL. The text is passed in a file, because the process list can lack it.
 static int may_repeat(const struct query_event *event) {
   char name[64];
@@ -126,7 +133,14 @@ static int notify(void *session, int class, const void *event) {
   const struct query_event *query = event;
   int is_start = class == QUERY_EVENTS && query->kind & (START | NESTED_START);
   if (is_start && is_replication_thread(session) && !before_replication(session, query)) return 1;
-  if (is_reader) return 0;
+  if (is_reader) {
+    // OPTIMIZE and REPAIR, also of a partition, report a failure as a row, so replication would continue after a refusal.
+    int has_succeeded = class == QUERY_EVENTS && !is_start && query->status == 0;
+    if (has_succeeded && is_replication_thread(session) && is_among(query->command, " alter_table optimize repair ")) {
+      stop_unless_allowed("#refusal-check", query->connection);
+    }
+    return 0;
+  }
   // DDL that is not atomic reaches the binary log only after its end event, and before the event of the client's command.
   if (class == GENERAL_EVENTS) end_ddl(session);
   else if (class == TABLE_EVENTS) before_write(session, event);

@@ -71,5 +71,7 @@ void *mariadb_session(void);
 void note_mariadb_ddl(void);
 // Writes a new file on a reader, and returns whether `AlterationGuard` has allowed that.
 int ask_reader_guard(const char *prefix, unsigned long connection);
+// Asks in the same way, and never returns after a refusal.
+void stop_unless_allowed(const char *prefix, unsigned long connection);
 
 #pragma GCC visibility pop

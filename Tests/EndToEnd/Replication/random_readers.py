@@ -22,6 +22,7 @@ from support.checks import expect
 ZONES = ["SYSTEM", "+00:00", "+09:00", "-08:00", "Asia/Kathmandu", "America/New_York"]
 DAYS = ["2026-02-27", "2026-02-28", "2026-03-01", "2026-03-02", "2027-01-02"]
 WORDS = ["who", "will", "win", "the", "about", "apple", "pear", "at", "zebra"]
+STEP = "INSERT INTO steps () VALUES ()"
 SWITCH = ["0", "1"]
 
 # The settings that a session changes at any time, also within a transaction.
@@ -146,19 +147,22 @@ class Workload:
         table = Table(f"t{next(self.numbers)}", self.random.choice(ZONES) if self.chance(0.5) else None)
         parts = ["id INT AUTO_INCREMENT PRIMARY KEY", "n INT", "code CHAR(6) CHARACTER SET utf8", "body TEXT"]
         parts += ["at TIMESTAMP(1) NULL", "local DATETIME(1)", "KEY numbers (n)"]
-        parts += [f"g{i} {self.random.choice(STORED[self.engine])} STORED" for i in range(self.random.randrange(4))]
+        table.is_versioned = self.engine == "mariadb" and self.chance(0.25)
+        # If a versioned row's stored columns are from another time zone, MariaDB logs values that it does not store.
+        stored = 0 if table.is_versioned and not table.zone else self.random.randrange(4)
+        parts += [f"g{i} {self.random.choice(STORED[self.engine])} STORED" for i in range(stored)]
         if table.zone:
             parts += ["day DATE AS (DATE(at)) VIRTUAL", self.computed_index()]
         if self.chance(0.3):
             parts.append(f"FULLTEXT {self.full_text_index()}")
         options = ""
-        if self.engine == "mariadb" and table.zone and self.chance(0.4):
+        if self.engine == "mariadb" and table.zone and not table.is_versioned and self.chance(0.5):
             # A replica computes even the stored columns of a table with such a key again.
             parts += ["long_key TEXT", "UNIQUE (long_key)"]
-        elif self.engine == "mariadb" and not table.zone and self.chance(0.4):
+        elif table.is_versioned:
             kind = "BIGINT UNSIGNED" if self.chance(0.25) else "TIMESTAMP(6)"
             parts += [f"s {kind} AS ROW START", f"e {kind} AS ROW END", "PERIOD FOR SYSTEM_TIME (s, e)"]
-            options, table.is_versioned = " WITH SYSTEM VERSIONING", True
+            options = " WITH SYSTEM VERSIONING"
         self.tables.append(table)
         return self.under_ddl_settings(table, f"CREATE TABLE {table.name} ({', '.join(parts)}){options}")
 
@@ -207,7 +211,9 @@ class Workload:
             ]
         )
         if not table.zone:
-            return [statement]
+            # If the row's stored columns are from another time zone, MariaDB logs values that it does not store.
+            is_misreported = self.engine == "mariadb" and "ON DUPLICATE" in statement
+            return [STEP if is_misreported else statement]
         if self.engine == "mysql" and self.chance(0.2):
             return [statement.replace(" ", f" /*+ SET_VAR(time_zone = '{table.zone}') */ ", 1)]
         return [f"SET time_zone = '{table.zone}'", statement]
@@ -218,14 +224,14 @@ class Workload:
             statements += self.random.choice(
                 [self.change] * 5
                 + [lambda: [self.setting()]] * 3
-                + [lambda: ["INSERT INTO steps () VALUES ()"], lambda: ["CALL step_in_tokyo()"]]
+                + [lambda: [STEP], lambda: ["CALL step_in_tokyo()"]]
                 + [lambda: [self.random.choice(["SAVEPOINT a", "SAVEPOINT a", "ROLLBACK TO a"])]]
             )()
         name = f"'x{next(self.numbers)}'"
         begin, end = self.random.choice(
             [([], [])] * 2
             + [(["BEGIN"], ["COMMIT"])] * 5
-            + [(["BEGIN", "INSERT INTO steps () VALUES ()"], ["COMMIT"])] * 3
+            + [(["BEGIN", STEP], ["COMMIT"])] * 3
             + [(["BEGIN"], ["ROLLBACK"])]
             + [([f"XA START {name}"], [f"XA END {name}", f"XA PREPARE {name}", f"XA COMMIT {name}"])]
         )
@@ -281,8 +287,8 @@ class Run:
             run(self.sessions[number], statement)
             self.accepted += not statement.startswith("SET ")
         except pymysql.MySQLError as error:
-            # MariaDB refuses a few settings only within a transaction.
-            if is_lost(error) or statement.startswith("SET ") and error.args[0] not in (1179, 1929):
+            # The servers refuse a few settings within a transaction.
+            if is_lost(error) or statement.startswith("SET ") and error.args[0] not in (1179, 1766, 1929):
                 raise
             self.history[-1] += f"  -- error {error.args[0]}"
             self.refused += 1

@@ -101,6 +101,12 @@ def full_text(running: Cluster) -> None:
         running.write(setting, statement.format(name), f"INSERT INTO {name} VALUES (1, 'who will win')")
         expect((1,) in running.compare([search(name, word) for word in ("who", "will", "win")])[1], statement)
     contains(running.place.said("up"), "under another value of innodb_ft_enable_stopword")
+    # The rebuild restores the default stopwords. As a new MySQL server's first change it fails there, without an error.
+    running.write(off, indexed.format("rebuilt"), "INSERT INTO rebuilt VALUES (1, 'who')")
+    running.place.ask("reboot", running.readers()[0])
+    running.servers()
+    running.write("OPTIMIZE TABLE rebuilt")
+    equal(running.compare([search("rebuilt", "who")]), [[]])
 
 
 def ordinary_work(running: Cluster) -> None:

@@ -93,7 +93,7 @@
     private func allowsNewFile(named name: String?, in data: DataDirectory) -> Bool {
       guard let (processList, settings) = state.withLock({ state in state.processList.map { ($0, state.settings) } })
       else { return true }
-      // MariaDB continues after an `OPTIMIZE TABLE` that has failed, so the library asks whether that was a refusal.
+      // Replication continues after a failed `OPTIMIZE TABLE`, so the library asks whether there was a refusal.
       if name?.hasPrefix("#refusal-check") == true { return refusal == nil }
       let reason: String
       do throws(SQLError) {
