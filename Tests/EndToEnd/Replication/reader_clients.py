@@ -24,6 +24,7 @@ from support.waiting import PATIENCE
 
 UPDATE, LONG_QUERY = "UPDATE t SET n = n + 1", "SELECT SLEEP(1000) FROM t"
 ALTER = "ALTER TABLE t COMMENT 'changed'"
+READ_COMMITTED = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
 NO_LOG = "connect to the cluster endpoint"
 
 
@@ -77,7 +78,7 @@ def conflicts() -> dict[str, Conflict]:
     branch = ["XA START 'own'", shared_lock(1)[1], "XA END 'own'", "XA PREPARE 'own'"]
     shared = {
         "row": Conflict([shared_lock(1)], [first], (snapshot, shared_lock(2), shared_lock(1, "other"), [LONG_QUERY])),
-        "report": Conflict([[report]], [UPDATE], (snapshot,)),
+        "report": Conflict([[report]], [UPDATE], (snapshot, [READ_COMMITTED, report])),
         "gap": Conflict([shared_lock(5)], ["INSERT INTO t VALUES (6, 0)"], (shared_lock(1),)),
         "series": Conflict([shared_lock(key) for key in (1, 2, 10)], [f"{UPDATE} WHERE id = {k}" for k in (1, 2, 10)]),
         "metadata": Conflict([snapshot, [LONG_QUERY]], [ALTER], (shared_lock(1, "other"),), (["SELECT * FROM t"],)),
@@ -159,6 +160,19 @@ def locks(place: Place) -> None:
             print(f"  ok {name}", flush=True)
 
 
+def own_instruments(place: Place) -> None:
+    """Locks are also found if the user has enabled the Performance Schema and a short timeout."""
+    changes = {"performance_schema": "ON", "innodb_lock_wait_timeout": "1"}
+    for command in (["set", *map("=".join, changes.items())], ["reset", *changes]):
+        place.ask("parameters", *command)
+        place.ask("reboot", reader_name(place))
+        settle(place)
+        if command[0] == "set":
+            expect(sql(place, "SELECT @@performance_schema_digests_size", endpoint="reader") != [["0"]], "no digests")
+            for name in ("row", "lock_tables"):
+                check_conflict(place, conflicts()[name])
+
+
 def account_statement(place: Place) -> None:
     """MySQL parses no statement while a replicated account statement waits behind blocked DDL."""
     # Statements that wait for their commit together on the writer run in parallel on the reader.
@@ -228,7 +242,9 @@ def binary_log(place: Place) -> None:
     dump = client(place, "reader", "dump", "--single-transaction", "main")
     contains(dump.stdout, "INSERT INTO `marks`", "Dump completed")
     if is_mysql:
-        contains(dump.stdout, f"'{sql(place, 'SELECT @@gtid_executed')[0][0]}'")
+        # The set can also have a GTID of the reader, which it assigns to the FLUSH TABLES of mysqldump 8.0.
+        purged = re.search(r"GTID_PURGED=.*'([^']+)';", dump.stdout)[1].split(",\n")
+        expect(sql(place, "SELECT @@gtid_executed")[0][0] in purged, f"the dump has the GTIDs {purged}")
 
 
 def refusal(session: pymysql.Connection, statement: str) -> str:
@@ -314,7 +330,8 @@ def own_limit(place: Place) -> None:
         check_full(place, 12)
 
 
-SCENARIOS = {one.__name__: one for one in (locks, account_statement, binary_log, replica, connections, own_limit)}
+ALL = locks, own_instruments, account_statement, binary_log, replica, connections, own_limit
+SCENARIOS = {one.__name__: one for one in ALL}
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("engine", choices=["mysql", "mariadb"])
