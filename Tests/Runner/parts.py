@@ -254,7 +254,8 @@ PARTS = [
     Part("reader-clients", PRODUCT, 20, 900, f"{READER_CLIENTS} mariadb binary_log connections locks --conflicts row",
          needs=("mariadb", "mysql-clients")),
     Part("reader-clients-long", LONG, 360, 2400,
-         f"{READER_CLIENTS} mariadb locks own_instruments replica own_limit; {with_mysql('8.4')} {READER_CLIENTS} mysql "
+         f"{READER_CLIENTS} mariadb locks own_instruments replica own_limit; "
+         f"{with_mysql('8.4')} {READER_CLIENTS} mysql "
          "locks own_instruments account_statement binary_log replica connections own_limit",
          needs=("mysql", "mariadb", "mysql-clients")),
     Part("mariadb-use", LONG, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} acknowledged migration history serverless",

@@ -124,7 +124,7 @@
     }
     /// Finds the locks of InnoDB, which include gap locks.
     ///
-    /// MariaDB shows the ID 0 for every transaction that has only read, so each of those that uses the table is returned.
+    /// MariaDB shows the ID 0 for every transaction that has only read, so all that use the table are returned.
     private var rowLocks: String {
       guard flavor == .mariadb else {
         return """

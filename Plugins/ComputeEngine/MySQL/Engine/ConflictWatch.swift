@@ -6,7 +6,7 @@
 
   /// Ends the sessions that block the replication of a reader, on a thread of its own.
   ///
-  /// Its statements are prepared in advance, because a replicated account statement that waits behind the blocked change
+  /// Its statements are prepared in advance, because a replicated account statement that waits behind blocked DDL
   /// keeps MySQL from parsing any other statement.
   final class ConflictWatch: Sendable {
     private static let intervalMilliseconds: UInt64 = 250

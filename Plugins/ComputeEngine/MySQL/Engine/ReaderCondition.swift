@@ -19,7 +19,7 @@
     var limit: UInt64 = .max
     /// The age of the oldest commit that the reader has not applied, or 0 while the writer is unreachable.
     ///
-    /// It excludes the time for which replication has waited for clients' locks, because ending those clients is enough.
+    /// It excludes the time for which replication has waited for clients' locks, because ending them is enough.
     var backlogSeconds = 0.0
     /// The time that the server took to start.
     ///

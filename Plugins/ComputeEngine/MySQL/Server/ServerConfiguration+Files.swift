@@ -28,7 +28,7 @@
         name, value in
         "\(name) = \"\(value.escaping("\\\"", with: "\\"))\"\n"
       }
-      // MariaDB tells the access library of a login only after `log_output` has been assigned, even with the same value.
+      // MariaDB tells the access library of a login only after `log_output` has been set, even with the same value.
       let first = ["SET sql_mode = '', sql_log_bin = 0", "SET GLOBAL log_output = 'FILE'"]
       let script = first + accounts.ownStatements + accounts.masterReset
       for (path, text) in [

@@ -74,7 +74,7 @@
     }
     /// The connections that are added to `max_connections`, and that the access library keeps clients from using.
     ///
-    /// The cluster's account needs ten for the instance, and on the writer six for each of up to 15 readers. The library
+    /// The cluster's account needs ten for the instance, and on the writer six for each of 15 readers. The library
     /// uses the others for logins in progress, and for a few sessions of the master user on the Unix socket.
     static let reservedConnections = 160
     /// The lowest `innodb_lock_wait_timeout` of a reader, with which replication outlasts the sessions that block it.
