@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator
 
 from master_user import account, client
 from support.checks import contains, equal, expect
-from support.login import POSTGRESQL, USER, Login
+from support.login import USER, Login
 from support.outside_postgresql import OutsidePostgreSQL
 from support.scenarios import run_scenarios
-from support.service import SMALL, Service, refused
+from support.service import SMALL, Service
 from support.system import environment
 from support.waiting import wait_until
 from support.workload import installation
@@ -246,17 +246,6 @@ def extensions(binary: str) -> None:
         check_raster(shop, service)
         shop.denied("CREATE EXTENSION address_standardizer", "writes to memory")
         shop.denied("CREATE EXTENSION pglogical", "as a superuser")
-
-        group = {"DBClusterParameterGroupName": "tuned"}
-        service.rds.create_db_cluster_parameter_group(
-            **group, DBParameterGroupFamily=f"{POSTGRESQL}15", Description="-"
-        )
-        preload = {"ParameterName": "shared_preload_libraries", "ParameterValue": "auto_explain, pglogical"}
-        change = service.rds.modify_db_cluster_parameter_group
-        said = refused(
-            "InvalidParameterValue", change, **group, Parameters=[preload | {"ApplyMethod": "pending-reboot"}]
-        )
-        contains(said, "CREATE SUBSCRIPTION")
 
 
 def earlier_release(binary: str) -> None:

@@ -54,7 +54,6 @@ extension InstalledEngine {
       for (name, value) in changes.sorted(by: { $0.key < $1.key }) {
         try checkRules(name, value)
         try checkAccess(name, value, known[name])
-        try Self.checkLibraries(name, value, before: current[name])
       }
       if case .postgreSQL(let found) = installation { try Self.parse(merged, with: found) }
       let needsTrial = changes.contains { name, value in
@@ -108,16 +107,6 @@ extension InstalledEngine {
     if engine != "postgresql", !["init_connect", "time_zone"].contains(name), value.contains("/") {
       throw refusal("the value looks like a path or a formula, which are not supported; use a plain value")
     }
-  }
-
-  /// Refuses to add pglogical to a list of libraries, but lets a group that already has it keep it.
-  private static func checkLibraries(_ name: String, _ value: String, before: String?) throws(ServerError) {
-    func hasPglogical(_ list: String) -> Bool { list.split { $0 == "," || $0 == " " }.contains("pglogical") }
-    guard libraryLists.contains(name), hasPglogical(value), !hasPglogical(before ?? "") else { return }
-    throw ServerError(
-      .refusedParameter, name,
-      "the master user cannot create pglogical, because it applies changes as a superuser; remove it, and use "
-        + "CREATE PUBLICATION and CREATE SUBSCRIPTION")
   }
 
   /// Lets PostgreSQL parse the values without starting a server.
