@@ -103,6 +103,12 @@ def keeps_data(space: Workspace) -> None:
     committed_at = cluster.sql(timestamp)
     cluster.sql("BEGIN; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'open'")
     shop.ask("snapshot", "before")
+    # No checkpoint has written the transaction's file, from which a writer would learn that it needs the parameter.
+    space.tool("clone", "shop", "copy", "--readers", "0", "--parameter", "max_prepared_transactions=0")
+    copy = Shop(space, "copy").up().login
+    copy.sql("COMMIT PREPARED 'open'")
+    equal((copy.sql("SELECT sum(n) FROM t"), copy.sql(timestamp)), ("3", committed_at))
+    space.stop("copy")
     for _ in range(2):
         cluster.sql("COMMIT PREPARED 'open'")
         equal((cluster.sql("SELECT sum(n) FROM t"), cluster.sql(timestamp)), ("3", committed_at))
@@ -176,6 +182,15 @@ def copies(space: Workspace) -> None:
             expect_ended(Shop(space, "replacement").up(), exchange, length, "restored")
             standby.await_log(*NO_HISTORY)
 
+        # A user who knows that the copy has all commits can resume its subscription.
+        space.stop("replacement")
+        outside.sql("INSERT INTO received VALUES (0)")
+        space.tool("restore", "replacement", "moved", "--live")
+        moved = Shop(space, "moved").up()
+        moved.login.sql("ALTER SUBSCRIPTION feed SET (slot_name = 'feed'); ALTER SUBSCRIPTION feed ENABLE")
+        moved.login.sees(rows("received"), outside.sql(rows("received")))
+        moved.reports(export="failed", feed="running")
+
 
 def regions(space: Workspace) -> None:
     """A switchover keeps the replication, a failover ends it, and a detached Region is a copy."""
@@ -193,17 +208,14 @@ def regions(space: Workspace) -> None:
 
     with OutsidePostgreSQL() as outside:
         exchange = Exchange(first.login, outside)
-        follow("asia").ask("global detach", "asia")
-        Shop(space, "asia").reports(feed="stopped")
-        space.stop("asia")
-        second = follow("us")
+        second, third = follow("us"), follow("asia")
         for primary in (second, first):
             with exchange.load():
                 primary.ask("global switchover", primary.name)
             exchange.flows()
             equal(primary.events(ENDED), [])
         space.stop("us")
-        exchange.flows()
+        exchange.flows()  # The third Region is now ahead of the next primary.
         space.stop("eu")
         length = len(outside.log())
         space.launch("us", space.binary, "up", "us")
@@ -212,6 +224,14 @@ def regions(space: Workspace) -> None:
         exchange.cluster = dataclasses.replace(first.login, port=int(second.endpoint("cluster").rsplit(":", 1)[1]))
         outside.sql(f"ALTER SUBSCRIPTION export CONNECTION '{connection_string(exchange.cluster)}'")
         expect_ended(second, exchange, length, "another Region")
+        reader = dataclasses.replace(first.login, port=int(third.endpoint("reader").rsplit(":", 1)[1]))
+        reader.sees(rows("sent"), exchange.cluster.sql(rows("sent")))
+
+        third.ask("global detach", "asia")
+        third.reports(feed="stopped")
+        third.ask("sql --cluster", "CREATE TABLE detached AS SELECT 1")
+        reader.sees("TABLE detached", "1")
+        exchange.flows()
 
 
 def versions(space: Workspace) -> None:

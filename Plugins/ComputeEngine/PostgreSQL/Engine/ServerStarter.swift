@@ -160,7 +160,7 @@ struct ServerStarter: Sendable {
       }
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
-      try rewind?.run(before: configuration)
+      try rewind?.run(before: &configuration)
       if let version = newVersion, let old = collation {
         collation = try rebuildIndexes(for: version, after: old, configuration, files, on: storage)
         newVersion = nil

@@ -49,7 +49,7 @@ struct RewindHandler {
   }
 
   /// Does the pending work, if there is any; `writer` is the configuration of the server that starts afterward.
-  mutating func run(before writer: ServerConfiguration) throws {
+  mutating func run(before writer: inout ServerConfiguration) throws {
     guard let rewind = record.pending else { return }
     var configuration: ServerConfiguration = writer
     (configuration.access.isClosed, configuration.overrides) = (true, Self.overrides)
@@ -77,6 +77,8 @@ struct RewindHandler {
     guard !server.isRunning, try beginTimelineIfShutDown(configuration) else {
       throw failure("could not be ended, because the server has not shut down\(server.logExcerpt)")
     }
+    // Prepared transactions that were only in the WAL now have files, and the control file has lost their limit.
+    writer.requirements = try DataRequirements(files)
     record.pending = nil
     try record.write(to: files)
   }
