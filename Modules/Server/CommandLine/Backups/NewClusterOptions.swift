@@ -50,8 +50,9 @@ struct NewClusterOptions: ParsableArguments {
   @OptionGroup var parameters: ParameterOptions
   @Flag(
     help: """
-      Keep the source cluster's subscriptions and archive_command (PostgreSQL), or its scheduled events and \
-      replication channels (MySQL and MariaDB), active. By default they are disabled in the new cluster.
+      Keep the source cluster's archive_command and its workers for subscriptions (PostgreSQL), or its scheduled \
+      events and replication channels (MySQL and MariaDB), active. By default they are disabled in the new cluster. \
+      Existing subscriptions are disabled in any case.
       """)
   var live = false
   @Option(

@@ -34,7 +34,8 @@ struct RestoreCommand: ParsableCommand {
     @Flag(
       help: """
         Take the place of the original cluster, which must be stopped: keep its name, ports, passwords, certificate \
-        authority, subscriptions, archiving and backup settings, so that clients need no change.
+        authority, archiving and backup settings, so that clients need no change. Replication with outside servers \
+        ends.
         """)
     var replace = false
     @Option(
@@ -225,8 +226,7 @@ private struct NewCluster {
     print(differences.isEmpty ? "Nothing differs from the original." : "Differences from the original:")
     for difference in differences { print("  - \(printable(difference))") }
     if definition?.original.engineParameters["wal_level"] == "logical" {
-      print(
-        "The cluster keeps the original's replication slots. Drop those without a consumer, because they retain WAL.")
+      print("The original's replication slots cannot be used here, so their consumers need a new copy of the data.")
     }
     if isReplacement {
       print("Do not start the original again: both clusters would act as '\(file.identifier)'.")
