@@ -74,6 +74,7 @@ def run(fleet: Fleet) -> None:
     point = "1.5" if fleet.engine == "sqlite" else "POINT(1, 2)"
     statements = [f"CREATE TABLE {table} (t INT, b {TYPES['mysql' if is_mysql else fleet.engine]})"]
     statements += [f"INSERT INTO {table} VALUES (1, NULL, '[1]', CURRENT_TIMESTAMP, {point})"]
+    statements += [f"CREATE INDEX ordered ON {table} (at DESC, t)"]
     if fleet.engine == "postgresql":
         statements = [
             "CREATE UNLOGGED TABLE cache AS SELECT 1",
@@ -91,6 +92,12 @@ def run(fleet: Fleet) -> None:
         found = [one for one in settled(place) if one["reason"] == "reader-differs"]
         expect(reader in [one["subject"] for one in found], f"the planted difference has the findings {found}")
         expect(all(one["severity"] == "critical" and table in one["message"] for one in found), f"they are {found}")
+        if fleet.engine == "postgresql":
+            # A new reader sees a change that is not in the WAL once the writer has written its page.
+            sql(place, "CHECKPOINT")
+        for name in {one["subject"] for one in found}:
+            place.ask("reboot", name)
+        expect(not (found := settled(place)), f"after a reboot, the findings are {found}")
     ledger.check([place])
     ledger.pause()
     if fleet.engine == "sqlite":
@@ -109,6 +116,8 @@ parser.add_argument("engines", nargs="+", choices=["sqlite", "postgresql", "mysq
 parser.add_argument("--hosts", action="store_true", help="use three hosts, and ask one that has a reader")
 parser.add_argument("--rounds", type=int, default=3)
 options = parser.parse_args()
+# The background comparison would repair the planted difference before the command sees it.
+os.environ["BOREALIS_READER_COMPARISON"] = "off"
 signal.signal(signal.SIGTERM, lambda *_: sys.exit("it was told to end"))
 for engine in options.engines:
     began = time.monotonic()

@@ -32,6 +32,7 @@ final class ClusterWorker: Sendable {
     "failoverCompleted": "failover", "paused": "serverless", "resumed": "serverless", "readersScaled": "notification",
     "failoverBegan": "failover", "backtracked": "backtrack", "parametersChanged": "configuration change",
     "backupRepaired": "backup", "indexesValid": "notification", "externalReplicationResumed": "notification",
+    "readerMatches": "notification", "readerNotCompared": "notification",
   ]
 
   /// The cluster's network, which identifies it in the machines' reports.

@@ -29,6 +29,8 @@
     /// For each cluster, the external replication of its last writer in this process, which an event names after a
     /// backtrack.
     let lastReplication: Guarded<[String: [ExternalReplication]]> = Guarded([:])
+    /// What the comparisons of readers with their writers have led to, by cluster and instance.
+    let comparisonHistories: Guarded<[String: BackgroundComparison.History]> = Guarded([:])
 
     /// Creates the engine without accessing the disk.
     ///

@@ -54,7 +54,9 @@
         throw EngineError(.unresponsive, name, "the server did not respond within \(timeoutMilliseconds) ms")
       }
       database.limit?.recheck()
-      if let verdict = database.replica?.condition.verdict { beginReplacement(of: attachment, verdict) }
+      if let verdict = attachment.comparison?.verdict ?? database.replica?.condition.verdict {
+        beginReplacement(of: attachment, verdict)
+      }
     }
     /// Runs the health query, records its results, and returns whether the server responded.
     private func runHealthQuery(_ attachment: Attachment) async -> Bool {
@@ -91,7 +93,8 @@
       guard let database else { return EngineUsage() }
       return await onThread {
         database.meter.withLock {
-          $0.measure(database.server.pid, mountThreads: database.mount.threads, sharedBytes: 0)
+          let usage = $0.measure(database.server.pid, mountThreads: database.mount.threads, sharedBytes: 0)
+          return database.server.comparisonCost.withLock { $0.deducted(from: usage, now: SystemClock.now) }
         }
       }
     }

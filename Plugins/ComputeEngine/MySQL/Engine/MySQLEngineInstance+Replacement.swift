@@ -86,9 +86,9 @@
 
     /// Terminates a replaced server once its clients have left or `retirementTimeout` has expired.
     ///
-    /// `isUrgent` means that the server shows stale data, because its replication has stopped or lags too far. It is
-    /// then terminated without waiting for its clients. The wait also ends if the server gets into that state later, or
-    /// if the read point of its view expires.
+    /// `isUrgent` means that the server shows wrong data, because it differs from the writer, or its replication has
+    /// stopped or lags too far. It is then terminated without waiting for its clients. The wait also ends if its
+    /// replication gets into that state later, or if the read point of its view expires.
     private func retire(_ old: ServedDatabase, isUrgent: Bool) async {
       let deadline = ContinuousClock.now + engine.options.retirementTimeout
       // This gives the endpoints on other hosts time to learn the new server's address.

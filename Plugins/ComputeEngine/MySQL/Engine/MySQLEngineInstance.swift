@@ -39,6 +39,8 @@
       let database: ServedDatabase
       let generation: AttachmentGeneration
       let keepsTransactions: Bool
+      /// The comparison of a reader's server with the writer.
+      let comparison: BackgroundComparison?
     }
     struct ServerState: ServerInstanceState {
       var role = InstanceRole.reader
@@ -166,10 +168,11 @@
         guard !state.isTerminated, state.attachment?.generation == generation, state.own.isChanging != isReplacement
         else { return false }
         let (role, old) = (database.storage.role, state.attachment?.database)
+        state.attachment?.comparison?.end()
         state.attachment = Attachment(
           database: database,
           generation: AttachmentGeneration(after: generation, changesRole: old != nil && state.own.role != role),
-          keepsTransactions: isReplacement)
+          keepsTransactions: isReplacement, comparison: BackgroundComparison(database, of: engine, context))
         (state.own.role, state.own.address, state.own.probe) = (role, database.server.address, probe)
         (state.own.isChanging, state.own.retiring) = (false, isReplacement ? old : nil)
         if !isReplacement { state.isDraining = false }

@@ -6,7 +6,7 @@
     /// The reason for a replacement.
     struct Verdict: Equatable, Sendable {
       let reason: String
-      /// Whether the old server shows stale data, so that it must not keep its clients.
+      /// Whether the old server shows stale or wrong data, so that it must not keep its clients.
       let isUrgent: Bool
     }
     /// The error with which replication has stopped.

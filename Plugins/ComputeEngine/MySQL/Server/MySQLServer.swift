@@ -64,6 +64,8 @@
     let onExit = Callback<@Sendable () -> Void>()
     /// The variables that `reload` has set, or has tried to set, since the server started.
     let changedVariables = Guarded(Set<String>())
+    /// The work that the comparisons of the readers in this process have caused on this server.
+    let comparisonCost: Guarded<ComparisonCost> = Guarded(ComparisonCost())
     private let process: ChildProcess
     private let log = Guarded(Log())
     /// An open descriptor of the socket's directory, which provides a short path to the socket.
