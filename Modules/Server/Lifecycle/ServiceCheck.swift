@@ -11,6 +11,8 @@ package struct ServiceCheck: Sendable {
     package var findings: [HealthCheck.Finding]
     /// What was checked, or nil if the service did not answer.
     package var summary: String?
+    /// The clusters whose readers a command can compare; nil from release 0.5.0.
+    var comparedClusters: [ComparedCluster]?
   }
 
   /// The state of the machines, or nil in a service on one machine.
@@ -59,7 +61,16 @@ package struct ServiceCheck: Sendable {
     let (machines, clusters) = (status.map { " on \($0.machines.count) machines" } ?? "", catalog.clusters.count)
     return Report(
       findings: findings.sorted { $0.severity > $1.severity },
-      summary: "the service has \(clusters) cluster\(clusters == 1 ? "" : "s")\(machines)")
+      summary: "the service has \(clusters) cluster\(clusters == 1 ? "" : "s")\(machines)",
+      comparedClusters: catalog.clusters.compactMap { compared($0, in: catalog) })
+  }
+  private func compared(_ cluster: ClusterRecord, in catalog: Catalog) -> ComparedCluster? {
+    let instances: [ClusterStatus.Instance]? = supervisor.observation(of: cluster.id)?.status?.instances
+    guard isMeantToRun(cluster, supervisor.state(of: cluster, in: catalog)),
+      instances.map({ !ReaderComparison.readers(among: $0).isEmpty }) ?? (cluster.instances.count > 1)
+    else { return nil }
+    let host: ClusterPlacement.Host? = supervisor.views?.leadHost(of: cluster.id) ?? cluster.placement?.hosts.first
+    return ComparedCluster(identifier: cluster.identifier, name: host?.name ?? cluster.id, machine: host?.machine)
   }
   private func check(_ cluster: ClusterRecord, in catalog: Catalog) async -> [HealthCheck.Finding] {
     let state: ClusterState = supervisor.state(of: cluster, in: catalog)

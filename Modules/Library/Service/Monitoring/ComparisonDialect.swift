@@ -1,4 +1,6 @@
-/// The engine-specific SQL with which `ReaderComparison` checks that a reader has the same rows as the writer.
+import Borealis
+
+/// The SQL with which `ReaderComparison` checks that a SQLite or PostgreSQL reader has the same data as the writer.
 ///
 /// To rule out concurrent writes as the cause of a difference, the comparison locks the table on the writer, waits
 /// until the reader has reached the writer's position, and takes a transaction snapshot on both instances.
@@ -13,7 +15,7 @@ struct ComparisonDialect {
   let setup: [String]
   /// Returns the quoted names of the user's tables.
   let tables: (Query) throws -> [String]
-  /// The query for the writer's replication position: a volume LSN, a WAL position or a GTID set.
+  /// The query for the writer's replication position: a volume LSN or a WAL position.
   let position: String
   /// Returns whether a reader has reached a position.
   let hasReached: (String, Query) throws -> Bool
@@ -21,20 +23,32 @@ struct ComparisonDialect {
   let lock: (String) -> [String]
   /// Returns the statements that take a transaction snapshot in which a table can be read later.
   let snapshot: (String) -> [String]
-  /// Returns a query for a table's rows or their checksum, whose results are compared regardless of order.
-  let contents: (String, Query) throws -> String
+  /// Returns the queries for a table's rows and for its indexes on columns, or for their checksums.
+  ///
+  /// Their results are compared regardless of order.
+  let parts: (String, Query) throws -> [(title: String, query: String)]
 
   static var sqlite: ComparisonDialect {
     ComparisonDialect(
       setup: ["PRAGMA busy_timeout = \(lockSeconds * 1000)"],
       tables: { query in
         try query("SELECT name FROM sqlite_master WHERE type = 'table' AND rootpage > 0 ORDER BY 1")
-          .map { quoted($0[0], with: "\"") }
+          .map(\.[0].asSQLIdentifier)
       }, position: "PRAGMA volume_lsn",
       hasReached: { position, query in
         try query("PRAGMA volume_lsn").contains { UInt64($0[0]) ?? 0 >= UInt64(position) ?? .max }
       }, lock: { _ in ["BEGIN IMMEDIATE"] }, snapshot: { ["BEGIN", "SELECT 1 FROM \($0) LIMIT 1"] },
-      contents: { table, _ in "SELECT * FROM \(table)" })
+      parts: { table, query in
+        let indexes = try query("PRAGMA index_list(\(table))").filter { $0[4] == "0" }.map(\.[1].asSQLIdentifier)
+        return try [("its rows", "SELECT * FROM \(table)")]
+          + indexes.compactMap { index in
+            // A negative column number stands for an expression, which could need a function of the application.
+            let columns = try query("PRAGMA index_info(\(index))")
+            guard !columns.isEmpty, !columns.contains(where: { $0[1].hasPrefix("-") }) else { return nil }
+            let names = columns.map(\.[2].asSQLIdentifier).joined(separator: ", ")
+            return ("its index \(index)", "SELECT \(names) FROM \(table) INDEXED BY \(index)")
+          }
+      })
   }
 
   static var postgreSQL: ComparisonDialect {
@@ -44,7 +58,10 @@ struct ComparisonDialect {
       WHERE relkind IN ('r', 'm') AND relpersistence = 'p' AND relispopulated AND oid >= 16384 ORDER BY 1
       """
     return ComparisonDialect(
-      setup: ["SET search_path = pg_catalog", "SET TimeZone = 'UTC'", "SET statement_timeout = 0"],
+      setup: [
+        "SET search_path = pg_catalog", "SET TimeZone = 'UTC'", "SET statement_timeout = 0", "SET enable_sort = off",
+        "SET enable_incremental_sort = off", "SET jit = off",
+      ],
       tables: { query in try query(tables).map { $0[0] } },
       // `txid_current()` gives the transaction an ID, so that its commit makes the writer flush and send its WAL.
       // Readers need that WAL to reach the position.
@@ -57,51 +74,29 @@ struct ComparisonDialect {
           "BEGIN READ WRITE", "LOCK TABLE ONLY \(table) IN SHARE MODE",
         ]
       }, snapshot: { ["BEGIN ISOLATION LEVEL REPEATABLE READ", "SELECT 1 FROM ONLY \($0) LIMIT 0"] },
-      contents: { table, _ in "SELECT count(*), sum(hashtextextended(ROW(t.*)::text, 0))::text FROM ONLY \(table) t" })
-  }
-
-  static func mySQL(isMariaDB: Bool) -> ComparisonDialect {
-    let tables = """
-      SELECT table_schema, table_name FROM information_schema.tables \
-      WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') \
-      AND table_schema NOT IN ('mysql', 'sys', 'performance_schema', 'query_rewrite') ORDER BY 1, 2
-      """
-    return ComparisonDialect(
-      setup: ["SET sql_mode = '', sql_select_limit = 18446744073709551615"],
-      tables: { query in try query(tables).map { $0.map { quoted($0, with: "`") }.joined(separator: ".") } },
-      position: isMariaDB ? "SELECT @@GLOBAL.gtid_binlog_pos" : "SELECT @@GLOBAL.gtid_executed",
-      hasReached: { position, query in
-        let function = isMariaDB ? "MASTER_GTID_WAIT" : "WAIT_FOR_EXECUTED_GTID_SET"
-        return try query("SELECT \(function)('\(position)', 0.1)") == [["0"]]
-      },
-      // With autocommit off, `LOCK TABLES` takes an InnoDB table lock in addition to the server's lock. The InnoDB lock
-      // also keeps XA commits and foreign key cascades from changing the table.
-      lock: { table in
-        let timeouts = "lock_wait_timeout = \(lockSeconds), innodb_lock_wait_timeout = \(lockSeconds)"
-        return [
-          "SET autocommit = 0, innodb_table_locks = 1, \(timeouts), wait_timeout = \(2 * lockSeconds)",
-          "LOCK TABLES \(table) READ",
-        ]
-      },
-      snapshot: { table in
-        [
-          "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "START TRANSACTION WITH CONSISTENT SNAPSHOT",
-          "SELECT 1 FROM \(table) LIMIT 0",
-        ]
-      },
-      contents: { table, query in
-        let columns = try query("SHOW COLUMNS FROM \(table)").filter { !$0[5].contains("VIRTUAL") }.map { column in
-          let name = quoted(column[0], with: "`")
-          let value = column[1].hasPrefix("timestamp") ? "UNIX_TIMESTAMP(\(name))" : name
-          return "IFNULL(SHA2(CAST(\(value) AS BINARY), 256), '-')"
-        }
-        let digest = "CONV(LEFT(SHA2(CONCAT(\(columns.joined(separator: ", "))), 256), 15), 16, 10)"
-        return "SELECT COUNT(*), SUM(CAST(\(digest) AS UNSIGNED)) FROM \(table)"
+      parts: { table, query in
+        let digest = "SELECT count(*), sum(hashtextextended(ROW(t.*)::text, 0))::text FROM"
+        return try [("its rows", "\(digest) ONLY \(table) t")]
+          + query(postgreSQLIndexes(of: table)).map {
+            ("its index \($0[0])", "\(digest) (SELECT \($0[1]) FROM ONLY \(table) ORDER BY \($0[2])) t")
+          }
       })
   }
-
-  private static func quoted(_ name: String, with quote: Unicode.Scalar) -> String {
-    let doubled = name.unicodeScalars.flatMap { $0 == quote ? [$0, $0] : [$0] }
-    return String(String.UnicodeScalarView([quote] + doubled + [quote]))
+  /// Selects the name, the columns and the order of each B-tree index on plain columns of a table.
+  ///
+  /// A query in that order reads the index, because the sessions do not sort. Expressions, predicates and other
+  /// operator classes are left out, because they would run functions of users in the session of a superuser.
+  private static func postgreSQLIndexes(of table: String) -> String {
+    """
+    SELECT indexrelid::regclass::text, string_agg(format('%I AS c%s', attname, n), ', ' ORDER BY n), \
+    string_agg(n || CASE flags & 1 WHEN 1 THEN ' DESC' ELSE '' END \
+    || CASE flags & 2 WHEN 2 THEN ' NULLS FIRST' ELSE ' NULLS LAST' END, ', ' ORDER BY n) \
+    FROM pg_index CROSS JOIN unnest(indkey::int2[], indoption::int2[], indclass::oid[], indcollation::oid[]) \
+    WITH ORDINALITY AS k (number, flags, class, sorting, n) \
+    JOIN pg_attribute ON attrelid = indrelid AND attnum = number JOIN pg_opclass AS c ON c.oid = class \
+    WHERE indrelid = E'\(table.escaping("'\\", with: "\\"))'::regclass AND indisvalid AND indpred IS NULL \
+    AND indexprs IS NULL GROUP BY indexrelid HAVING bool_and(opcdefault AND c.oid < 16384 AND sorting = attcollation \
+    AND opcmethod = (SELECT oid FROM pg_am WHERE amname = 'btree')) ORDER BY 1
+    """
   }
 }

@@ -10,11 +10,12 @@ import Foundation
 ///
 /// A table is first compared without a lock, so a difference may be due to concurrent writes. Only after a difference
 /// or an error is the table locked on the writer, for as long as it takes to open a transaction snapshot of the same
-/// state on both instances. The rows of those snapshots are compared after the lock has been released.
+/// state on both instances. The rows of those snapshots are compared after the lock has been released. MySQL and
+/// MariaDB have a method of their own, which locks single rows.
 package struct ReaderComparison {
-  private typealias Instance = ClusterStatus.Instance
+  typealias Instance = ClusterStatus.Instance
   /// A connection to an instance, which closes when it is released.
-  private struct Session {
+  struct Session {
     let run: (_ sql: String, _ seconds: Int, _ onRow: ([SQLValue]) -> Void) throws -> Void
     /// The timeout of `query` on the control socket, in seconds; direct connections to PostgreSQL ignore it.
     var seconds = 60
@@ -39,26 +40,35 @@ package struct ReaderComparison {
 
   private let directory: String
   private let status: ClusterStatus
-  private let writer: Instance
-  private let dialect: ComparisonDialect
+  let writer: Instance
+  private let engine: String
+  private var dialect: ComparisonDialect { engine == "postgresql" ? .postgreSQL : .sqlite }
   /// The engine if it is PostgreSQL, or nil otherwise.
   ///
   /// PostgreSQL is queried through direct connections, because all of its databases are compared and the control socket
   /// reaches only one of them.
   private let postgreSQL: PostgreSQLEngine?
   private let report: (HealthCheck.Finding) -> Void
+  /// Returns false once the timeout has expired.
+  let isWanted: () -> Bool
 
+  /// Returns the readers that have data of their own, which a paused reader has not.
+  package static func readers(among instances: [ClusterStatus.Instance]) -> [ClusterStatus.Instance] {
+    instances.filter { $0.role == "reader" && $0.state != "paused" }
+  }
   /// Returns what differs and what could not be compared; blocks for at most the timeout.
   package static func findings(in directory: String, _ status: ClusterStatus, timeout: Duration)
     -> [HealthCheck.Finding]
   {
-    let readers = status.instances.filter { $0.role == "reader" }
+    let readers = readers(among: status.instances)
     guard !readers.isEmpty else { return [] }
+    let deadline: ContinuousClock.Instant = .now + min(timeout, .days(7))
     let (found, done) = (Guarded<[HealthCheck.Finding]>([]), ThreadSignal())
     _ = WorkerThread("reader comparison") {
       let report = { (finding: HealthCheck.Finding) in found.withLock { $0.append(finding) } }
       for reader in readers {
-        do { try ReaderComparison(directory, status, report).compare(reader) } catch {
+        do { try ReaderComparison(directory, status, report, { .now < deadline + .seconds(1) }).compare(reader) } catch
+        {
           let message = "\(reader.identifier) could not be compared with the writer: \(error)"
           report(HealthCheck.readerNotCompared.finding(message, subject: reader.identifier))
         }
@@ -70,7 +80,10 @@ package struct ReaderComparison {
     return found.withLock { $0 } + (isDone ? [] : [HealthCheck.readerNotCompared.finding(late)])
   }
 
-  private init(_ directory: String, _ status: ClusterStatus, _ report: @escaping (HealthCheck.Finding) -> Void) throws {
+  private init(
+    _ directory: String, _ status: ClusterStatus, _ report: @escaping (HealthCheck.Finding) -> Void,
+    _ isWanted: @escaping () -> Bool
+  ) throws {
     guard let writer = status.instances.first(where: { $0.role == "writer" }) else {
       throw ControlError("this cluster has no writer; in a global database, use the primary Region")
     }
@@ -81,66 +94,70 @@ package struct ReaderComparison {
     self.status = status
     self.writer = writer
     self.report = report
-    let engine = file.engineKind.name
+    self.isWanted = isWanted
+    engine = file.engineKind.name
     postgreSQL = engine == "postgresql" ? try ServerEngine(file, in: directory)?.engine as? PostgreSQLEngine : nil
-    dialect =
-      switch engine {
-      case "postgresql": .postgreSQL
-      case "mysql", "mariadb": .mySQL(isMariaDB: engine == "mariadb")
-      default: .sqlite
-      }
   }
 
   private func compare(_ reader: Instance) throws {
     if let other = [writer, reader].first(where: { $0.state != "available" && $0.state != "leaving" }) {
       throw ControlError("the state of \(other.identifier) is \(other.state)")
     }
+    if engine == "mysql" || engine == "mariadb" { return try compareMySQL(reader, isMariaDB: engine == "mariadb") }
     for database in try adminClient(of: writer)?.databases() ?? [""] {
       let tables = try dialect.tables(try open(writer, database).query)
       var pair: Pair? = try currentPair(reader, database)
-      for table in tables {
+      for table in tables where isWanted() {
         let name = "table \(table)" + (database.isEmpty ? "" : " of database \(database)")
-        if let known = pair, (try? isEqual(table, known)) == true { continue }
+        if let known = pair, (try? differingParts(of: table, known)) == [] { continue }
         pair = nil
         do {
-          if try differs(table, reader, database) {
-            let message = "\(name) has other rows on \(reader.identifier) than on the writer; replace this reader"
-            report(HealthCheck.readerDiffers.finding(message, subject: reader.identifier))
+          if let part = try difference(in: table, reader, database) {
+            try reportDifference(of: name, in: part, on: reader)
           }
-        } catch {
-          let message = "\(name) on \(reader.identifier) could not be compared with the writer: \(error)"
-          report(HealthCheck.readerNotCompared.finding(message, subject: reader.identifier))
-        }
+        } catch { reportFailure(of: name, on: reader, "\(error)") }
         pair = try currentPair(reader, database)
       }
     }
   }
 
-  /// Compares snapshots of the same state of a table, and returns true only if two comparisons both find a difference.
-  private func differs(_ table: String, _ reader: Instance, _ database: String) throws -> Bool {
-    var (differences, failures) = (0, 0)
-    while differences < 2 {
+  /// Reports a difference, or throws if a failover may have caused it.
+  func reportDifference(of table: String, in part: String, on reader: Instance) throws {
+    var epoch = status.epoch
+    try ControlClient(directory: directory).ask(ControlRequest(.status), within: 60) {
+      if case .status(let now) = $0 { epoch = now.epoch }
+    }
+    guard epoch == status.epoch else { throw ControlError("the writer changed during the comparison") }
+    let message = "\(table) on \(reader.identifier) differs from the writer in \(part); reboot this reader"
+    report(HealthCheck.readerDiffers.finding(message, subject: reader.identifier))
+  }
+  func reportFailure(of table: String, on reader: Instance, _ reason: String) {
+    let message = "\(table) on \(reader.identifier) could not be compared with the writer: \(reason)"
+    report(HealthCheck.readerNotCompared.finding(message, subject: reader.identifier))
+  }
+
+  /// Compares snapshots of the same state of a table, and returns a part only if two comparisons find a difference.
+  private func difference(in table: String, _ reader: Instance, _ database: String) throws -> String? {
+    var (differences, failures) = ([String](), 0)
+    while differences.count < 2 {
       do {
         let pair = try currentPair(reader, database)
         // After a failed attempt, no lock is needed if the table has been dropped or now compares as equal.
-        if failures > 0, try !dialect.tables(pair.writer.query).contains(table) || (try? isEqual(table, pair)) == true {
-          return false
+        if failures > 0,
+          try !dialect.tables(pair.writer.query).contains(table) || (try? differingParts(of: table, pair)) == []
+        {
+          return nil
         }
         try takeSnapshots(of: table, pair, lock: try open(writer, database))
-        if try isEqual(table, pair) { return false }
-        differences += 1
+        guard let part = try differingParts(of: table, pair).first else { return nil }
+        differences.append(part)
       } catch {
         failures += 1
         if failures == 4 { throw error }
         Thread.sleep(forTimeInterval: 1)
       }
     }
-    var epoch = status.epoch
-    try ControlClient(directory: directory).ask(ControlRequest(.status), within: 60) {
-      if case .status(let now) = $0 { epoch = now.epoch }
-    }
-    guard epoch == status.epoch else { throw ControlError("the writer changed during the comparison") }
-    return true
+    return differences.last
   }
   /// Gives both sessions a snapshot with the same state of a table.
   private func takeSnapshots(of table: String, _ pair: Pair, lock: consuming Session) throws {
@@ -155,9 +172,10 @@ package struct ReaderComparison {
     // This releases the lock. It throws if the session has ended, in which case the lock may have been lost too early.
     try lock.query("ROLLBACK")
   }
-  private func isEqual(_ table: String, _ pair: Pair) throws -> Bool {
-    let query = try dialect.contents(table, pair.writer.query)
-    return try pair.writer.digest(query) == pair.reader.digest(query)
+  /// Returns the title of the first part of a table that differs, or an empty list.
+  private func differingParts(of table: String, _ pair: Pair) throws -> [String] {
+    let parts = try dialect.parts(table, pair.writer.query)
+    return try parts.first { try pair.writer.digest($0.query) != pair.reader.digest($0.query) }.map { [$0.title] } ?? []
   }
 
   /// Connects to the writer and a reader, and waits for the reader to catch up; retries for a minute in case the reader
@@ -191,16 +209,19 @@ package struct ReaderComparison {
     if let client = try adminClient(of: instance) {
       session = Session { sql, _, onRow in for row in try client.values(sql, in: database) { onRow(row) } }
     } else {
-      let client = try ControlClient(directory: directory)
-      try client.ask(ControlRequest("connect", ["endpoint": instance.identifier]), within: 60)
-      session = Session { sql, seconds, onRow in
-        try client.ask(ControlRequest("sql", ["sql": sql]), within: seconds) { reply in
-          if case .rows(let rows) = reply { for row in rows { onRow(row.map(\.sqlValue)) } }
-        }
-      }
+      session = try controlSession(on: instance)
     }
     for statement in dialect.setup { try session.query(statement) }
     return session
+  }
+  func controlSession(on instance: Instance) throws -> Session {
+    let client = try ControlClient(directory: directory)
+    try client.ask(ControlRequest("connect", ["endpoint": instance.identifier]), within: 60)
+    return Session { sql, seconds, onRow in
+      try client.ask(ControlRequest("sql", ["sql": sql]), within: seconds) { reply in
+        if case .rows(let rows) = reply { for row in rows { onRow(row.map(\.sqlValue)) } }
+      }
+    }
   }
   private func adminClient(of instance: Instance) throws -> AdminClient? {
     guard let postgreSQL else { return nil }

@@ -17,8 +17,8 @@ struct HealthCheckCommand: ParsableCommand {
       The exit code is 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN), as for a Nagios plugin. The first line of \
       the output is a summary, and each further line gives one reason. The command does not resume a paused cluster.
 
-      With --compare-readers, the command also reads every table on the writer and on each reader. It locks a table \
-      that is being changed for a few seconds at most, until both instances have a snapshot of the same state.
+      With --compare-readers, the command also reads every table and its indexes on the writer and on each reader. It \
+      takes a brief lock only to confirm a difference, or to compare rows that keep changing.
 
       Examples:
         borealis check /srv/orders
@@ -44,7 +44,7 @@ struct HealthCheckCommand: ParsableCommand {
   var minFree: String?
   @Option(help: ArgumentHelp("The minimum number of hosts of a multi-host cluster. Default: 2.", valueName: "count"))
   var minHosts: Int?
-  @Flag(help: "Also compare the rows of every table on each reader with those on the writer.")
+  @Flag(help: "Also compare the rows and indexes of every table on each reader with those on the writer.")
   var compareReaders = false
   @Option(
     help: ArgumentHelp(
@@ -68,7 +68,7 @@ struct HealthCheckCommand: ParsableCommand {
       let (check, reasons) = (try limits(), try ignoredReasons())
       let timeout = try span(timeout, "timeout")
       let isService: Bool = ServiceCheck.isService(directory)
-      let (found, summary) = try isService ? inspectService(check, timeout) : inspectCluster(check, timeout)
+      let (found, summary) = isService ? inspectService(check, timeout) : inspectCluster(check, timeout)
       // Without a status, most rules were not checked, so `--ignore` cannot hide the first finding.
       (findings, description) = (found, summary ?? "")
       ignorable = summary == nil ? reasons.subtracting(found.prefix(1).map(\.reason)) : reasons
@@ -100,9 +100,11 @@ struct HealthCheckCommand: ParsableCommand {
       return ([finding] + (finding.reason == HealthCheck.notRunning.reason ? probe.findingsInBackup() : []), nil)
     }
   }
-  private func inspectService(_ check: HealthCheck, _ timeout: Duration?) throws(ControlError) -> Inspection {
-    guard !compareReaders else { throw ControlError("--compare-readers needs the directory of one cluster or host") }
-    let report = ServiceCheck.run(in: directory, limits: check, timeout: timeout ?? .seconds(8))
+  private func inspectService(_ check: HealthCheck, _ timeout: Duration?) -> Inspection {
+    var report = ServiceCheck.run(in: directory, limits: check, timeout: timeout ?? .seconds(8))
+    if compareReaders {
+      ServiceCheck.compareReaders(in: directory, adding: &report, timeout: timeout ?? .seconds(3600))
+    }
     return (report.findings, report.summary)
   }
 
@@ -131,7 +133,7 @@ struct HealthCheckCommand: ParsableCommand {
       parts.append("\(hosts) host\(hosts == 1 ? "" : "s")")
     }
     if compareReaders {
-      let readers = status.instances.count { $0.role == "reader" }
+      let readers = ReaderComparison.readers(among: status.instances).count
       parts.append("\(readers) reader\(readers == 1 ? "" : "s") compared")
     }
     if let regions = seen.global?.regions.count { parts.append("\(regions) Region\(regions == 1 ? "" : "s")") }

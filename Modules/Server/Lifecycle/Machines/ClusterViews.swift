@@ -52,7 +52,7 @@ final class ClusterViews: Sendable {
     return received.report.hosts.first { $0.name == host.name }
   }
   /// Returns the host that runs the writer, or else any that responds.
-  private func leadHost(of id: String) -> ClusterPlacement.Host? {
+  func leadHost(of id: String) -> ClusterPlacement.Host? {
     let hosts = store.current.cluster(id: id)?.placement?.hosts ?? []
     return hosts.first { report(of: $0)?.ports?.holdsVolume == true } ?? hosts.first { report(of: $0)?.ports != nil }
   }

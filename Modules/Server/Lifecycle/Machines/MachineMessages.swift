@@ -198,6 +198,8 @@ enum MachineRequest: Codable, Sendable {
   case files(host: String, known: [String: String])
   /// Stops the machine's etcd member and deletes its data, or starts a new etcd cluster if `founders` is not empty.
   case resetEtcd(founders: [MachineIdentity.Member])
+  /// Compares the readers of a host's cluster; a command repeats it with the same ID for as long as it gets `notReady`.
+  case compareReaders(host: String, id: UInt64, seconds: Int)
   // Any machine accepts these requests, and forwards them to the leader.
   case http(Data)
   case status

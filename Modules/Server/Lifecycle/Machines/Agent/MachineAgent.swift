@@ -208,6 +208,7 @@
       case .events(let lines): EventLog.append(lines, in: directory)
       case .control(let host, let line): return .lines(try hosts.deliver(line, to: host))
       case .describe(let host): return try hosts.describe(host)
+      case .compareReaders(let host, let id, let seconds): return try hosts.compareReaders(host, id, seconds: seconds)
       case .sample(let host): return try hosts.sample(host)
       case .files(let host, let known): return try hosts.files(of: host, besides: known)
       case .resetEtcd(let founders): etcd.reset(founders: founders)

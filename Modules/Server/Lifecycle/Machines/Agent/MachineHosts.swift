@@ -31,11 +31,13 @@
     private let changed: any Signal
     private let state = Guarded(State())
     private let sampler = SystemSampler()
+    private let comparisons: ComparisonJobs
 
     /// Finds the hosts that an earlier agent has left running, so that they get clients before any orders arrive.
     init(in directory: String, program: String, _ machines: MachineReports, changed: any Signal) throws {
       folder = directory + "/hosts"
       self.program = program
+      comparisons = ComparisonJobs(program: program)
       self.machines = machines
       self.changed = changed
       try Files.makeDirectory(folder, mode: 0o711)
@@ -234,6 +236,9 @@
     }
     func deliver(_ line: String, to name: String) throws -> [String] {
       try platform.deliver(line, to: directory(of: name))
+    }
+    func compareReaders(_ name: String, _ id: UInt64, seconds: Int) throws -> MachineReply {
+      comparisons.answer(id, directory: try directory(of: name), seconds: seconds)
     }
     func sample(_ name: String) throws -> MachineReply {
       .sample(sampler.sample(for: name, ofClusterIn: try directory(of: name)))
