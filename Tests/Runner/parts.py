@@ -46,6 +46,7 @@ READER_CLIENTS = 'Tests/EndToEnd/Replication/reader_clients.py "$BOREALIS"'
 MYSQL_BASICS = "clients privileges parameters dump readers kills repeated_ddl xa hidden_ddl"
 MYSQL_OUTSIDE = 'Tests/EndToEnd/Replication/mysql_outside.py "$BOREALIS"'
 MYSQL_OUTSIDE_LONG = "running errors backtrack backtrack_source copies master_user awake replacement regions"
+DIFFERENCES = 'Tests/EndToEnd/Replication/differences.py "$BOREALIS"'
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
 KEY_SERVICES = r"^SecurityTests\.KeyServiceTests"
 S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
@@ -271,6 +272,14 @@ PARTS = [
     Part("compare-readers", LONG, 50, 900,
          f'{with_mysql("8.4")} Tests/EndToEnd/Machines/compare.py "$BOREALIS" sqlite postgresql mysql mariadb',
          needs=("mysql", "mariadb", "mysql-clients")),
+    Part("reader-repair", PRODUCT, 20, 900, f"{DIFFERENCES} mariadb default", needs=("mariadb", "mysql-clients")),
+    *(Part(f"differences-{engine}", LONG, 300, 3000,
+           f"{with_mysql('8.4')} {DIFFERENCES} {engine} default causes coverage false_alarms locks large",
+           needs=(engine, "mysql-clients")) for engine in ("mysql", "mariadb")),
+    Part("differences-cost", LONG, 400, 3000, f"{DIFFERENCES} mariadb serverless cost hosts", alone=True,
+         needs=("mariadb", "mysql-clients", "etcd")),
+    Part("compare-service", LONG, 150, 1800, aws("service_readers.py", folder="Replication"), alone=True,
+         needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("compare-hosts", LONG, 90, 1200,
          'Tests/EndToEnd/Machines/compare.py "$BOREALIS" sqlite postgresql mariadb --hosts --rounds 1', alone=True,
          needs=("mariadb", "mysql-clients", "etcd")),
