@@ -341,6 +341,30 @@ def false_alarms(fleet: Fleet) -> None:
     equal(findings(place, "--compare-readers"), [])
 
 
+def parameters(fleet: Fleet) -> None:
+    """The comparison works under unusual parameters, and does not change how a server computes generated columns."""
+    settings = ["div_precision_increment=12", "time_zone=+09:00"]
+    if fleet.engine == "mariadb":
+        settings += ["sql_mode=ORACLE,EMPTY_STRING_IS_NULL,NO_BACKSLASH_ESCAPES", "autocommit=0"]
+    else:
+        settings += ["sql_mode=ANSI,NO_BACKSLASH_ESCAPES", "transaction_isolation=SERIALIZABLE"]
+    place = start(fleet)
+    fleet.tool("parameters", place.directory, "set", *settings)
+    place.stop()
+    settle(place.up())
+    sql(place, "CREATE TABLE t (id INT PRIMARY KEY, q DECIMAL(30, 20) AS (id / 7) STORED)")
+    sql(place, "INSERT INTO t (id) VALUES (1)", "FLUSH TABLES")
+    # Each session uses one of several table caches, in which the comparison is now the first to open the table.
+    for _ in range(4):
+        equal(findings(place, "--compare-readers"), [])
+    for number in range(2, 40):
+        sql(place, f"INSERT INTO t (id) VALUES ({number})")
+    equal(sql(place, "SELECT COUNT(*) FROM t WHERE ABS(q * 7 - id) > 1e-11"), [["0"]])
+    on_instance(place, instance(place, "reader"), "DELETE FROM t WHERE id = 1")
+    sql(place, "INSERT INTO t (id) VALUES (99)")
+    wait_for_event(place, "table `main`.`t` on", "differs from the writer in its rows")
+
+
 def locks(fleet: Fleet) -> None:
     """Neither a long transaction nor a frozen comparison makes a commit wait for the comparison for long."""
     with environment(BOREALIS_READER_COMPARISON="off"):
@@ -499,7 +523,8 @@ def hosts(fleet: Fleet) -> None:
 
 
 SCENARIOS = {
-    one.__name__: one for one in (default, causes, coverage, false_alarms, locks, serverless, large, cost, hosts)
+    one.__name__: one
+    for one in (default, causes, coverage, false_alarms, parameters, locks, serverless, large, cost, hosts)
 }
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")

@@ -130,9 +130,9 @@ import Testing
       ])
   }
   @Test func onlyAnExpressionOfTheDefinitionIsUsed() {
-    let definition = #"KEY `k` ((concat(`s`,_latin1'it\'s \\ x')))"#
-    let expression = TableLayout.expression(#"concat(`s`,_latin1\'it\\\'s \\\\ x\')"#, in: definition)
-    #expect(expression == #"concat(`s`,_latin1'it\'s \\ x')"#)
+    let definition = #"KEY `a` ((concat(`s`,_latin1'x'))), KEY `b` ((concat(`s`,_latin1'it\'s')))"#
+    #expect(TableLayout.expression(#"concat(`s`,_latin1\'x\')"#, in: definition) == "concat(`s`,_latin1'x')")
+    #expect(TableLayout.expression(#"concat(`s`,_latin1\'it\\\'s\')"#, in: definition) == nil)
     #expect(TableLayout.expression("lower(`s`)", in: definition) == nil)
   }
   @Test func ownedGTIDsBecomeASet() {

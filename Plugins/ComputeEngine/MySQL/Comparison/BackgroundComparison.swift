@@ -73,6 +73,8 @@
     private var pace: (value: ComparisonPace, until: Instant) = (ComparisonPace(poolBytes: 0), .zero)
     /// When the comparison last advanced or had nothing to do, or nil if an event has reported that it does neither.
     private var progressAt: Instant? = SystemClock.now
+    /// When the sessions are closed, so that the next ones have the current parameters.
+    private var reconnectAt: Instant = .zero
     private var historyKey: String { "\(context.cluster)/\(context.instance)" }
 
     init(
@@ -108,6 +110,10 @@
     /// Works for a moment, and returns the seconds until the next call, or nil if there is to be none.
     func step() -> Double? {
       var pause: Double = 0
+      if SystemClock.now >= reconnectAt {
+        reconnectAt = SystemClock.now.advanced(byMilliseconds: 60_000)
+        comparer.sessions.close()
+      }
       do {
         while pause == 0, comparer.sessions.seconds < pace.value.stepSeconds {
           guard state.withLock({ !$0.isEnded && $0.verdict == nil }), server.isRunning else { return nil }

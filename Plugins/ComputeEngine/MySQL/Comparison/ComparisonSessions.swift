@@ -34,7 +34,10 @@ package final class ComparisonSessions {
 
   // MARK: Sessions
 
-  /// Opens a session whose results do not depend on the server's parameters, and which cannot write.
+  /// Opens a session that cannot write.
+  ///
+  /// It keeps the server's value of each setting in `inheritedSettings`. A table's generated columns are prepared under
+  /// those of the session that opens the table, and other sessions then compute their values in the same way.
   func open(_ side: Side) throws -> Query {
     let query: Query = try connect(side)
     let own: String =
@@ -42,10 +45,13 @@ package final class ComparisonSessions {
       ? "query_cache_type = OFF, optimizer_switch = 'extended_keys=on', system_versioning_asof = DEFAULT"
       : "information_schema_stats_expiry = 0, optimizer_switch = 'use_index_extensions=on', "
         + "range_optimizer_max_mem_size = 0, show_gipk_in_create_table_and_information_schema = ON"
+    let modes: [String] = ["NO_BACKSLASH_ESCAPES", "NO_UNSIGNED_SUBTRACTION"].map {
+      "CASE WHEN FIND_IN_SET('\($0)', @@GLOBAL.sql_mode) > 0 THEN '\($0)' END"
+    }
     _ = try query(
       """
-      SET NAMES utf8mb4, sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00', lc_time_names = 'en_US', \
-      div_precision_increment = 4, default_week_format = 0, autocommit = 1, completion_type = 'NO_CHAIN', \
+      SET NAMES utf8mb4, sql_mode = CONCAT_WS(',', 'ALLOW_INVALID_DATES', \(modes.joined(separator: ", "))), \
+      time_zone = '+00:00', autocommit = 1, completion_type = 'NO_CHAIN', \
       sql_select_limit = 18446744073709551615, sql_big_selects = 1, sql_auto_is_null = 0, sql_quote_show_create = 1, \
       lock_wait_timeout = 1, innodb_lock_wait_timeout = 1, wait_timeout = 31536000, \
       \(timeout(milliseconds: statementMilliseconds)), \(own)
@@ -57,6 +63,10 @@ package final class ComparisonSessions {
     guard identity == writerIdentity ?? identity else { throw Failure(description: "the writer has been replaced") }
     writerIdentity = identity
     return query
+  }
+  /// Returns the settings that affect computed values and follow the parameters, so that they can differ for a while.
+  func inheritedSettings(_ side: Side) throws -> [[SQLValue]] {
+    try query(side, "SELECT @@sql_mode, @@div_precision_increment, @@lc_time_names, @@default_week_format")
   }
   func session(_ side: Side) throws -> Query {
     let query: Query = try sessions[side] ?? open(side)

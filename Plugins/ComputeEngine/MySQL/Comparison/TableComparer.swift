@@ -169,6 +169,7 @@ package final class TableComparer {
     let sides: [ComparisonSessions.Side] = [.writer, .reader]
     let lock: ComparisonSessions.Query = try sessions.open(.writer)
     defer { sessions.close() }
+    guard try sessions.inheritedSettings(.writer) == sessions.inheritedSettings(.reader) else { return .undecided }
     try catchUp()
     // An open transaction holds a metadata lock, for which DDL and the statements behind it would wait.
     let limit: String = sessions.timeout(milliseconds: Self.lockMilliseconds)

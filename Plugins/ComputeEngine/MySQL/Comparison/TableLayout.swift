@@ -161,18 +161,14 @@ extension TableLayout {
 
   /// Returns the SQL of an expression that MySQL's catalog shows with the escapes of a string, if it is usable.
   ///
-  /// The catalog garbles characters outside of ASCII, so the result has to occur in the table's definition. The array
-  /// of a multi-valued index cannot be selected.
+  /// The catalog garbles characters outside of ASCII, so the result has to occur in the table's definition. A backslash
+  /// could end a string in one SQL mode and not in another, and the array of a multi-valued index cannot be selected.
   static func expression(_ escaped: String, in definition: String) -> String? {
-    let controls: [Unicode.Scalar: Unicode.Scalar] = ["0": "\0", "n": "\n", "r": "\r", "Z": "\u{1A}"]
-    var (text, isEscaped): (String, Bool) = ("", false)
-    for scalar in escaped.unicodeScalars {
-      if isEscaped || scalar != "\\" { text.unicodeScalars.append(isEscaped ? controls[scalar] ?? scalar : scalar) }
-      isEscaped = !isEscaped && scalar == "\\"
-    }
-    guard !text.isEmpty, !text.hasSuffix(" array)"), Array(definition.utf8).contains(Array("(\(text))".utf8)) else {
-      return nil
-    }
+    let bytes: [UInt8] = Array(escaped.utf8).replacing(Array("\\'".utf8), with: Array("'".utf8))
+    let text: String = String(decoding: bytes, as: UTF8.self)
+    guard !text.isEmpty, !bytes.contains(UInt8(ascii: "\\")), !text.hasSuffix(" array)"),
+      Array(definition.utf8).contains(Array("(\(text))".utf8))
+    else { return nil }
     return text
   }
 }
