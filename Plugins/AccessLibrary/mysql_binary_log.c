@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -24,7 +25,7 @@ __attribute__((constructor)) static void find_flush(void) {
 
 // The part of the binary log that has been written since the previous sync. It needs no lock, because the server syncs
 // its binary log in one thread at a time.
-static struct { char path[PATH_MAX]; unsigned long number; int reading; off_t start, end; } written = {.reading = -1};
+static struct { unsigned long number; uint64_t inode; int reading; off_t start, end; } written = {.reading = -1};
 
 // Returns whether a file is the binary log, and updates `written` if it is.
 static int is_binary_log(int file) {
@@ -35,14 +36,16 @@ static int is_binary_log(int file) {
   path[length] = 0;
   const char *name = strrchr(path, '/');
   if (name == NULL || strncmp(name, "/binlog.", 8) != 0 || name[8] < '0' || name[8] > '9') return 0;
+  // A RESET creates a new file under an old name. This call makes no FUSE request.
+  struct statx status = {0};
+  statx(file, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &status);
+  unsigned long number = strtoul(name + 8, NULL, 10);
   written.start = written.end, written.end = lseek(file, 0, SEEK_CUR);
-  if (strcmp(path, written.path) != 0 || written.end <= written.start) {
+  if (written.reading < 0 || number != written.number || status.stx_ino != written.inode || written.end < written.start) {
     if (written.reading >= 0) close(written.reading);
+    if (number == 1 && status.stx_ino != written.inode) forget_logged_ddl();
     written.reading = open(link, O_RDONLY | O_CLOEXEC);
-    // A second sync of the same bytes must not record their DDL again.
-    if (strcmp(path, written.path) != 0 || written.end < written.start) written.start = 0;
-    written.number = strtoul(name + 8, NULL, 10);
-    strcpy(written.path, path);
+    written.number = number, written.inode = status.stx_ino, written.start = 0;
   }
   return 1;
 }

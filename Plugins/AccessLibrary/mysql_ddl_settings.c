@@ -118,9 +118,13 @@ int is_ddl_running(void) { return __atomic_load_n(&running, __ATOMIC_ACQUIRE) !=
 enum { OFFSET_BITS = 40 };
 static struct { struct hashes hashes; uint64_t position, position_of_other[SETTING_COUNT]; } latest;
 
+void forget_logged_ddl(void) {
+  pthread_mutex_lock(&lock);
+  memset(&latest, 0, sizeof latest);
+  pthread_mutex_unlock(&lock);
+}
+
 static void record(const struct hashes *hashes, uint64_t position) {
-  // The numbers of the files begin again after a RESET, at which every reader gets a new server.
-  if (position >> OFFSET_BITS < latest.position >> OFFSET_BITS) memset(&latest, 0, sizeof latest);
   for (int i = 0; i < SETTING_COUNT; i++) {
     if (hashes->of[i] != latest.hashes.of[i]) latest.position_of_other[i] = latest.position;
   }

@@ -31,6 +31,8 @@ void end_ddl(void *session);
 int is_ddl_running(void);
 // Records the settings of the DDL in a range of a binary log file. `session` is that of the calling thread, or null.
 void record_logged_ddl(int file, unsigned long file_number, off_t start, off_t end, void *session);
+// Is called when the positions begin again after a RESET, at which every reader gets a new server.
+void forget_logged_ddl(void);
 extern struct status_variable { const char *name; void *value; int type, scope; } ddl_status_variables[];
 
 // MARK: mysql_row_settings.c
