@@ -180,8 +180,11 @@ def check_catalogs(shop: Login, source: OutsidePostgreSQL, version: int) -> None
     refresh = "ALTER SUBSCRIPTION catalog REFRESH PUBLICATION"
     if version >= 15:
         before = shop.sql("SELECT count(*) FROM pg_shdescription")
-        shop.sql(refresh)
-        shop.sees("SELECT sync_error_count > 0 FROM pg_stat_subscription_stats", "t")
+        # The server refuses either the statement or, in earlier minor versions, the worker's changes.
+        if error := shop.attempt(refresh).stderr:
+            contains(error, "not supported for system tables")
+        else:
+            shop.sees("SELECT sync_error_count > 0 FROM pg_stat_subscription_stats", "t")
         equal(shop.sql("SELECT count(*) FROM pg_shdescription"), before)
         return
     for statement in (refresh, "ALTER SUBSCRIPTION catalog SET PUBLICATION catalog"):
