@@ -586,6 +586,9 @@ PARTS = [
     # Further engines, faults and measurements.
     Part("mysql80-engine", LONG, 150, 1800, with_mysql("8.0"), tests=MYSQL_SERVERS + "MySQL(Behavior|Flush)Tests",
          needs=("mysql80",)),
+    Part("mysql80-outside", LONG, 120, 1800,
+         f"{with_mysql('8.0')} {MYSQL_OUTSIDE} mysql running errors own_statements backtrack",
+         needs=("mysql80", "mysql-clients")),
     Part("mysql-rare-cases", LONG, 400, 3600,
          f"{with_mysql('8.4')} {MYSQL_USE} mysql migration history serverless; for engine in mysql mariadb; do "
          f"{with_mysql('8.4')} {MYSQL_USE} $engine full_disk large accounts acknowledged --all-statements; done",
