@@ -127,6 +127,7 @@ package struct BackupDefinition: Sendable {
     for setting in ClusterSetting.all where setting.copy == .never || original.program?.contains(setting.name) == true {
       if !setting.isRequired { setting.take(from: .blank, into: &file) }
     }
+    file.parameters = file.parameters.map(EngineKind.withoutLiveCopyParameter)
     // Endpoints without members are removed, because only a managed cluster may have them.
     file.endpoints.removeAll { $0.only == [] }
     // A cluster on shared storage may have a replication policy that relies on Ceph's redundancy, which is unsafe on

@@ -48,6 +48,14 @@ package struct EngineKind: Sendable {
       shellSetup: "SET SESSION sql_mode = @@GLOBAL.sql_mode", rdsName: "aurora-mysql", auditParameters: audit)
   }
 
+  /// Removes `skip_replica_start=OFF`, with which a MySQL copy continues the replication of its original.
+  ///
+  /// A cluster that replaces a lost one must not inherit it, because the user may have stopped the replication after
+  /// the restored time.
+  package static func withoutLiveCopyParameter(_ parameters: [String: String]) -> [String: String] {
+    parameters.filter { $0.key != "skip_replica_start" || ["on", "1", "true"].contains($0.value.lowercased()) }
+  }
+
   /// The names of all engines, separated by commas.
   package static var names: String { all.map(\.name).joined(separator: ", ") }
   /// The titles of the server engines, as in "PostgreSQL, MySQL and MariaDB".

@@ -370,6 +370,8 @@ def copies(place: Place) -> None:
 def replacement(_: Place) -> None:
     """After `restore --replace`, neither direction continues by itself under the old address."""
     place = create("lost", "--readers", "0", "--port", str(free_port()), "--backup-to", f"{fleet.work}/backups")
+    # A cluster has this value if it was itself made with `--live`.
+    place.ask("parameters", "set", "skip_replica_start=OFF")
     serve(place, "kept")
     configure(place, "received")
     once(place, START)

@@ -1,6 +1,5 @@
 #if MySQL
-  import BorealisComputeEngine
-  import BorealisVolumeHost
+  import Borealis
   import Testing
 
   @testable import BorealisMySQL

@@ -72,6 +72,7 @@ struct ClusterTarget: Equatable, Sendable {
     regions = (global?.members ?? []).compactMap { catalog.member(id: $0)?.region }
     let isSecondary = global.map { $0.members.first != record.id } ?? false
     var chosen = AuroraParameters.translated(catalog.parameters(of: record), for: record.engine)
+    if record.isRecovering == true { chosen = EngineKind.withoutLiveCopyParameter(chosen) }
     if record.isReadOnly == true { chosen["default_transaction_read_only"] = "on" }
     parameters = isSecondary ? nil : defaults.merging(chosen) { $1 }
   }
