@@ -4,7 +4,7 @@ import BorealisCore
 /// Turns periodic queries of a writer's external replication into its status and its events.
 ///
 /// A server restarts its replication after every start and every lost connection, so retrying counts as a failure only
-/// after `patienceMilliseconds`. The type has no clock and does no I/O.
+/// after `retryMilliseconds`. The type has no clock and does no I/O.
 package struct ExternalReplicationWatch: Sendable {
   /// An event for `InstanceStart.onEvent`.
   package struct Event: Equatable, Sendable {
@@ -24,7 +24,7 @@ package struct ExternalReplicationWatch: Sendable {
   }
 
   /// How long replication may keep retrying before it is reported as failed.
-  package static let patienceMilliseconds: UInt64 = 30_000
+  package static let retryMilliseconds: UInt64 = 30_000
   /// The age at which the result of a query is no longer shown.
   package static let freshnessMilliseconds: UInt64 = 60_000
 
@@ -43,7 +43,7 @@ package struct ExternalReplicationWatch: Sendable {
       if one.state == .retrying {
         let since: Instant = retryingSince[title] ?? now
         retrying[title] = since
-        if failedBefore.contains(title) || now >= since.advanced(byMilliseconds: Self.patienceMilliseconds) {
+        if failedBefore.contains(title) || now >= since.advanced(byMilliseconds: Self.retryMilliseconds) {
           one.state = .failed
         }
       }

@@ -11,8 +11,8 @@ enum ReplicationNotice {
     This ends any replication with outside servers, such as slots and subscriptions. The event \
     externalReplicationEnded will name it.
     """
-  /// How long to wait for a writer's first report, in seconds.
-  private static let patience: Int = 15
+  /// How long to wait for a writer's first report.
+  private static let timeoutSeconds: Int = 15
 
   /// Returns the lines to print for a running cluster, which are none if it has no such replication; blocks.
   static func lines(for status: ClusterStatus, in directory: String) -> [String] {
@@ -30,14 +30,14 @@ enum ReplicationNotice {
   {
     let client: ControlClient = try ControlClient(directory: directory)
     if first.isPaused == true { try client.ask(ControlRequest("connect", ["endpoint": "cluster"]), within: 120) }
-    let deadline: ContinuousClock.Instant = .now + .seconds(patience)
+    let deadline: ContinuousClock.Instant = .now + .seconds(timeoutSeconds)
     var status: ClusterStatus = first
     while true {
       if let found = status.instances.lazy.compactMap(\.externalReplication).first { return found }
       // A process of an earlier release never reports.
       guard status.release == ProcessStatus.currentRelease, .now < deadline else { return nil }
       Thread.sleep(forTimeInterval: 0.1)
-      try client.ask(ControlRequest(.status), within: patience) { if case .status(let now) = $0 { status = now } }
+      try client.ask(ControlRequest(.status), within: timeoutSeconds) { if case .status(let now) = $0 { status = now } }
     }
   }
 }
