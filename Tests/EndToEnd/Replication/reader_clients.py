@@ -320,7 +320,7 @@ def create_accounts(place: Place) -> None:
 def connections(place: Place) -> None:
     """Clients cannot use the cluster's connections."""
     create_accounts(place)
-    check_full(place, place.status()["instances"][0]["connectionsMax"])
+    check_full(place, place.status()["instances"][0]["connectionsMax"] + 36)
 
 
 def own_limit(place: Place) -> None:

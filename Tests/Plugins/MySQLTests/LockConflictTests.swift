@@ -98,7 +98,7 @@
 
     @Test func theReserveIsAddedToEveryValidLimit() {
       let clients = InstanceClass.localSmall.capacity.connectionsMax
-      #expect(limits([:]) == ["\(clients + 160)", "\(clients)"])
+      #expect(limits([:]) == ["\(clients + 36 + 160)", "\(clients)"])
       #expect(limits(["max_connections": "1K"]) == ["1184", "1024"])
       #expect(limits(["max_connections": "100000", "max_user_connections": "3"]) == ["100000", "3"])
       #expect(limits(["max_connections": "-7"]) == ["-7", nil])

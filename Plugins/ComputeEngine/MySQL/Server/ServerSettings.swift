@@ -58,7 +58,8 @@
       let workers = "\(max(2, min(8, Int(bounds.upperBound.processors))))"
       let shared = [
         "character_set_server": "utf8mb4", "log_bin_trust_function_creators": "ON", "slow_query_log": "ON",
-        "max_connections": "\(bounds.connectionsMax)", "local_infile": "ON",
+        "max_connections": "\(bounds.connectionsMax + Self.furtherClients)", "local_infile": "ON",
+        "max_user_connections": "\(bounds.connectionsMax)",
         "max_allowed_packet": "64M", "performance_schema": "OFF", name("replica_net_timeout"): "10",
       ]
       let own =
@@ -72,6 +73,8 @@
         : ["slave_parallel_threads": workers, "log_warnings": "1"]
       return shared.merging(own) { $1 }
     }
+    /// The connections that other accounts can still open when one account has reached its limit.
+    private static let furtherClients: Int = 36
     /// The connections that are added to `max_connections`, and that the access library keeps clients from using.
     ///
     /// The cluster's account needs ten for the instance, and on the writer six for each of 15 readers. The library
@@ -90,13 +93,14 @@
       var all = defaults
       // The default collation is valid only for the default character set.
       if parameters["character_set_server"] != nil { all["collation_server"] = nil }
+      if parameters["max_connections"] != nil { all["max_user_connections"] = nil }
       for (key, value) in parameters { all[name(key)] = value }
       // Any other value is left to the server, which reports that it is invalid.
       if let clients = all["max_connections"].flatMap({ Int(MySQLServer.literal($0)) }), (1...100_000).contains(clients)
       {
         all["max_connections"] = "\(min(100_000, clients + Self.reservedConnections))"
         // Without the access library, this at least keeps a single account from using the reserved connections.
-        all["max_user_connections"] = parameters["max_user_connections"] ?? "\(clients)"
+        all["max_user_connections"] = all["max_user_connections"] ?? "\(clients)"
       }
       if isReader, let seconds = all["innodb_lock_wait_timeout"].flatMap({ Int($0) }) {
         all["innodb_lock_wait_timeout"] = "\(max(seconds, Self.readerLockSeconds))"
