@@ -276,7 +276,7 @@ PARTS = [
     *(Part(f"differences-{engine}", LONG, 300, 3000,
            f"{with_mysql('8.4')} {DIFFERENCES} {engine} default causes coverage false_alarms parameters locks large",
            needs=(engine, "mysql-clients")) for engine in ("mysql", "mariadb")),
-    Part("differences-cost", LONG, 400, 3000, f"{DIFFERENCES} mariadb serverless cost hosts", alone=True,
+    Part("differences-cost", LONG, 400, 3000, f"{DIFFERENCES} mariadb serverless cost hosts regions", alone=True,
          needs=("mariadb", "mysql-clients", "etcd")),
     Part("compare-service", LONG, 150, 1800, aws("service_readers.py", folder="Replication"), alone=True,
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),

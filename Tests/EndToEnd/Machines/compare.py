@@ -49,6 +49,10 @@ def plant(place: Place, reader: str) -> None:
         line.run("\\c other\nSELECT 1")
         for statement in (persistence.format("u"), """UPDATE "odd name" SET b = ''""", persistence.format("p")):
             line.run(statement)
+        # Only the index of this table lacks a row.
+        persistence = persistence.replace("odd name", "indexed_pkey")
+        for statement in (persistence.format("u"), "INSERT INTO indexed VALUES (2)", persistence.format("p")):
+            line.run(statement)
         return line.close()
     import pymysql
 
@@ -80,6 +84,8 @@ def run(fleet: Fleet) -> None:
             "CREATE UNLOGGED TABLE cache AS SELECT 1",
             "CREATE DATABASE other",
             "\\c other\nSELECT 1",
+            "CREATE TABLE indexed (n INT PRIMARY KEY)",
+            "INSERT INTO indexed VALUES (1)",
         ] + statements
     sql(place, *statements)
     ledger = HostLedger(fleet, [place] * 2)
@@ -91,6 +97,11 @@ def run(fleet: Fleet) -> None:
         plant(place, reader)
         found = [one for one in settled(place) if one["reason"] == "reader-differs"]
         expect(reader in [one["subject"] for one in found], f"the planted difference has the findings {found}")
+        if fleet.engine == "postgresql":
+            in_index = [one for one in found if "in its index public.indexed_pkey" in one["message"]]
+            expect(in_index, f"the difference of an index has the findings {found}")
+            found = [one for one in found if one not in in_index]
+            expect(found, "only the difference of the index was found")
         expect(all(one["severity"] == "critical" and table in one["message"] for one in found), f"they are {found}")
         if fleet.engine == "postgresql":
             # A new reader sees a change that is not in the WAL once the writer has written its page.

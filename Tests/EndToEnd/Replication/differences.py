@@ -21,7 +21,7 @@ import pymysql
 from support.checks import contains, equal, expect
 from support.hosts import Fleet, Place
 from support.sessions import Refusal, login, session, sql
-from support.system import environment, family
+from support.system import environment, family, free_port
 from support.waiting import TIMEOUT
 
 # The columns and keys of tables that are hard to read in ranges, and the values of their row number `i`.
@@ -522,9 +522,25 @@ def hosts(fleet: Fleet) -> None:
         fleet.until("both are in the check", lambda at=machine: len(findings(at)) == 2)
 
 
+def regions(fleet: Fleet) -> None:
+    """The reader of a secondary Region is compared with the primary's writer."""
+    address = f"127.0.0.1:{free_port()}"
+    first = start(fleet, "--readers", "0", "--region", "eu", "--listen", address)
+    second = fleet.place("us").up(
+        "--follow", address, "--listen", f"127.0.0.1:{free_port()}", "--replication", "single"
+    )
+    fleet.until("the Region has instances", lambda: second.status()["instances"], TIMEOUT)
+    settle(second)
+    sql(first, "CREATE TABLE t (id INT PRIMARY KEY)", "INSERT INTO t VALUES (1)")
+    add_differing_column(first, "t", "a")
+    wait_for_event(second, "has a new server", "its table `main`.`t` differed")
+    rows = sql(first, "SELECT * FROM t")
+    fleet.until("the reader is equal", lambda: sql(second, "SELECT * FROM t", endpoint="reader") == rows, TIMEOUT)
+
+
 SCENARIOS = {
     one.__name__: one
-    for one in (default, causes, coverage, false_alarms, parameters, locks, serverless, large, cost, hosts)
+    for one in (default, causes, coverage, false_alarms, parameters, locks, serverless, large, cost, hosts, regions)
 }
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")

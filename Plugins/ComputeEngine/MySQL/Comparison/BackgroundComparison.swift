@@ -79,7 +79,8 @@
 
     init(
       _ server: MySQLServer, writer: MySQLTarget.Place, _ engine: MySQLEngine, _ context: InstanceContext,
-      _ state: Guarded<BackgroundComparison.State>, isFollowing: @escaping () -> Bool
+      _ state: Guarded<BackgroundComparison.State>,
+      isFollowing: @escaping () -> Bool
     ) {
       (self.server, self.engine, self.context, self.state) = (server, engine, context, state)
       (self.isFollowing, costs) = (isFollowing, [.reader: server.comparisonCost])
