@@ -33,8 +33,12 @@
       #expect(SourceStart(stored: stored, rewind: .restore).decision.record.state == .failed)
     }
 
+    @Test func aCopyContinuesWhatTheUserHasStartedOnIt() {
+      #expect(SourceStart(stored: .running, skipsStart: true).decision.record == .running)
+      #expect(SourceStart(stored: nil, skipsStart: true).decision.record == .stopped)
+    }
+
     @Test func aStopThatTheUserDidNotCallForIsAFailure() {
-      #expect(SourceStart(stored: .running, skipsStart: true).decision.record.state == .failed)
       #expect(SourceStart(signOfStop: "a sign").decision.record.problem.contains("a sign"))
     }
 

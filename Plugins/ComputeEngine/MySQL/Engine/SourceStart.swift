@@ -18,10 +18,10 @@
       func failure(_ reason: String) -> (SourceRecord, String?) {
         (SourceRecord(.failed, problem: "\(reason); \(remedy)"), "\(reason); \(remedy)")
       }
-      if skipsStart == true {
-        let reason: String = "it does not start with the writer while the parameter skip_replica_start is ON"
-        // For a copy, this is the intended state and not a failure.
-        return rewind == .restore || stored == nil ? (.stopped, "\(reason); \(remedy)") : failure(reason)
+      // For a copy, this is the intended state and not a failure. A copy keeps the parameter, which must therefore not
+      // stop a replication that the user starts later.
+      if skipsStart == true, rewind == .restore || stored == nil {
+        return (.stopped, "it was not continued, because the parameter skip_replica_start is ON; \(remedy)")
       }
       // The user may have stopped the replication in the part of the history that is lost, and the original of a copy
       // may still replicate from the same source.
