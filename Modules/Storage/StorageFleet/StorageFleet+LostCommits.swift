@@ -93,7 +93,8 @@ extension StorageFleet {
     let alert = StorageAlert(
       name: "commitsLost",
       message: "acknowledged commits are missing from the database: storage node \(lost.node) has commits after LSN "
-        + "\(lost.after) that a recovery did not find, because a disk was rolled back to an older copy. \(remedy)",
+        + "\(lost.after) that a recovery did not find, because a disk was rolled back to an older copy. Any "
+        + "replication with outside servers may have a gap, and must be set up again. \(remedy)",
       node: lost.node.value)
     let handler = lostCommits.withLock { keeping -> (@Sendable (StorageAlert) -> Void)? in
       guard !keeping.alerts.contains(where: { $0.alert == alert }) else { return nil }
