@@ -112,19 +112,23 @@ static void on_writer(void *session, const struct table_event *event) {
 
 // Whether this thread's statement can have failed without an error, as OPTIMIZE and REPAIR do.
 static __thread int may_have_failed;
+// Whether this thread's transaction has a savepoint, whose settings must stay until the transaction ends.
+static __thread int has_savepoint;
 
 static void after_replicated_statement(void *session, const char *text, size_t length) {
-  adopt_row_settings(session, text, length);
+  has_savepoint |= length > 9 && strncmp(text, "SAVEPOINT", 9) == 0;
+  if (has_savepoint) adopt_row_settings(session, text, length);
+  else restore_row_settings(session);
   may_have_failed |= is_reader && (statement_contains(session, "optimize") || statement_contains(session, "repair"));
 }
 
 static void on_replication(void *session, const struct table_event *event) {
   if (event->kind != LOCKED || event->is_read_only || strcmp(event->database.bytes, "mysql") != 0) return;
   if (strcmp(event->table.bytes, "gtid_slave_pos") == 0) {
-    // The server records the end of each replicated transaction in this table.
-    restore_row_settings(session);
+    // The server records the end of each transaction in this table, and the start of an ALTER TABLE in two phases.
+    if (has_savepoint) restore_row_settings(session);
     if (may_have_failed) stop_unless_allowed("#refusal-check", event->connection);
-    may_have_failed = 0;
+    may_have_failed = has_savepoint = 0;
   } else if (is_reader && strcmp(event->table.bytes, "transaction_registry") == 0) {
     // The transaction has changed a table that is versioned by transaction IDs, and is about to commit.
     stop_unless_allowed("#versioned-check", event->connection);

@@ -18,9 +18,10 @@
 
 // MARK: The settings of a session
 
-enum form { FLAG, NUMBER, TEXT, TEXT_POINTER, SQL_MODE };
+enum form { FLAG, NUMBER, TEXT, TEXT_POINTER, SQL_MODE, TWO_PHASES };
 static struct { const char *name; enum form form; void *variable; } settings[] = {
   {"alter_algorithm", TEXT},
+  {"binlog_alter_two_phase", TWO_PHASES},
   {"block_encryption_mode", TEXT},
   {"default_storage_engine", TEXT},
   {"default_week_format", NUMBER},
@@ -71,8 +72,11 @@ static struct hashes hashes_of(void *session) {
   for (int i = 0; i < SETTING_COUNT; i++) {
     const uint8_t *value = settings[i].variable ? shown_value(settings[i].variable, session) : NULL;
     if (value != NULL && settings[i].form == TEXT_POINTER) value = *(const uint8_t **)value;
-    if (value != NULL && settings[i].form == SQL_MODE) hashes.of[i] = (uint32_t)omits_options(session, (const char *)value);
-    if (value == NULL || settings[i].form == SQL_MODE) continue;
+    if (value == NULL) continue;
+    if (settings[i].form == SQL_MODE) hashes.of[i] = (uint32_t)omits_options(session, (const char *)value);
+    // MariaDB logs the first phase of an ALTER TABLE without the time zone.
+    if (settings[i].form == TWO_PHASES) hashes.of[i] = *value && has_own_time_zone(session);
+    if (settings[i].form >= SQL_MODE) continue;
     size_t size = settings[i].form == FLAG ? 1 : settings[i].form == NUMBER ? 4 : strlen((const char *)value);
     uint32_t hash = 2166136261u;  // FNV-1a
     for (size_t at = 0; at < size; at++) hash = (hash ^ value[at]) * 16777619u;

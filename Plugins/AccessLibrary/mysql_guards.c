@@ -135,8 +135,8 @@ static int notify(void *session, int class, const void *event) {
   if (is_start && is_replication_thread(session) && !before_replication(session, query)) return 1;
   if (is_reader) {
     // OPTIMIZE and REPAIR, also of a partition, report a failure as a row, so replication would continue after a refusal.
-    int has_succeeded = class == QUERY_EVENTS && !is_start && query->status == 0;
-    if (has_succeeded && is_replication_thread(session) && is_among(query->command, " alter_table optimize repair ")) {
+    if (class == QUERY_EVENTS && !is_start && is_replication_thread(session)
+      && is_among(query->command, query->status == 0 ? " alter_table optimize repair " : " optimize repair ")) {
       stop_unless_allowed("#refusal-check", query->connection);
     }
     return 0;

@@ -52,6 +52,8 @@ struct row_settings row_settings_of(void *session);
 void set_row_settings(void *session, struct row_settings settings);
 // Returns whether a replication thread could have other values than the session of those that no event carries.
 int needs_named_settings(struct row_settings settings);
+// Returns whether a session of MariaDB has another time zone than the global one.
+int has_own_time_zone(void *session);
 // Makes the events of the current statement carry the session's time zone.
 void log_time_zone(void *session);
 // Writes a SAVEPOINT with the session's settings to the transaction's part of the binary log.

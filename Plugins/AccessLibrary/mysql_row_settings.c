@@ -42,6 +42,11 @@ void prepare_row_settings(void) {
 
 static const void **mariadb_zone_beside(void *digits) { return (const void **)((char *)digits + mariadb_zone_distance); }
 
+int has_own_time_zone(void *session) {
+  return mariadb_zone_distance == 0
+    || *mariadb_zone_beside(session_storage(division, session)) != *mariadb_zone_beside(global_storage(division));
+}
+
 struct row_settings row_settings_of(void *session) {
   struct row_settings settings = {.division_digits = *(uint32_t *)session_storage(division, session)};
   // MariaDB refuses to index or to store an expression that depends on the other settings.

@@ -101,7 +101,7 @@ def full_text(running: Cluster) -> None:
         running.write(setting, statement.format(name), f"INSERT INTO {name} VALUES (1, 'who will win')")
         expect((1,) in running.compare([search(name, word) for word in ("who", "will", "win")])[1], statement)
     contains(running.place.said("up"), "under another value of innodb_ft_enable_stopword")
-    # The rebuild restores the default stopwords. As a new MySQL server's first change it fails there, without an error.
+    # The rebuild restores the default stopwords. The process list hides it, because it is a new server's first change.
     running.write(off, indexed.format("rebuilt"), "INSERT INTO rebuilt VALUES (1, 'who')")
     running.place.ask("reboot", running.readers()[0])
     running.servers()
@@ -229,6 +229,13 @@ SUSPECTS = [
         "INSERT INTO {0} (id, row_start, row_end) VALUES (1, '2020-01-01', '2021-01-01')",
     ),
     (MARIADB, "SET binlog_alter_two_phase = 1", table(), ROW, "ALTER TABLE {0} ADD u CHAR(36) DEFAULT (UUID())"),
+    (
+        MARIADB,
+        f"{TOKYO}, binlog_alter_two_phase = 1",
+        table("t TIMESTAMP NULL, g DATE AS (DATE(t)) VIRTUAL, KEY (g)"),
+        "INSERT INTO {0} (id, t) VALUES (1, '2026-03-01 03:00')",
+        "ALTER TABLE {0} FORCE",
+    ),
     (MARIADB, ("slave_run_triggers_for_rbr", "ENFORCE"), table(), TRIGGER, ROW),
 ]
 
@@ -242,6 +249,7 @@ def suspects(running: Cluster) -> None:
         running.write(STEP, *(step.format(name) for step in steps if isinstance(step, str)))
         queries = [f"SHOW CREATE {kind} {name}" for kind in ("TABLE", "DATABASE")]
         queries += [f"SELECT * FROM {name}", f"SELECT g FROM {name} FORCE INDEX (g)"]
+        queries += [TOKYO, f"SELECT id FROM {name} FORCE INDEX (g) WHERE g = '2026-03-01'"]
         try:
             running.compare([*queries, f"SELECT *, row_start, row_end FROM {name} FOR SYSTEM_TIME ALL"])
         except Failure as failure:

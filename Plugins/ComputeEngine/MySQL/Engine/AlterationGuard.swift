@@ -43,6 +43,8 @@
     private struct State: Sendable {
       var processList: PreparedQuery?
       var settings: SettingsCheck?
+      /// The last DDL that the access library has reported for each replication thread, by the thread's ID.
+      var reportedStatements: [String: String] = [:]
       var log: @Sendable (String) -> Void = { _ in }
       var refusal: String?
     }
@@ -105,11 +107,16 @@
             throw SQLError(.engine, "its text cannot be read")
           }
           statements = [text]
+          state.withLock { $0.reportedStatements[name.filter(\.isNumber)] = text }
         } else {
           objection = try Self.objection(isRebuild: { name?.hasPrefix("#sql") != false }) { () throws(SQLError) in
             let threads = try Self.replicationThreads(in: processList.rows())
             statements = threads.compactMap(\.statement)
-            return threads
+            let reported = state.withLock { $0.reportedStatements }
+            return threads.map { thread in
+              guard thread.mayHideStatement, let text = reported[thread.id ?? ""] else { return thread }
+              return ReplicationThread(id: thread.id, state: thread.state, statement: text)
+            }
           }
         }
         if objection == nil, let settings {

@@ -55,7 +55,9 @@
     static let loggedMode: String = "sql_mode"
     /// The names of the other settings.
     static let names: [String] =
-      ofFullText + ofExpressions + ofTables + ofRebuilds + ["default_week_format", "old_mode"]
+      ofFullText + ofExpressions + ofTables + ofRebuilds + [
+        "default_week_format", "old_mode", "binlog_alter_two_phase",
+      ]
 
     /// Returns the settings that can affect a statement with these lowercase words.
     ///
