@@ -2,8 +2,8 @@
   import BorealisComputeEngine
   import BorealisDatabaseServer
 
-  // The parameters that take effect only at a restart, and that decide which words a full-text index has. While a change
-  // is pending, the writer still indexes by the old value, so a reader that starts meanwhile must do so too.
+  // The parameters that take effect only at a restart, and that decide which words a full-text index has. While a
+  // change is pending, the writer still indexes by the old value, so a reader that starts meanwhile must do so too.
   extension ServerStarter {
     private static let tokenSettings: [String] = [
       "innodb_ft_min_token_size", "innodb_ft_max_token_size", "ngram_token_size",
