@@ -274,7 +274,8 @@ PARTS = [
          needs=("mysql", "mariadb", "mysql-clients")),
     Part("reader-repair", PRODUCT, 20, 900, f"{DIFFERENCES} mariadb default", needs=("mariadb", "mysql-clients")),
     *(Part(f"differences-{engine}", LONG, 300, 3000,
-           f"{with_mysql('8.4')} {DIFFERENCES} {engine} default causes coverage false_alarms parameters locks large",
+           f"{with_mysql('8.4')} {DIFFERENCES} {engine} "
+           "default causes reused_ids coverage false_alarms parameters locks large",
            needs=(engine, "mysql-clients")) for engine in ("mysql", "mariadb")),
     Part("differences-cost", LONG, 400, 3000, f"{DIFFERENCES} mariadb serverless cost hosts regions", alone=True,
          needs=("mariadb", "mysql-clients", "etcd")),

@@ -175,6 +175,25 @@ def default(fleet: Fleet) -> None:
     equal(findings(place), [])
 
 
+def reused_ids(fleet: Fleet) -> None:
+    """A new server of a reader reuses the document IDs of purged rows, and its full-text index is repaired."""
+    place = start(fleet)
+    rows = "INSERT INTO t VALUES (1, 'apple'), (2, 'apple')"
+    sql(place, "CREATE TABLE t (id INT PRIMARY KEY, body TEXT, FULLTEXT (body))", rows)
+    sql(place, "UPDATE t SET body = 'pear'", "DELETE FROM t")
+    state = "SHOW ENGINE INNODB STATUS"
+    fleet.until("the rows are purged", lambda: "History list length 0" in sql(place, state)[0][2], TIMEOUT)
+    # This commit flushes the log of the purge.
+    sql(place, "CREATE TABLE later (n INT)")
+    place.ask("reboot", instance(place, "reader"))
+    settle(place)
+    sql(place, rows)
+    agree(place, "SELECT count(*) FROM t")
+    agree(place, "SELECT id FROM t WHERE MATCH (body) AGAINST ('+apple' IN BOOLEAN MODE) ORDER BY id")
+    # The server may one day stop reusing the IDs, so a repair is not required.
+    print(f"The reader was replaced {len(events(place, 'its table `main`.`t` differed'))} times.", flush=True)
+
+
 def causes(fleet: Fleet) -> None:
     """Each known cause of a difference is found, named and repaired; a lasting difference ends with its cause."""
     place = start(fleet)
@@ -538,10 +557,8 @@ def regions(fleet: Fleet) -> None:
     fleet.until("the reader is equal", lambda: sql(second, "SELECT * FROM t", endpoint="reader") == rows, TIMEOUT)
 
 
-SCENARIOS = {
-    one.__name__: one
-    for one in (default, causes, coverage, false_alarms, parameters, locks, serverless, large, cost, hosts, regions)
-}
+REPAIRS = (default, causes, reused_ids, coverage, large, hosts, regions)
+SCENARIOS = {one.__name__: one for one in (*REPAIRS, false_alarms, parameters, locks, serverless, cost)}
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("engine", choices=["mysql", "mariadb"])
