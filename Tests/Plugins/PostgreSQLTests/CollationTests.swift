@@ -148,6 +148,8 @@ extension PostgreSQLTests {
       writer = try await TestWriter(machine("2.41", [Collation.versionParameter: "2.41"]), disks)
       #expect(try await writer.rows("SELECT 1 FROM pg_index WHERE NOT indisvalid").isEmpty)
       try await writer.execute("DROP FUNCTION theirs.helper; CREATE EXTENSION amcheck SCHEMA public")
+      // Recent versions of amcheck ignore the session's search path.
+      try await writer.execute("ALTER FUNCTION public.fold SET search_path FROM CURRENT")
       try await writer.execute("SELECT public.bt_index_check('public.folded', true)")
       await writer.stop()
       await removeWhenUnmounted(directory)

@@ -58,10 +58,11 @@ extension PostgreSQLTests {
     @Test func everyExtensionThatIsInstalledCanBeMade() async throws {
       try await withEngine { engine in
         let writer = try await TestWriter(engine, TestDisks())
-        // pgaudit and pg_cron have to be preloaded, and have tests of their own.
+        // pgaudit and pg_cron have to be preloaded, and have tests of their own. Debian's PostGIS has control files
+        // such as postgis-3, which are only the targets of links.
         let names = try await writer.rows(
           "SELECT name FROM pg_available_extensions WHERE installed_version IS NULL "
-            + "AND name NOT IN ('pgaudit', 'pg_cron') ORDER BY name"
+            + "AND name NOT IN ('pgaudit', 'pg_cron') AND name NOT LIKE '%-3' ORDER BY name"
         ).map { row in try row.get(0, as: String.self) }
         // Debian's package has all of contrib.
         #expect(names.count >= 30, "only \(names): `apt-get install postgresql-contrib`")
