@@ -28,6 +28,12 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case dropUnchangedPage
   case damagedPageBlocksCopy
   case reportUnacknowledgedTail
+  case scrubOmitsJournal
+  case scrubOmitsCopyDeltas
+  case coalesceAroundLostRecord
+  case forgetPagesAfterCompaction
+  case indexAtWrongPositions
+  case exportStopsAtDamagedLog
   // Writer
   case quorumThreeOfSix
   case countWithheldBatch
@@ -42,6 +48,7 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case periodicImageOmitsChange
   case changePublishedFrame
   case publishEvictedPageAsZeros
+  case trustCachedBase
   // Reader
   case readerAppliesAboveVDL
   case partialMiniTransactionVisible
@@ -58,6 +65,8 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case epochWithoutOpening
   case commitsWaitForNewMembers
   case handOverUncopiedCommits
+  case rebuildOnlyWithoutZone
+  case declarationOnlyOnSurvivors
   // Backup
   case archiveAboveVDL
   case archiveLosesRecord
@@ -79,4 +88,5 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case hydratedForOldReadPoint
   case rewindKeepsMaps
   case ghostShows
+  case writeAtEndOfCopyUndoesChanges
 }

@@ -55,6 +55,12 @@ public enum PlantedBugCampaign {
     case .damagedPageBlocksCopy: [.liveness]
     case .restoreStalePage: [.i9]
     case .reportUnacknowledgedTail: [.machine]
+    case .scrubOmitsJournal: [.machine]
+    case .scrubOmitsCopyDeltas: [.machine]
+    case .coalesceAroundLostRecord: [.i9]
+    case .forgetPagesAfterCompaction: [.i9]
+    case .indexAtWrongPositions: [.machine]
+    case .exportStopsAtDamagedLog: [.machine]
     case .quorumThreeOfSix, .countWithheldBatch: [.i1]
     case .lostCommitWakeUp: [.liveness]
     case .evictDirtyPage: [.i11]
@@ -68,6 +74,7 @@ public enum PlantedBugCampaign {
     case .copyDeltaKeepsOldBase: [.i11, .i9, .i8, .machine]
     case .periodicImageOmitsChange: [.i11, .i9, .i8, .i10]
     case .changePublishedFrame, .publishEvictedPageAsZeros: [.i11]
+    case .trustCachedBase: [.i11]
     case .readerAppliesAboveVDL: [.i8]
     case .partialMiniTransactionVisible: [.i8]
     case .dropPendingMissRecords: [.i8]
@@ -90,6 +97,8 @@ public enum PlantedBugCampaign {
     case .epochWithoutOpening: [.i17, .i16, .i3]
     case .commitsWaitForNewMembers: [.liveness]
     case .handOverUncopiedCommits: [.i7, .i1]
+    case .rebuildOnlyWithoutZone: [.liveness]
+    case .declarationOnlyOnSurvivors: [.i1]
     case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit, .archiveVoidRecord: [.i23]
     // A base backup is used for a commit that is older than some of its pages. The invariant depends on whether a
     // restore, a clone or a backtrack reads those pages first.
@@ -101,6 +110,7 @@ public enum PlantedBugCampaign {
     case .deltaOnInheritedPage, .discardFallsThrough, .hydrateOverNewer, .hydratedForOldReadPoint, .ghostShows:
       [.i21, .i13]
     case .rewindKeepsMaps: [.i14]
+    case .writeAtEndOfCopyUndoesChanges: [.i21]
     }
   }
 
