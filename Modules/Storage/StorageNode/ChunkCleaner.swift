@@ -83,7 +83,7 @@ struct ChunkCleaner: Sendable {
   private mutating func stageCleaning(
     _ current: Cleaning, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
   ) {
-    var (position, budget) = (current.position, StorageNodeLimits.coalescePages)
+    var (position, budget) = (current.position, state.configuration.limits.coalescePages)
     while budget > 0, position < current.candidates.count {
       let number = current.candidates[position]
       // Skip a version whose removal is already staged, because its copy would survive that removal.

@@ -33,6 +33,8 @@ struct ChunkScan {
   private let base: UInt64
   private let size: Int
   private let identity: StoreIdentity
+  /// The number of bytes that are read at once.
+  private let window: Int
   private var buffer: [UInt8] = []
   private var bufferStart = 0
 
@@ -42,17 +44,18 @@ struct ChunkScan {
   /// number above `floor` that it finds in a header.
   static func run(
     _ backend: any StorageBackend, base: UInt64, size: Int, sequence: UInt64?, above floor: UInt64 = 0,
-    identity: StoreIdentity, bug: PlantedBug?, visit: (RecordHeader, UInt64) -> Void
+    identity: StoreIdentity, window: Int, bug: PlantedBug?, visit: (RecordHeader, UInt64) -> Void
   ) throws(StorageBackendError) -> Result {
-    var scan = ChunkScan(backend: backend, base: base, size: size, identity: identity)
+    var scan = ChunkScan(backend: backend, base: base, size: size, identity: identity, window: window)
     return try scan.run(sequence, above: floor, bug: bug, visit)
   }
 
-  private init(backend: any StorageBackend, base: UInt64, size: Int, identity: StoreIdentity) {
+  private init(backend: any StorageBackend, base: UInt64, size: Int, identity: StoreIdentity, window: Int) {
     self.backend = backend
     self.base = base
     self.size = size
     self.identity = identity
+    self.window = window
   }
 
   /// Calls `body` with up to `count` bytes at `offset` of the chunk; the next call may replace them in `buffer`.
@@ -64,7 +67,7 @@ struct ChunkScan {
       bufferStart = offset
       buffer.removeAll(keepingCapacity: true)
       try backend.append(
-        .log, at: base + UInt64(offset), count: min(size - offset, max(count, 256 << 10)), to: &buffer)
+        .log, at: base + UInt64(offset), count: min(size - offset, max(count, window)), to: &buffer)
     }
     let range: Range<Int> = (offset - bufferStart)..<(end - bufferStart)
     return buffer.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }

@@ -47,7 +47,7 @@ struct CoalescingPass: Sendable {
 /// A step does not wait for disk reads. If it needs data that has not been fetched, `reader.isLacking` becomes true,
 /// and the work is repeated after a read job has fetched the data. Throughout, `i` is an index into `state.segments`.
 struct Coalescer: Sendable {
-  var pace: CoalescingPace = CoalescingPace()
+  var pace: CoalescingPace
   var cleaner: ChunkCleaner = ChunkCleaner()
   var pageCoalescer: PageCoalescer = PageCoalescer()
   private var pass: CoalescingPass?
@@ -56,6 +56,8 @@ struct Coalescer: Sendable {
   /// A reusable buffer for the records that the pass iterates over.
   private var passEntries: [RecordEntry] = []
   private(set) var chunksRetired: UInt64 = 0
+
+  init(limits: StorageNodeLimits) { pace = CoalescingPace(creditMax: limits.coalescingCreditMax) }
 
   /// Whether a pass can begin, or a pass or cleaning is in progress.
   var isActive: Bool { canCoalesce || pass != nil || cleaner.isCleaning }
@@ -234,7 +236,8 @@ struct Coalescer: Sendable {
   ) {
     guard var current = pass else { return }
     var budget =
-      StorageNodeLimits.coalescePages * (store.mayDeferCoalescing ? 1 : StorageNodeLimits.urgentCoalesceFactor)
+      state.configuration.limits.coalescePages
+      * (store.mayDeferCoalescing ? 1 : state.configuration.limits.urgentCoalesceFactor)
     let start = current.cursor
     var progress =
       current.sequence == CoalescingPass.noChunk
@@ -263,7 +266,7 @@ struct Coalescer: Sendable {
     _ current: inout CoalescingPass, _ budget: inout Int, now: Instant, _ state: ProtocolState,
     _ store: inout NodeStore, _ reader: inout PageReader
   ) -> CoalescingProgress {
-    var skipBudget = StorageNodeLimits.skippedPagesMax
+    var skipBudget = state.configuration.limits.skippedPagesMax
     // After the first page with unfetched data, only this local cursor advances, to collect the reads of later pages.
     var cursor = current.cursor
     while true {
@@ -297,8 +300,9 @@ struct Coalescer: Sendable {
       switch pageCoalescer.coalescePage(
         i, first.page, through: newest, chunk: current.sequence, mayBeWhole: isWhole, state, &store, &reader)
       {
-      case .journalOnly: skipBudget -= StorageNodeLimits.skippedPagesMax / StorageNodeLimits.journalOnlyPages
-      case .done: budget -= 1 + reader.entries.count / StorageNodeLimits.recordsPerPage
+      case .journalOnly:
+        skipBudget -= max(1, state.configuration.limits.skippedPagesMax / state.configuration.limits.journalOnlyPages)
+      case .done: budget -= 1 + reader.entries.count / state.configuration.limits.recordsPerPage
       case .jobFull: return .paused
       case .failed:
         reader.damages.coalescingFailed(at: first)
@@ -405,7 +409,7 @@ struct Coalescer: Sendable {
         do throws(StorageBackendError) {
           try store.log.records(
             of: group, after: max(state.segments[i].gcPoint, current.stray.after), through: through,
-            limit: StorageNodeLimits.strayRecords, into: &passEntries, from: &reader.reads.fetched)
+            limit: state.configuration.limits.strayRecords, into: &passEntries, from: &reader.reads.fetched)
         } catch { return .failed }
         for k in passEntries.indices {
           let entry = passEntries[k]
@@ -426,7 +430,7 @@ struct Coalescer: Sendable {
         }
       }
       guard !reader.isLacking else { return .paused }
-      if passEntries.count < StorageNodeLimits.strayRecords {
+      if passEntries.count < state.configuration.limits.strayRecords {
         current.stray = (current.stray.point + 1, .zero)
       }
     }

@@ -24,9 +24,12 @@ struct CoalescingPace: Sendable {
   /// seconds, and slow down commits. The node could then mistake the drop in appends for the end of the load, and stop
   /// deferring coalescing.
   private var credit: Int = 0
+  private let creditMax: Int
   private(set) var load = SustainedLoad()
   /// Whether the log may grow to a longer target length, and keeps that length during the pauses of a sustained load.
   private var extendsLog: Bool = false
+
+  init(creditMax: Int) { self.creditMax = creditMax }
 
   /// Whether coalescing is currently deferred in favor of commits.
   ///
@@ -41,7 +44,9 @@ struct CoalescingPace: Sendable {
     guard store.mayDeferCoalescing, !store.pack.isCollecting else { return false }
     if wasOpened || openingPauseEnd != nil { return true }
     guard storesPages else { return false }
-    guard appendPressure + appendedBytes > StorageNodeLimits.idleBytes else { return extendsLog && logExcess == 0 }
+    guard appendPressure + appendedBytes > store.configuration.limits.idleBytes else {
+      return extendsLog && logExcess == 0
+    }
     return logExcess == 0 || credit <= 0
   }
 
@@ -49,11 +54,11 @@ struct CoalescingPace: Sendable {
 
   mutating func noteAppend(bytes: Int, records: Int) {
     appendedBytes += bytes
-    credit = min(credit + records * logExcess, StorageNodeLimits.coalescingCreditMax)
+    credit = min(credit + records * logExcess, creditMax)
   }
 
   mutating func spendCredit(records: Int) {
-    credit = max(credit - records, -StorageNodeLimits.coalescingCreditMax)
+    credit = max(credit - records, -creditMax)
   }
 
   mutating func tick(now: Instant, _ state: ProtocolState, _ store: borrowing NodeStore) {

@@ -58,7 +58,11 @@ struct DamageList: Sendable {
   private(set) var counts: (found: UInt64, repaired: UInt64) = (0, 0)
   private var nextRequest: UInt64
 
-  init(now: Instant) {
+  /// The maximum number of items.
+  let capacity: Int
+
+  init(capacity: Int, now: Instant) {
+    self.capacity = capacity
     // Request IDs differ between runs of the node, so that a late reply to an earlier run matches no request.
     nextRequest = (now.nanoseconds << 12) | 1
   }
@@ -99,7 +103,7 @@ struct DamageList: Sendable {
   /// preference to the new one, so that pages without any intact copy cannot prevent the repair of others.
   private mutating func add(_ damage: Damage) {
     guard !all.contains(damage) else { return }
-    if all.count < StorageNodeLimits.damagesMax {
+    if all.count < capacity {
       counts.found += 1
     } else {
       guard let k = all.firstIndex(where: { $0.isEvictable && $0.fetched == nil }) else { return }
@@ -186,7 +190,7 @@ struct DamageList: Sendable {
     markOverdue(now: now, state)
     requestFromBackup(now: now, state, &store, &reads, into: &out)
     var asked = 0
-    for k in all.indices where asked < StorageNodeLimits.repairsPerTick {
+    for k in all.indices where asked < state.configuration.limits.repairsPerTick {
       guard all[k].deadline <= now, all[k].fetched == nil, let i = state.index(of: all[k].group),
         !state.segments[i].isHydrating
       else { continue }
@@ -198,7 +202,7 @@ struct DamageList: Sendable {
       }
       asked += 1
       // Overdue items in a long list are requested less often, or they would use up the requests of every tick.
-      let backoff = all[k].isOverdue ? 1 + UInt64(4 * all.count / StorageNodeLimits.damagesMax) : 1
+      let backoff = all[k].isOverdue ? 1 + UInt64(4 * all.count / capacity) : 1
       all[k].deadline = now.advanced(byNanoseconds: backoff * state.configuration.requestTimeout)
       switch all[k].kind {
       case .record:
@@ -207,7 +211,8 @@ struct DamageList: Sendable {
         // instead. This request still asks for the record, but any further one asks for the page.
         if lsn <= state.segments[i].gcPoint { all[k].kind = .page }
         state.send(
-          .pull(after: LSN(lsn.value - 1), through: lsn, limit: UInt32(StorageNodeLimits.pullBytes)), to: .node(peer),
+          .pull(after: LSN(lsn.value - 1), through: lsn, limit: UInt32(state.configuration.limits.pullBytes)),
+          to: .node(peer),
           group: all[k].group, into: &out)
       case .page:
         all[k].request = nextRequest
@@ -326,7 +331,7 @@ struct DamageList: Sendable {
       .sorted { (all[$0].backupDeadline, $0) < (all[$1].backupDeadline, $1) }
     // An idle segment may not know the writer yet, so any segment's writer is used.
     guard !due.isEmpty, let writer = state.segments.first(where: { $0.writer != nil })?.writer else { return }
-    for k in due.prefix(StorageNodeLimits.repairsPerTick) {
+    for k in due.prefix(state.configuration.limits.repairsPerTick) {
       guard var read = reads.begin(.backupRequest) else { return }
       var range: ClosedRange<LSN>?
       repeat { range = unchangedRange(for: all[k], state, &store, &reads) } while reads.endRun(&read, &store)

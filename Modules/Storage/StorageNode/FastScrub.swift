@@ -38,21 +38,23 @@ struct FastScrub: Sendable {
 
   /// The shortest pause between two passes, and the longest wait for a repair during a pass, in nanoseconds.
   private let pause: UInt64
+  /// The capacity of `DamageList`.
+  private let damagesMax: Int
   private var now: Instant = .zero
   private var countsChangedAt: Instant = .zero
   private var unrepairedSince: Instant?
   private var failedPasses: Int = 0
   private var lastFailure: (pass: Pass, ended: Instant)?
 
-  init(isUnverified: Bool, isRequested: Bool, pause: UInt64) {
+  init(isUnverified: Bool, isRequested: Bool, _ configuration: StorageNodeConfiguration) {
     self.isUnverified = isUnverified
     self.isRequested = isRequested
-    self.pause = pause
+    (pause, damagesMax) = (configuration.scrubInterval, configuration.limits.damagesMax)
   }
 
   /// Whether the pass must wait, because it would find damage faster than that is repaired and overflow `DamageList`.
   var waitsForRepairs: Bool {
-    counts.pending > StorageNodeLimits.damagesMax / 2 && now.nanoseconds(since: countsChangedAt) < pause
+    counts.pending > damagesMax / 2 && now.nanoseconds(since: countsChangedAt) < pause
   }
 
   /// Requests a pass; one that is in progress starts again, so that all data is read after the request.

@@ -42,6 +42,7 @@ struct IndexRead: Sendable {
   private let flushes: UInt32
   private let records: Int
   private let position: UInt64
+  private let scanWindow: Int
 
   private(set) var filter: PageFilter?
   /// The index, from the time that `perform` has read it successfully until `dropIndex` releases it.
@@ -54,7 +55,10 @@ struct IndexRead: Sendable {
   private var results: [[RecordEntry]] = []
 
   /// Creates a read for the chunk at offset `base` of the log file, whose index is at offset `position`.
-  init(_ chunk: LogStore.Chunk, base: UInt64, position: UInt64, identity: StoreIdentity, queries: [IndexQuery]) {
+  init(
+    _ chunk: LogStore.Chunk, base: UInt64, position: UInt64, identity: StoreIdentity, scanWindow: Int,
+    queries: [IndexQuery]
+  ) {
     sequence = chunk.sequence
     handledLoss = chunk.handledLoss
     blocks = base..<(base + UInt64(chunk.used))
@@ -63,6 +67,7 @@ struct IndexRead: Sendable {
     filter = chunk.filter
     self.position = position
     self.identity = identity
+    self.scanWindow = scanWindow
     self.queries = queries
   }
 
@@ -137,7 +142,8 @@ struct IndexRead: Sendable {
   private mutating func rebuildEntries(_ backend: any StorageBackend) throws(StorageBackendError) -> [RecordEntry]? {
     var rebuilt = OpenIndex()
     let scan = try ChunkScan.run(
-      backend, base: blocks.lowerBound, size: blocks.count, sequence: sequence, identity: identity, bug: nil
+      backend, base: blocks.lowerBound, size: blocks.count, sequence: sequence, identity: identity, window: scanWindow,
+      bug: nil
     ) { rebuilt.insert(RecordEntry($0, position: $1)) }
     let isWhole = scan.damaged.isEmpty && !scan.isTorn && scan.flushes >= flushes
     let entries = rebuilt.sorted()

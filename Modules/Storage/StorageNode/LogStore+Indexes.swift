@@ -61,7 +61,8 @@ extension LogStore {
   private func indexRead(_ i: Int, _ queries: [IndexQuery]) -> IndexRead {
     let base = UInt64(chunks[i].slot) * UInt64(chunkSize)
     return IndexRead(
-      chunks[i], base: base, position: base + UInt64(indexOffset(chunks[i])), identity: identity, queries: queries)
+      chunks[i], base: base, position: base + UInt64(indexOffset(chunks[i])), identity: identity,
+      scanWindow: configuration.limits.scanWindowBytes, queries: queries)
   }
 
   /// Caches the index that a read has loaded, or records its failure.

@@ -14,8 +14,6 @@ import BorealisWire
 struct LoadSlots: Sendable {
   /// The value in `slotSequence` that marks a kept chunk.
   static let keptSequence = UInt64.max
-  /// The maximum number of slots whose disk space one job releases; it is small because each release delays commits.
-  static let releasesMax = 2
 
   var isLoading = false
   /// The number of consecutive calls of `checkBulkLoad`, about one per second, that found few or no appends.
@@ -68,7 +66,7 @@ extension LogStore {
   /// Whether to close a cold chunk early after a bulk load, because each small commit to it would allocate disk space.
   var leavesColdSlot: Bool {
     guard let active, active.isCold, active.flushes > 0 else { return false }
-    return !loads.isLoading && !freeSlots.isEmpty && fullness < StorageNodeLimits.urgentLogFullness
+    return !loads.isLoading && !freeSlots.isEmpty && fullness < configuration.limits.urgentLogFullness
   }
 
   /// Returns a slot for the next chunk of a bulk load, or nil if the chunk should take an ordinary slot.
@@ -117,10 +115,10 @@ extension LogStore {
   }
 
   /// Whether vacated slots should release their disk space; during a bulk load, a few are held back for reuse.
-  var wantsHollowing: Bool { loads.vacated.count > (loads.isLoading ? 2 * LoadSlots.releasesMax : 0) }
+  var wantsHollowing: Bool { loads.vacated.count > (loads.isLoading ? 2 * configuration.limits.releasesMax : 0) }
   mutating func beginHollowing() -> [StorageOperation] {
     guard wantsHollowing else { return [] }
-    loads.releasing = loads.vacated.suffix(LoadSlots.releasesMax)
+    loads.releasing = loads.vacated.suffix(configuration.limits.releasesMax)
     loads.vacated.removeLast(loads.releasing.count)
     ensure(
       loads.releasing.allSatisfy { slotSequence[Int($0)] == 0 }, "the space of a chunk that is in use would be released"

@@ -101,7 +101,7 @@ extension LogStore {
     let busyMask = busyMask
     let result = try ChunkScan.run(
       backend, base: UInt64(slot) * UInt64(chunkSize), size: chunkSize, sequence: sequence, identity: identity,
-      bug: configuration.plantedBug
+      window: configuration.limits.scanWindowBytes, bug: configuration.plantedBug
     ) { header, position in
       guard filled.insert(RecordEntry(header, position: position)), filled.lastDepth & busyMask == 0 else { return }
       changed.append(PageStore.Key(group: header.group, page: header.page))
@@ -156,7 +156,7 @@ extension LogStore {
       for slot in slots {
         let result = try ChunkScan.run(
           backend, base: UInt64(slot) * UInt64(chunkSize), size: chunkSize, sequence: nil, above: floor,
-          identity: identity, bug: nil
+          identity: identity, window: configuration.limits.scanWindowBytes, bug: nil
         ) { _, _ in }
         if result.isFound, !found.contains(where: { $0.sequence == result.sequence }) {
           found.append((result.sequence, slot))

@@ -11,8 +11,6 @@ import BorealisStorageBackend
 
 /// The progress of counting changes in sealed chunks.
 struct Recount: Sendable {
-  /// The approximate number of records that one call of `continueRecount` counts.
-  static let recordsPerStep = 16_384
   /// The chunks that remain, by sequence number; the last one is being counted.
   var chunks: [UInt64] = []
   /// The position in the index of that chunk.
@@ -59,7 +57,7 @@ extension LogStore {
 
   /// Counts the next records of the scheduled chunks, and returns early if a read job has to fetch an index.
   mutating func continueRecount(using entries: inout [RecordEntry], from fetched: inout FetchedBytes) {
-    var budget = Recount.recordsPerStep
+    var budget = configuration.limits.recountRecords
     while budget > 0, let sequence = recount.chunks.last {
       var cursor = recount.cursor
       do throws(StorageBackendError) {

@@ -21,7 +21,7 @@ extension LogStore {
   /// because such a log is coalesced soon anyway. It also stays open if there is no free slot for the next chunk.
   mutating func endChunkForDiscards() {
     guard flight == nil, let active, active.flushes > 0, !freeSlots.isEmpty,
-      fullness < StorageNodeLimits.urgentLogFullness
+      fullness < configuration.limits.urgentLogFullness
     else { return }
     // Only the records added since the last call are counted.
     if discards.chunk != active.sequence { discards = (active.sequence, 0, 0) }

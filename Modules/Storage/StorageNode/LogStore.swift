@@ -141,16 +141,11 @@ package struct LogStore: ~Copyable, Sendable {
   /// A page is queued only once its count reaches `changesPerVersion`. Checking whether it needs another version reads
   /// the indexes of all chunks that have its records, which is too expensive to do each time that the count grows.
   private var changes: [PageStore.Key: Int] = [:]
-  /// The maximum size of `changes`; when it is reached, all counts restart, which only delays the storing of additional
-  /// page versions.
-  private static let countedPagesMax = 4096
   /// A power of two minus one, which determines how often `changes` is updated.
   ///
   /// `insert` updates a page's count whenever the number of its records in the active chunk is a multiple of
   /// `busyMask + 1`.
   let busyMask: UInt32
-  /// The maximum size of `busyPages`; a page that does not fit is queued after another `changesPerVersion` changes.
-  private static let busyPagesMax = 256
   /// The sealed chunks whose changes have to be counted again, for example because a restart has lost `changes`.
   var recount = Recount()
   /// The sealed chunks with a corrupt index and corrupt records; lookups in them fail until `takeLoss` is called.
@@ -217,13 +212,13 @@ package struct LogStore: ~Copyable, Sendable {
       changes[page] = nil
       noteBusy(page)
     } else {
-      if changes.count >= Self.countedPagesMax { changes.removeAll(keepingCapacity: true) }
+      if changes.count >= configuration.limits.countedPagesMax { changes.removeAll(keepingCapacity: true) }
       changes[page] = count
     }
   }
   /// Queues a page to be checked for whether it needs another version.
   mutating func noteBusy(_ page: PageStore.Key) {
-    guard busyPages.count < Self.busyPagesMax, !busyPages.contains(page) else { return }
+    guard busyPages.count < configuration.limits.busyPagesMax, !busyPages.contains(page) else { return }
     busyPages.append(page)
   }
 
@@ -365,7 +360,7 @@ package struct LogStore: ~Copyable, Sendable {
       // A slot in `hollow` lies within the file, but has no disk space. Because a backend can preallocate only at the
       // end of a file, the slot is filled with zeros instead. Nothing depends on these zeros, so they need no sync.
       reserving = slot
-      let zeros = [UInt8](repeating: 0, count: min(chunkSize, 1 << 20))
+      let zeros = [UInt8](repeating: 0, count: min(chunkSize, configuration.limits.zeroingBytes))
       operations = stride(from: 0, to: chunkSize, by: zeros.count).map { offset in
         .write(.log, at: position(of: slot) + UInt64(offset), Array(zeros.prefix(chunkSize - offset)))
       }

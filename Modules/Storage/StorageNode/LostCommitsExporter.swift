@@ -74,7 +74,8 @@ struct LostCommitsExporter: Sendable {
     var (bytes, disk): ([UInt8], FetchedBytes) = ([], FetchedBytes(budget: 0))
     guard let last = export.record else {
       var listed: [PageID] = []
-      store.pages.pages(of: segment.group, after: export.page, limit: StorageNodeLimits.journalOnlyPages, into: &listed)
+      store.pages.pages(
+        of: segment.group, after: export.page, limit: state.configuration.limits.journalOnlyPages, into: &listed)
       for id in listed where store.pages.version(segment.group, id) ?? .zero > after {
         try appendImage(of: id, in: segment.group, to: &bytes, state, store)
       }
@@ -86,7 +87,8 @@ struct LostCommitsExporter: Sendable {
     var records: [RecordEntry] = []
     do throws(StorageBackendError) {
       try store.log.records(
-        of: segment.group, after: last, through: .max, limit: StorageNodeLimits.journalOnlyPages, into: &records,
+        of: segment.group, after: last, through: .max, limit: state.configuration.limits.journalOnlyPages,
+        into: &records,
         from: &disk)
     } catch { throw StoreReadError(error) }
     for record in records { try store.log.read(record, into: &bytes, from: &disk) }

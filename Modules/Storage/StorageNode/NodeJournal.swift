@@ -99,9 +99,12 @@ struct NodeJournal: Sendable {
   // MARK: Compaction
 
   /// Whether a compaction step should be taken.
-  func wantsCompaction(limit: Int, pages: Int) -> Bool {
+  func wantsCompaction(_ limits: StorageNodeLimits, pages: Int) -> Bool {
     if compaction != nil || hasOldFile { return true }
-    return size > limit && size > 2 * (state.snapshotSize + pages * InstalledPage.encodedSize)
+    guard size > limits.journalLimit else { return false }
+    // Each step pads its frame to a whole sector. Without that padding, a compacted journal could exceed the estimate.
+    let padding: Int = 512 * (pages / min(limits.pagesPerStep, limits.slotsPerStep) + 1)
+    return size > 2 * (state.snapshotSize + pages * InstalledPage.encodedSize + padding)
   }
 
   /// Returns the operations of the next compaction step.

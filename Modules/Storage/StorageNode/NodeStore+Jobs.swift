@@ -13,9 +13,6 @@ struct BackgroundJob: Sendable {
 }
 
 extension NodeStore {
-  /// The number of page versions that one step of journal compaction copies, which is about 512 KiB of entries.
-  private static var pagesPerStep: Int { 16384 }
-
   /// Returns whether jobs of this kind are suspended after a failure; `retryBackground` resumes them.
   private func isWaiting(_ kind: BackgroundOutcome.Kind) -> Bool { waiting >> UInt16(kind.rawValue) & 1 == 1 }
 
@@ -34,7 +31,7 @@ extension NodeStore {
     if can(.release, log.wantsEmptying) { return .release }
     if can(.reserve, log.wantsReserve) { return .reserve }
     let compacts = can(
-      .compaction, journal.wantsCompaction(limit: configuration.journalLimit, pages: pages.table.slotCount))
+      .compaction, journal.wantsCompaction(configuration.limits, pages: pages.table.slotCount))
     // Compaction alternates with the other jobs, so that neither starves.
     if compacts, lastKind != .compaction { return .compaction }
     if can(.seal, log.chunkToJournal != nil || log.chunkToSeal != nil) { return .seal }
@@ -78,7 +75,8 @@ extension NodeStore {
       new.factsWithPages = factsWithPages
       let after = new.retired.map { JournalEntry.chunkRetired($0) } + factsWithPages.map { JournalEntry.fact($0) }
       operations = writes + journal.beginAppend(entries + after)
-    case .compaction: operations = journal.beginCompactionStep(pages.table, pagesPerStep: Self.pagesPerStep)
+    case .compaction:
+      operations = journal.beginCompactionStep(pages.table, pagesPerStep: configuration.limits.pagesPerStep)
     case .release:
       // Both *emptying* and *hollowing* release the disk space of unused log slots. Emptying applies to the slots that
       // are kept for reuse, when the disk is nearly full. Hollowing applies to the other unused slots.

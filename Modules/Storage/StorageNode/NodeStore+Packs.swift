@@ -73,7 +73,7 @@ extension NodeStore {
   /// The caller must have verified the record, and `preparePack` must have returned true.
   mutating func stagePacked(_ record: [UInt8], _ group: ProtectionGroupID, _ page: PageID, lsn: LSN) -> Bool {
     let start = pack.offset + pack.bytes.count
-    guard let slot = pack.slot, pack.phase == .open, pack.bytes.count < PageStore.stagedBytesMax,
+    guard let slot = pack.slot, pack.phase == .open, pack.bytes.count < configuration.limits.stagedBytesMax,
       start + record.count <= log.chunkSize,
       let place = RecordPlace(position: log.position(of: slot) + UInt64(start), length: UInt32(record.count))
     else { return false }

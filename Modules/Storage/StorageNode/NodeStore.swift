@@ -19,22 +19,21 @@ package struct NodeStoreConfiguration: Sendable, Hashable {
   package var indexMemory: Int
   /// The number of changes to a page after which it gets a version ahead of read points; at least 16.
   package var changesPerVersion: Int
-  /// The journal is compacted when it exceeds both this number of bytes and twice the size of its live contents.
-  package var journalLimit: Int
+  package var limits: StorageNodeLimits = StorageNodeLimits()
   /// Whether new page versions go to packs, which the log lane writes: see `NodeStore+Packs`.
   package var packsPages = false
   /// A deliberate bug, which tests use to verify the simulator's checks.
   package var plantedBug: PlantedBug?
   package init(
     pageSize: Int, chunkSize: Int = 16 << 20, logLimit: UInt64 = 1 << 30, indexMemory: Int = 8 << 20,
-    changesPerVersion: Int = 2048, journalLimit: Int = 1 << 20, plantedBug: PlantedBug? = nil
+    changesPerVersion: Int = 2048, journalLimit: Int = StorageNodeLimits().journalLimit, plantedBug: PlantedBug? = nil
   ) {
     self.pageSize = pageSize
     self.chunkSize = chunkSize
     self.logLimit = logLimit
     self.indexMemory = indexMemory
     self.changesPerVersion = changesPerVersion
-    self.journalLimit = journalLimit
+    limits.journalLimit = journalLimit
     self.plantedBug = plantedBug
   }
 }
@@ -151,7 +150,8 @@ package struct NodeStore: ~Copyable, Sendable {
     if configuration.plantedBug != .trustUnsyncedOnRestart {
       for file in StorageFile.allCases { try backend.sync(file) }
     }
-    var pages = PageStore(backend: backend, identity: identity, pageSize: configuration.pageSize)
+    var pages = PageStore(
+      backend: backend, identity: identity, pageSize: configuration.pageSize, limits: configuration.limits)
     var report = OpeningReport()
     let headers = try NodeJournal.headers(backend)
     let journal: NodeJournal
@@ -271,7 +271,7 @@ package struct NodeStore: ~Copyable, Sendable {
   /// chunk.
   package var wantsSealing: Bool { log.chunkToSeal != nil }
   /// Whether the log and the disk have enough free space for coalescing to be deferred.
-  var mayDeferCoalescing: Bool { log.fullness < StorageNodeLimits.urgentLogFullness && log.freeSpace == .enough }
+  var mayDeferCoalescing: Bool { log.fullness < configuration.limits.urgentLogFullness && log.freeSpace == .enough }
   /// Resumes the kinds of jobs that were suspended after a failure.
   package mutating func retryBackground() { waiting = 0 }
 

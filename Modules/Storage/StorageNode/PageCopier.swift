@@ -46,7 +46,7 @@ struct PageCopier: Sendable {
   ) {
     guard state.segments[i].hydration == nil else { return noteAlternative(i, source, &state) }
     if let since = state.segments[i].prefersLogSince, state.segments[i].mayCatchUpFromTail,
-      now.nanoseconds(since: since) < StorageNodeLimits.tailLogWait
+      now.nanoseconds(since: since) < state.configuration.limits.tailLogWait
     {
       return
     }
@@ -62,7 +62,7 @@ struct PageCopier: Sendable {
   }
 
   private func canStartCopy(_ state: ProtocolState) -> Bool {
-    state.segments.count { $0.hydration?.lacksSource == false } < StorageNodeLimits.copiesMax
+    state.segments.count { $0.hydration?.lacksSource == false } < state.configuration.limits.copiesMax
   }
 
   /// Remembers a peer that is known to be up, in case the source of the current copy is not.
@@ -133,7 +133,9 @@ struct PageCopier: Sendable {
     if !copy.isSourceBusy { state.segments[i].pace.timedOut() }
     state.segments[i].hydration?.attempts += 1
     let isRestartCheap = comparesPages || copy.cursor == nil
-    let most = isRestartCheap ? StorageNodeLimits.baselineAttempts : StorageNodeLimits.baselineAttemptsWithoutComparison
+    let most =
+      isRestartCheap
+      ? state.configuration.limits.baselineAttempts : state.configuration.limits.baselineAttemptsWithoutComparison
     if copy.attempts >= most || copy.isSourceBusy && isRestartCheap {
       tryAnotherSource(i, now: now, &state, store, into: &out)
     } else {
@@ -170,7 +172,7 @@ struct PageCopier: Sendable {
     guard comparesPages, state.retention.pins.isEmpty, store.pages.pageCount(of: group) > 0 else { return nil }
     let count = min(
       max(state.configuration.pagesPerReply, 2 * copy.lastPageCount),
-      state.configuration.pagesPerReply * StorageNodeLimits.comparedPagesFactor)
+      state.configuration.pagesPerReply * state.configuration.limits.comparedPagesFactor)
     var listed: [PageID] = []
     store.pages.pages(of: group, after: copy.cursor, limit: count, into: &listed)
     var list = PageList(hasMore: listed.count == count)
@@ -356,13 +358,14 @@ struct PageCopier: Sendable {
     do throws(StorageBackendError) {
       try store.log.records(
         of: group, after: max(after, state.segments[i].gcPoint), through: through,
-        limit: StorageNodeLimits.strayRecords, into: &records, from: &reader.reads.fetched)
+        limit: state.configuration.limits.strayRecords, into: &records, from: &reader.reads.fetched)
     } catch { return !reader.isLacking }
     guard !reader.isLacking else { return false }
     var staged: Set<PageID> = []
     for record in records {
       if store.pages.version(group, record.page) ?? .zero < record.lsn, !staged.contains(record.page) {
-        guard staged.count < StorageNodeLimits.coalescePages * StorageNodeLimits.urgentCoalesceFactor else { break }
+        guard staged.count < state.configuration.limits.coalescePages * state.configuration.limits.urgentCoalesceFactor
+        else { break }
         // No chunk is retired here, so a discarded page's records stay in the log. With `noChunk`, `coalescePage` hides
         // them with a tombstone.
         switch pageCoalescer.coalescePage(
@@ -411,7 +414,7 @@ struct PageCopier: Sendable {
     let done = liveLSNs(after: pulled.from, through: segment.scl, state)
     let left = liveLSNs(after: segment.scl, through: segment.peers.map(\.scl).max() ?? .zero, state)
     let estimate = min(Double(left) / Double(max(1, done)) * Double(pulled.bytes), Double(state.configuration.logLimit))
-    guard estimate < Double(StorageNodeLimits.pullBytes) else { return UInt64(estimate) }
+    guard estimate < Double(state.configuration.limits.pullBytes) else { return UInt64(estimate) }
     state.segments[i].pulled = nil
     return 0
   }

@@ -26,7 +26,7 @@ struct PageCopySource: Sendable {
     guard !state.segments[i].isHydrating else { return .notComplete }
     guard limit == 0 || mayServeCopy(i, now: now, state),
       state.segments[i].hold(
-        for: header.sender, nanoseconds: state.configuration.baselineHold, isCopying: limit > 0, now: now)
+        for: header.sender, isCopying: limit > 0, now: now, state.configuration)
     else { return .busy }
     let point = state.segments[i].gcPoint
     let from = baseline == point ? cursor : nil
@@ -43,7 +43,7 @@ struct PageCopySource: Sendable {
         into: &out)
       return nil
     }
-    let most = min(Int(limit), StorageNodeLimits.baselineBytes)
+    let most = min(Int(limit), state.configuration.limits.baselineBytes)
     let skips = maySkipCorruptPages(i, now: now, state, reader.damages)
     guard
       let reply = nextPages(
@@ -63,7 +63,7 @@ struct PageCopySource: Sendable {
   /// Whether this segment is already the source of a page copy, or the node may let one more segment become a source.
   private func mayServeCopy(_ i: Int, now: Instant, _ state: ProtocolState) -> Bool {
     state.segments[i].isServingCopy(now: now)
-      || state.segments.count { $0.isServingCopy(now: now) } < StorageNodeLimits.copiesMax
+      || state.segments.count { $0.isServingCopy(now: now) } < state.configuration.limits.copiesMax
   }
 
   /// Returns whether a reply may omit corrupt pages, which is the last resort if the peers do not repair them.
@@ -82,7 +82,7 @@ struct PageCopySource: Sendable {
     let group = state.segments[i].group
     let count = min(
       state.configuration.pagesPerReply + held.entries.count,
-      state.configuration.pagesPerReply * (StorageNodeLimits.comparedPagesFactor + 1))
+      state.configuration.pagesPerReply * (state.configuration.limits.comparedPagesFactor + 1))
     var listed: [PageID] = []
     store.pages.pages(of: group, after: cursor, limit: count, into: &listed)
     // If `held` is only the first part of the peer's list, the peer may also have the pages after its last entry. The
@@ -140,11 +140,15 @@ struct PageCopySource: Sendable {
 
 extension Segment {
   /// Grants or renews a peer's lease on the log above the GC point, or returns false if there are too many leases.
-  fileprivate mutating func hold(for peer: PeerID, nanoseconds: UInt64, isCopying: Bool, now: Instant) -> Bool {
+  fileprivate mutating func hold(
+    for peer: PeerID, isCopying: Bool, now: Instant, _ configuration: StorageNodeConfiguration
+  ) -> Bool {
     holds.removeAll { $0.peer == peer || $0.deadline <= now }
-    guard holds.count < StorageNodeLimits.holdsMax else { return false }
+    guard holds.count < configuration.limits.holdsMax else { return false }
     holds.append(
-      Hold(peer: peer, baseline: gcPoint, deadline: now.advanced(byNanoseconds: nanoseconds), isCopying: isCopying))
+      Hold(
+        peer: peer, baseline: gcPoint, deadline: now.advanced(byNanoseconds: configuration.baselineHold),
+        isCopying: isCopying))
     return true
   }
 

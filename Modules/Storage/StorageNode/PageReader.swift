@@ -22,7 +22,7 @@ enum PageState: Sendable, Equatable {
 /// A record is *visible* if it is neither void nor outside `Retention.visible`, the LSN ranges whose records reads may
 /// apply. The parameter `i` is the index of a segment in `ProtocolState.segments`.
 struct PageReader: Sendable {
-  var reads: ReadQueue = ReadQueue()
+  var reads: ReadQueue
   var damages: DamageList
   /// The result of the last lookup in the log's index.
   var entries: [RecordEntry] = []
@@ -37,9 +37,12 @@ struct PageReader: Sendable {
   // Counters for `StorageNodeStatistics`.
   private(set) var recordsApplied: UInt64 = 0
   private(set) var malformedPayloads: UInt64 = 0
+  private let entriesKept: Int
 
-  init(pageSize: Int, now: Instant) {
-    damages = DamageList(now: now)
+  init(pageSize: Int, limits: StorageNodeLimits, now: Instant) {
+    reads = ReadQueue(limits: limits)
+    damages = DamageList(capacity: limits.damagesMax, now: now)
+    entriesKept = limits.entriesKept
     page = [UInt8](repeating: 0, count: pageSize)
   }
 
@@ -182,11 +185,11 @@ struct PageReader: Sendable {
   /// Records are normally fetched by read jobs. Only when the operation has used up its memory budget for fetched data
   /// are neighboring records read together, synchronously.
   private func endOfRead(from first: Int, _ store: borrowing NodeStore) -> Int {
-    guard reads.fetched.isFull, !isLacking, entries.count - first > StorageNodeLimits.recordsTogether else {
+    guard reads.fetched.isFull, !isLacking, entries.count - first > store.configuration.limits.recordsTogether else {
       return first + 1
     }
     return store.log.neighbours(
-      entries[first...], gap: StorageNodeLimits.gapTogether, limit: StorageNodeLimits.bytesTogether
+      entries[first...], gap: store.configuration.limits.gapTogether, limit: store.configuration.limits.bytesTogether
     ).end
   }
 
@@ -196,8 +199,9 @@ struct PageReader: Sendable {
   {
     record.removeAll(keepingCapacity: true)
     let count: Int
+    let gap: UInt64 = store.configuration.limits.gapTogether
     do throws(StoreReadError) {
-      count = try store.log.read(some, limit: .max, gap: StorageNodeLimits.gapTogether, into: &record)
+      count = try store.log.read(some, limit: .max, gap: gap, into: &record)
     } catch {
       if case .damaged = error, let first = some.first { damages.foundDamage(record: first, store) }
       return nil
@@ -285,7 +289,7 @@ struct PageReader: Sendable {
 
   /// Frees the lookup buffer if an unusually large result has grown it.
   mutating func releaseEntries() {
-    if entries.capacity > StorageNodeLimits.entriesKept { entries = [] }
+    if entries.capacity > entriesKept { entries = [] }
   }
 
   // MARK: Versions ahead of read points

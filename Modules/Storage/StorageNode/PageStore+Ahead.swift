@@ -32,7 +32,7 @@ extension PageStore {
   mutating func stageAhead(_ key: Key, lsn: LSN, image: UnsafeRawBufferPointer?) -> Bool {
     let group = key.group.ahead
     let place = Key(group: group, page: key.page)
-    guard flight == nil, stagedBytes < Self.stagedBytesMax, stagedPlaces[place] == nil else { return false }
+    guard flight == nil, stagedBytes < limits.stagedBytesMax, stagedPlaces[place] == nil else { return false }
     if version(group, key.page, atOrBelow: lsn) == lsn { return true }
     let bytes = PageSlot(group: group, page: key.page, lsn: lsn, isAbsent: image == nil).encoded(
       image ?? UnsafeRawBufferPointer(start: nil, count: 0), pageSize: pageSize, identity: identity)

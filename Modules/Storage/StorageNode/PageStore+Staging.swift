@@ -17,7 +17,7 @@ extension PageStore {
   ) -> Bool {
     // Nothing is staged while a page job is in progress (`flight`). Staging chooses which installed versions to free,
     // and those are not known until the job has succeeded or failed.
-    guard flight == nil, stagedBytes < Self.stagedBytesMax else { return false }
+    guard flight == nil, stagedBytes < limits.stagedBytesMax else { return false }
     let key = Key(group: group, page: page)
     let place = stagedPlaces[key]
     if let place {
@@ -212,19 +212,19 @@ extension PageStore {
   var wantsRelease: Bool {
     if table.isReleasing { return true }
     let bytes = table.freedSlots * slotSize
-    return bytes >= 256 << 10 && bytes >= table.slotCount * slotSize / 16
+    return bytes >= limits.freedBytesMin && bytes >= table.slotCount * slotSize / 16
   }
-  /// Returns the operations that truncate the file after its last used slot and release free runs of at least 64 KiB.
+  /// Returns the operations that truncate the file after its last used slot and release long runs of free slots.
   ///
   /// On a nearly full disk, every free slot is released, because the freed slots may be too scattered to form such
   /// runs.
   mutating func beginRelease() -> [StorageOperation] {
-    let least = isDiskNearlyFull ? 1 : ((64 << 10) + slotSize - 1) / slotSize
+    let least = isDiskNearlyFull ? 1 : (limits.releasedRunBytes + slotSize - 1) / slotSize
     var operations: [StorageOperation] = []
     if table.trim(least: least) {
       operations.append(.truncate(.pages, to: UInt64(table.slotCount) * UInt64(slotSize)))
     }
-    for run in table.takeFreeRuns(least: least, limit: 64) {
+    for run in table.takeFreeRuns(least: least, limit: limits.releasedRunsMax) {
       operations.append(.release(.pages, from: position(UInt32(run.lowerBound)), length: UInt64(run.count * slotSize)))
     }
     return operations

@@ -45,7 +45,8 @@ package struct PageStore: ~Copyable, Sendable {
   let backend: any StorageBackend
   let identity: StoreIdentity
   let pageSize: Int
-  var table = PageTable()
+  let limits: StorageNodeLimits
+  var table: PageTable
   var kept = KeptChunks(chunkSize: 1)
   var staged: [Staged] = []
   /// The bytes that the staged versions will write to the page file.
@@ -65,13 +66,12 @@ package struct PageStore: ~Copyable, Sendable {
     didSet { if isDiskNearlyFull, !oldValue { table.rescanFreeSlots() } }
   }
 
-  /// The maximum bytes of images in one job.
-  static let stagedBytesMax = 2 << 20
-
-  init(backend: any StorageBackend, identity: StoreIdentity, pageSize: Int) {
+  init(backend: any StorageBackend, identity: StoreIdentity, pageSize: Int, limits: StorageNodeLimits) {
     self.backend = backend
     self.identity = identity
     self.pageSize = pageSize
+    self.limits = limits
+    table = PageTable(slotsPerStep: limits.slotsPerStep)
   }
 
   /// Counts the versions that are stored in the log file, after the journal has been replayed.

@@ -81,7 +81,7 @@ struct PageTable: Sendable {
   /// Marks a slot that is allocated but holds no installed version.
   private static let taken = UInt32.max - 1
   /// The most slots that one call of `installed`, `trim` or `takeFreeRuns` visits, which takes a few milliseconds.
-  static let slotsPerStep = 1 << 18
+  let slotsPerStep: Int
 
   private var slots = SlotList()
   /// The spaces by number.
@@ -118,6 +118,8 @@ struct PageTable: Sendable {
   /// Whether a search for disk space to release is in progress.
   var isReleasing: Bool { releaseCursor > 0 || isTrimming }
 
+  init(slotsPerStep: Int = StorageNodeLimits().slotsPerStep) { self.slotsPerStep = slotsPerStep }
+
   var slotCount: Int { slots.count }
   /// The approximate memory that the table takes.
   var memoryBytes: Int { slots.count * MemoryLayout<Slot>.stride + pageCount * 6 + spaces.count * 256 }
@@ -150,7 +152,7 @@ struct PageTable: Sendable {
   func installed(from slot: Int, limit: Int) -> ([InstalledPage], Int) {
     var pages: [InstalledPage] = []
     var at = slot
-    while at < min(slots.count, slot + Self.slotsPerStep), pages.count < limit {
+    while at < min(slots.count, slot + slotsPerStep), pages.count < limit {
       if let page = contents(UInt32(at)) { pages.append(page) }
       at += 1
     }
@@ -290,9 +292,9 @@ struct PageTable: Sendable {
   /// Removes up to `slotsPerStep` trailing free slots if there are at least `least`, and returns whether it did.
   mutating func trim(least: Int) -> Bool {
     var end = slots.count
-    while end > max(0, slots.count - Self.slotsPerStep), slots[end - 1].space == Self.free { end -= 1 }
-    isTrimming = slots.count - end == Self.slotsPerStep
-    guard slots.count - end >= max(1, least) else { return false }
+    while end > max(0, slots.count - slotsPerStep), slots[end - 1].space == Self.free { end -= 1 }
+    isTrimming = slots.count - end == slotsPerStep
+    guard isTrimming || slots.count - end >= max(1, least) else { return false }
     while slots.count > end {
       slots.removeLast()
       if !freeSlots.remove(slots.count) { hollowSlots.remove(slots.count) }
@@ -312,7 +314,7 @@ struct PageTable: Sendable {
     if releaseCursor == 0 { freedSlots = 0 }
     var runs: [Range<Int>] = []
     var start = releaseCursor
-    let stop = min(slots.count, start + Self.slotsPerStep)
+    let stop = min(slots.count, start + slotsPerStep)
     while start < stop, runs.count < limit {
       var (end, takesSpace) = (start, false)
       while end < stop, slots[end].space == Self.free || slots[end].record != 0 {

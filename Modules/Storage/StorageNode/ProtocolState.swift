@@ -56,7 +56,7 @@ struct ProtocolState: Sendable {
       // point.
       let base = report.damagedLog.isEmpty ? facts.scl : min(facts.scl, facts.gcPoint)
       var segment = Segment(
-        configuration: c, node: id, base: base, gcPoint: facts.gcPoint, requestTimeout: configuration.requestTimeout)
+        configuration: c, node: id, base: base, gcPoint: facts.gcPoint, pace: TransferPace(configuration))
       segment.isHydrating = facts.flags & SegmentFacts.hydrating != 0
       segment.isPromoted = facts.flags & SegmentFacts.promoted != 0
       segment.canAbandonCopy = facts.flags & SegmentFacts.abandonable != 0
@@ -197,7 +197,7 @@ struct ProtocolState: Sendable {
     if !ignoresReaders { point = min(point, segments[i].minReadPoint) }
     point = min(point, retention.floor)
     if segments[i].kind == .tail, bug != .tailDropsUnheldRecords {
-      let hasLogSpace = store.log.fullness < StorageNodeLimits.tailLogFullness
+      let hasLogSpace = store.log.fullness < configuration.limits.tailLogFullness
       point = min(
         point, segments[i].tailDropPoint(node: id, truncationEpoch: truncation.epoch, hasLogSpace: hasLogSpace))
     }

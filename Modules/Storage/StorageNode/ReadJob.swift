@@ -60,16 +60,20 @@ package struct ReadJob: Sendable {
   private var indexMemory = 0
   /// The position of the first range or index that has not been read.
   private var next = 0
+  private let (smallJobBytes, recordsTogether, bytesTogether): (Int, Int, Int)
+  private let gapTogether: UInt64
 
-  init(id: UInt64, purpose: Purpose, places: [DiskRange]) {
+  init(id: UInt64, purpose: Purpose, places: [DiskRange], _ limits: StorageNodeLimits) {
     self.id = id
     self.purpose = purpose
     self.places = places
+    (smallJobBytes, recordsTogether) = (limits.smallJobBytes, limits.recordsTogether)
+    (bytesTogether, gapTogether) = (limits.bytesTogether, limits.gapTogether)
   }
-  init(id: UInt64, purpose: Purpose, indexes: [IndexRead], memory: Int) {
-    self.init(id: id, purpose: purpose, places: [])
+  init(id: UInt64, purpose: Purpose, indexes: [IndexRead], _ configuration: NodeStoreConfiguration) {
+    self.init(id: id, purpose: purpose, places: [], configuration.limits)
     self.indexes = indexes
-    indexMemory = memory
+    indexMemory = configuration.indexMemory
   }
 
   /// Whether at least one read has completed or failed.
@@ -83,7 +87,7 @@ package struct ReadJob: Sendable {
   /// small job is far below that budget, so if it is the request's first job, the step after it does not block on the
   /// disk.
   package var isSmall: Bool {
-    indexes.isEmpty && places.reduce(0) { $0 + $1.length } <= StorageNodeLimits.smallJobBytes
+    indexes.isEmpty && places.reduce(0) { $0 + $1.length } <= smallJobBytes
   }
 
   /// Performs all remaining reads.
@@ -149,11 +153,11 @@ package struct ReadJob: Sendable {
     var end = next + 1
     // If only a few ranges remain in the same storage file, they are read individually, because they are usually the
     // records of one page, which lie far apart.
-    let few = next + StorageNodeLimits.recordsTogether
+    let few = next + recordsTogether
     guard few < places.count, places[few].file == first.file else { return end }
     while end < places.count, places[end].file == first.file, places[end].offset >= places[end - 1].end,
-      places[end].offset - places[end - 1].end < StorageNodeLimits.gapTogether,
-      places[end - 1].end - first.offset < UInt64(StorageNodeLimits.bytesTogether)
+      places[end].offset - places[end - 1].end < gapTogether,
+      places[end - 1].end - first.offset < UInt64(bytesTogether)
     {
       end += 1
     }

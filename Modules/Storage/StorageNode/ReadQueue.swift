@@ -7,7 +7,7 @@ struct WaitingRead: Sendable {
   var purpose: ReadJob.Purpose
   /// The highest LSN that the operation considers, which is the same in all of its runs.
   var horizon: LSN
-  var fetched = FetchedBytes(budget: StorageNodeLimits.fetchedBytes)
+  var fetched: FetchedBytes
   /// The job that it waits for, which may be `ReadQueue.indexJob`, or nil once that job has completed.
   var job: UInt64?
 }
@@ -44,9 +44,12 @@ struct ReadQueue: Sendable {
   /// Other requests that need an index wait for it, because they usually need the same index, and each copy of an index
   /// takes megabytes of memory.
   private var indexJob: UInt64?
+  private let (fetchedBytes, waitingReadsMax): (Int, Int)
+
+  init(limits: StorageNodeLimits) { (fetchedBytes, waitingReadsMax) = (limits.fetchedBytes, limits.waitingReadsMax) }
 
   var hasJobs: Bool { !jobs.isEmpty }
-  var isFull: Bool { waiting.count >= StorageNodeLimits.waitingReadsMax }
+  var isFull: Bool { waiting.count >= waitingReadsMax }
   /// Returns whether a job for this operation is in progress.
   func isReading(for purpose: ReadJob.Purpose) -> Bool { waiting.contains { $0.job != nil && $0.purpose == purpose } }
 
@@ -62,7 +65,7 @@ struct ReadQueue: Sendable {
   /// The caller must run the operation and call `endRun`, and repeat both for as long as that returns true.
   /// `firstHorizon` is used only if this is the operation's first run; later runs keep the original value.
   mutating func begin(_ purpose: ReadJob.Purpose, horizon firstHorizon: LSN = .max) -> WaitingRead? {
-    var read = WaitingRead(purpose: purpose, horizon: firstHorizon)
+    var read = WaitingRead(purpose: purpose, horizon: firstHorizon, fetched: FetchedBytes(budget: fetchedBytes))
     if let k = waiting.firstIndex(where: { $0.purpose == purpose }) {
       guard waiting[k].job == nil else { return nil }
       read = waiting.remove(at: k)
@@ -107,10 +110,12 @@ struct ReadQueue: Sendable {
     for read: inout WaitingRead, _ queries: [IndexResults.Key], _ store: borrowing NodeStore
   ) -> ReadJob {
     lastJob += 1
-    if queries.isEmpty { return ReadJob(id: lastJob, purpose: read.purpose, places: read.fetched.beginJob()) }
+    if queries.isEmpty {
+      return ReadJob(id: lastJob, purpose: read.purpose, places: read.fetched.beginJob(), store.configuration.limits)
+    }
     return ReadJob(
       id: lastJob, purpose: read.purpose, indexes: store.log.indexReads(for: queries),
-      memory: store.configuration.indexMemory)
+      store.configuration)
   }
 
   /// Ends the wait of the next operation that depends on a completed job, and returns it; nil if none is left.

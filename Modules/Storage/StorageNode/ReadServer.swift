@@ -110,7 +110,7 @@ struct ReadServer: Sendable {
     do throws(StorageBackendError) {
       try store.log.records(
         of: header.group, after: after, through: min(through, state.segments[i].scl),
-        limit: StorageNodeLimits.pullRecords, into: &reader.entries, from: &reader.reads.fetched)
+        limit: state.configuration.limits.pullRecords, into: &reader.entries, from: &reader.reads.fetched)
     } catch { return .diskFailed }
     guard !reader.isLacking else { return nil }
     if hides { reader.entries.removeAll { state.truncation.isVoid($0.lsn) } }
@@ -129,7 +129,7 @@ struct ReadServer: Sendable {
       kind: Message.recordsKind, state.envelope(header.group), capacity: min(Int(limit), linked * Int(first.length)))
     bytes.append(state.knownVDL)
     let empty = bytes.count
-    var left = min(Int(limit), StorageNodeLimits.pullBytes)
+    var left = min(Int(limit), state.configuration.limits.pullBytes)
     for k in 0..<linked where left > 0 {
       guard reader.readRecord(reader.entries[k], &store) else {
         guard k == 0 else { break }

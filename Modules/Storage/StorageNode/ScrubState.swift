@@ -56,33 +56,33 @@ extension ScrubState {
 
 /// How much the scrubber reads in one step, and how long it waits between two steps.
 package struct ScrubPace: Sendable, Equatable {
-  /// The most bytes of pages or of records in one step, which limits how long the node is locked to verify them.
-  static let stepBytesMax = 1 << 20
-
-  package var slots = StorageNodeLimits.scrubsPerTick
-  package var records = StorageNodeLimits.scrubsPerTick
+  package var slots: Int
+  package var records: Int
   /// Nanoseconds between two steps.
   package var interval: UInt64 = 0
 
-  init() {}
+  init(_ limits: StorageNodeLimits) { (slots, records) = (limits.scrubsPerTick, limits.scrubsPerTick) }
   /// Creates the pace of a fast scrub, which is 100 MiB/s with the default `scrubInterval`.
   init(fast configuration: StorageNodeConfiguration) {
-    slots = max(slots, min(Self.stepBytesMax / configuration.pageSize, StorageNodeLimits.damagesMax / 2))
-    records = Self.stepBytesMax / 1024
+    self.init(configuration.limits)
+    slots = max(
+      slots, min(configuration.limits.scrubStepBytes / configuration.pageSize, configuration.limits.damagesMax / 2))
+    records = max(records, configuration.limits.scrubStepBytes / 1024)
     interval = configuration.scrubInterval / 100
   }
   /// Creates the pace at which a node of the given size is verified within `configuration.scrubPeriod`.
   ///
   /// - Parameter isLate: Whether the pass over the pages is behind schedule. If so, its pace is doubled.
   package init(slotCount: Int, logBytes: UInt64, isLate: Bool, _ configuration: StorageNodeConfiguration) {
+    self.init(configuration.limits)
     let share = Double(configuration.scrubInterval) / Double(configuration.plannedScrubTime)
     let wanted = max(Double(slotCount) * min(1, share * (isLate ? 2 : 1)), Double(slots))
-    slots = min(Int(wanted.rounded(.up)), max(slots, Self.stepBytesMax / configuration.pageSize))
+    slots = min(Int(wanted.rounded(.up)), max(slots, configuration.limits.scrubStepBytes / configuration.pageSize))
     interval = configuration.scrubInterval
     if Double(slots) < wanted { interval = UInt64(Double(interval) * Double(slots) / wanted) }
     let logShare = min(1, Double(interval) / Double(configuration.plannedScrubTime))
     let recordsMax = Double(logBytes) / Double(RecordHeader.encodedSize)
-    records = max(records, min(Int((recordsMax * logShare).rounded(.up)), Self.stepBytesMax / 1024))
+    records = max(records, min(Int((recordsMax * logShare).rounded(.up)), configuration.limits.scrubStepBytes / 1024))
   }
 }
 

@@ -27,7 +27,7 @@ struct Scrubber: Sendable {
   private var fast: FastScrub
   /// The number of segments at the last tick.
   private var segmentCount: Int = 0
-  private var pace: ScrubPace = ScrubPace()
+  private var pace: ScrubPace
   private var pruneCursor: Int = 0
   private(set) var nextScrub: Instant
   private var nextScrubSave: Instant
@@ -37,6 +37,7 @@ struct Scrubber: Sendable {
   var isUnverified: Bool { fast.isUnverified }
 
   init(configuration: StorageNodeConfiguration, durable: JournalState, opening: OpeningReport, now: Instant) {
+    pace = ScrubPace(configuration.limits)
     nextScrub = now.advanced(byNanoseconds: configuration.scrubInterval)
     nextScrubSave = now.advanced(byNanoseconds: configuration.scrubPeriod / Self.firstScrubSaveDivisor)
     // The journal stores the progress as the state of a segment, under a group ID that no real group has.
@@ -45,7 +46,7 @@ struct Scrubber: Sendable {
     let wasUnverified = saved.isUnverified && configuration.plantedBug != .forgetDamageOnRestart
     fast = FastScrub(
       isUnverified: wasUnverified || !opening.damagedLog.isEmpty, isRequested: saved.isRequested,
-      pause: configuration.scrubInterval)
+      configuration)
   }
 
   /// Makes the next tick begin a fast scrub.
@@ -101,7 +102,7 @@ struct Scrubber: Sendable {
     let gcPoints = state.segments.map { (group: $0.group.ahead, lsn: $0.gcPoint) }
     store.pages.stagePrune(
       pins: state.retention.pins, ahead: gcPoints, cursor: &pruneCursor,
-      limit: max(StorageNodeLimits.prunesPerTick, pace.slots))
+      limit: max(state.configuration.limits.prunesPerTick, pace.slots))
   }
 
   /// Verifies the next slots and records, and advances the progress past them.
@@ -194,7 +195,7 @@ struct Scrubber: Sendable {
         }
       }
       var (bytes, buffer): (Int, [UInt8]) = (0, [])
-      for entry in reader.entries where bytes < ScrubPace.stepBytesMax {
+      for entry in reader.entries where bytes < state.configuration.limits.scrubStepBytes {
         (findings.count, bytes) = (findings.count + 1, bytes + Int(entry.length))
         buffer.removeAll(keepingCapacity: true)
         do throws(StoreReadError) { try store.log.read(entry, into: &buffer, from: &reader.reads.fetched) } catch {
@@ -204,7 +205,7 @@ struct Scrubber: Sendable {
           // A record that is listed as corrupt counts as checked. Otherwise this pass does not count as complete.
           if !reader.damages.contains(record: entry.lsn, group: entry.group) { progress.hasSkippedRecords = true }
           // The step ends early, so that a fast scrub can wait for the repairs before the list overflows.
-          if reader.damages.count == StorageNodeLimits.damagesMax - 1 { break }
+          if reader.damages.count == state.configuration.limits.damagesMax - 1 { break }
         }
       }
       reader.entries.removeLast(reader.entries.count - findings.count)

@@ -140,8 +140,8 @@ struct Segment: Sendable {
   var gossipCursor = 0
   var schedule = GossipSchedule()
 
-  init(configuration: GroupConfiguration, node: NodeID, base: LSN, gcPoint: LSN, requestTimeout: UInt64) {
-    pace = TransferPace(requestTimeout: requestTimeout)
+  init(configuration: GroupConfiguration, node: NodeID, base: LSN, gcPoint: LSN, pace: TransferPace) {
+    self.pace = pace
     group = configuration.group
     self.configuration = configuration
     kind = .full

@@ -36,7 +36,7 @@ struct SegmentReclaimer: Sendable {
   mutating func stageDropping(_ state: ProtocolState, _ store: inout NodeStore) {
     guard let group = dropping.first, state.index(of: group) == nil, !store.pages.hasStaged else { return }
     var listed: [PageID] = []
-    store.pages.pages(of: group, after: droppedThrough, limit: StorageNodeLimits.coalescePages, into: &listed)
+    store.pages.pages(of: group, after: droppedThrough, limit: state.configuration.limits.coalescePages, into: &listed)
     for page in listed {
       guard store.stageDrop(group, page) else { return }
       droppedThrough = page

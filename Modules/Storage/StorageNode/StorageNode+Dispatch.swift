@@ -144,7 +144,7 @@ extension StorageNode {
     }
     // A retransmitted request shares the reply that is already queued.
     if replies.contains(Reply(kind: kind, request: header)) { return }
-    guard replies.count < StorageNodeLimits.repliesMax else { return }
+    guard replies.count < configuration.limits.repliesMax else { return }
     replies.append(Reply(kind: kind, request: header))
   }
 

@@ -29,7 +29,7 @@ extension StorageNode {
     let hasSeenDamage = !segment.successors.awaited.isEmpty || segment.peers.contains { $0.isDamaged }
     // A log that is nearly full would stop the node's other segments.
     guard wasAbsent || hasSeenDamage, segment.kind == .full, !segment.isJoining(id),
-      store.pages.pageCount(of: segment.group) > 0, store.log.fullness < StorageNodeLimits.lostZoneLogFullness
+      store.pages.pageCount(of: segment.group) > 0, store.log.fullness < configuration.limits.lostZoneLogFullness
     else { return false }
     let awaited = new.members.filter { $0.kind == .full && !segment.successors.whole.contains($0.node) }
     state.segments[i].successors.awaited = awaited.map(\.node)

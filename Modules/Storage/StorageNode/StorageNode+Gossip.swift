@@ -72,7 +72,7 @@ extension StorageNode {
       source: source, after: state.segments[i].scl, through: through, deadline: deadline)
     // The reply must fit in the memory for staged records (`stagedLimit`), or it would be dropped and requested again
     // forever.
-    let limit = UInt32(min(state.segments[i].pace.bytes, StorageNodeLimits.pullBytes, configuration.stagedLimit / 2))
+    let limit = UInt32(min(state.segments[i].pace.bytes, configuration.limits.pullBytes, configuration.stagedLimit / 2))
     state.send(
       .pull(after: state.segments[i].scl, through: through, limit: limit), to: .node(source),
       group: state.segments[i].group, into: &out)
@@ -208,7 +208,7 @@ extension StorageNode {
     guard source != id else { return }
     copier.noteAlternative(i, source, &state)
     state.segments[i].catchUps.removeAll { $0.request.sender == header.sender }
-    if state.segments[i].catchUps.count >= StorageNodeLimits.catchUpsMax { state.segments[i].catchUps.removeFirst() }
+    if state.segments[i].catchUps.count >= configuration.limits.catchUpsMax { state.segments[i].catchUps.removeFirst() }
     state.segments[i].catchUps.append(Segment.CatchUp(target: target, source: source, request: header))
     pull(i, from: source, through: target, now: now, into: &out)
   }

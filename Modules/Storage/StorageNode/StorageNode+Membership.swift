@@ -14,7 +14,7 @@ extension StorageNode {
       return
     }
     if state.index(of: new.group) == nil {
-      guard new.index(of: id) != nil, state.segments.count < StorageNodeLimits.segmentsMax else {
+      guard new.index(of: id) != nil, state.segments.count < configuration.limits.segmentsMax else {
         reject(header, .noSuchSegment, into: &out)
         return
       }
@@ -41,7 +41,7 @@ extension StorageNode {
   private mutating func create(_ new: GroupConfiguration) {
     let at = state.segments.firstIndex { $0.group > new.group } ?? state.segments.count
     let segment = Segment(
-      configuration: new, node: id, base: .zero, gcPoint: .zero, requestTimeout: configuration.requestTimeout)
+      configuration: new, node: id, base: .zero, gcPoint: .zero, pace: TransferPace(configuration))
     state.segments.insert(segment, at: at)
     coalescer.abandonPass()  // The coalescing pass was planned without this segment.
     // Any records and pages that remain from an earlier segment of this group are still valid, so their deletion is
@@ -121,7 +121,7 @@ extension StorageNode {
   private mutating func waitsForItsZone(_ i: Int, leftOutBy new: GroupConfiguration) -> Bool {
     let old = state.segments[i].configuration
     guard let own = old.index(of: id), !new.members.contains(where: { $0.zone == old.members[own].zone }),
-      store.log.fullness < StorageNodeLimits.lostZoneLogFullness
+      store.log.fullness < configuration.limits.lostZoneLogFullness
     else { return false }
     let since = state.segments[i].leftOutAt ?? lastTick
     state.segments[i].leftOutAt = since

@@ -47,12 +47,12 @@ extension StorageNode {
       reject(header, request: request, reason, into: &out)
       return
     }
-    guard count > 0, first.index <= .max - UInt64(StorageNodeLimits.readRunPages) else {
+    guard count > 0, first.index <= .max - UInt64(configuration.limits.readRunPages) else {
       counters.messagesMalformed += 1
       return
     }
-    let fitting = max(1, StorageNodeLimits.readRunBytes / configuration.pageSize)
-    let most = min(count, fitting, StorageNodeLimits.readRunPages)
+    let fitting = max(1, configuration.limits.readRunBytes / configuration.pageSize)
+    let most = min(count, fitting, configuration.limits.readRunPages)
     let reason = server.sendRun(
       header, request: request, i, first, most, at: readPoint, state, &store, &reader, into: &out)
     if let reason { reject(header, request: request, reason, into: &out) }

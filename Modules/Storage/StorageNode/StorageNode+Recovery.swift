@@ -28,7 +28,7 @@ extension StorageNode {
     guard !segment.needsRebuild else { return nil }
     var isComplete = false
     attempt(.links(segment.group)) {
-      isComplete = $0.findRecords(i, after: $0.state.knownVDL, limit: StorageNodeLimits.linksMax)
+      isComplete = $0.findRecords(i, after: $0.state.knownVDL, limit: $0.configuration.limits.linksMax)
     }
     guard isComplete else { return nil }
     var links: [RecordLink] = []

@@ -40,7 +40,7 @@ public struct StorageNode: ~Copyable, Sendable {
   var gossiper: Gossiper
   var copier: PageCopier = PageCopier()
   var copySource: PageCopySource = PageCopySource()
-  var coalescer: Coalescer = Coalescer()
+  var coalescer: Coalescer
   var aheadWriter: AheadVersionWriter = AheadVersionWriter()
   var reclaimer: SegmentReclaimer = SegmentReclaimer()
   var scrubber: Scrubber
@@ -96,7 +96,8 @@ public struct StorageNode: ~Copyable, Sendable {
       node: id, volume: volume, backend: backend, configuration: configuration.store, incarnation: incarnation)
     let durable = store.state
     state = ProtocolState(id: id, volume: volume, configuration: configuration, durable: durable, report: store.opening)
-    reader = PageReader(pageSize: configuration.pageSize, now: now)
+    reader = PageReader(pageSize: configuration.pageSize, limits: configuration.limits, now: now)
+    coalescer = Coalescer(limits: configuration.limits)
     gossiper = Gossiper(id: id, configuration: configuration, now: now)
     scrubber = Scrubber(configuration: configuration, durable: durable, opening: store.opening, now: now)
     lostCommitsExporter = LostCommitsExporter(recordedVDL: state.knownVDL)

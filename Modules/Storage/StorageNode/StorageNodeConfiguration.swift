@@ -72,6 +72,8 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   package var sustainedBytes = 64 << 20
   /// The longest pause that does not end a load.
   package var loadPause: UInt64 = 3_000_000_000
+  /// The limits that only the simulator and tests change.
+  package var limits: StorageNodeLimits = StorageNodeLimits()
   /// A deliberate bug, which tests use to verify the simulator's checks.
   package var plantedBug: PlantedBug?
 
@@ -111,6 +113,7 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
       pageSize: pageSize, chunkSize: chunkSize, logLimit: logLimit, indexMemory: indexMemory,
       changesPerVersion: max(16, changesPerVersion), plantedBug: plantedBug)
     store.packsPages = packsPages
+    store.limits = limits
     return store
   }
 }

@@ -18,7 +18,8 @@ struct TransferPace: Sendable, Equatable {
   private static let timeoutsMax: UInt64 = 32
 
   /// The size to request for the next reply, in bytes.
-  private(set) var bytes = TransferPace.firstBytes
+  private(set) var bytes: Int
+  private let bytesMax: Int
   /// The node's `requestTimeout`.
   private let base: UInt64
   /// The highest recent response time in nanoseconds, unless `timedOut` has replaced it to extend the timeout.
@@ -28,7 +29,12 @@ struct TransferPace: Sendable, Equatable {
   private var isRepeating = false
   private var lastDeadline = Instant.zero
 
-  init(requestTimeout: UInt64) { base = requestTimeout }
+  init(_ configuration: StorageNodeConfiguration) {
+    self.init(base: configuration.requestTimeout, bytesMax: configuration.limits.baselineBytes)
+  }
+  private init(base: UInt64, bytesMax: Int) {
+    (self.base, self.bytesMax, bytes) = (base, bytesMax, min(Self.firstBytes, bytesMax))
+  }
 
   var timeout: UInt64 {
     min(Self.timeoutsMax * base, max(base * UInt64(max(1, bytes / Self.bytesPerTimeout)), 4 * latency))
@@ -38,7 +44,7 @@ struct TransferPace: Sendable, Equatable {
   mutating func send(now: Instant) -> Instant {
     // A request that comes long after the last deadline begins a new transfer, to which the old measurements do not
     // apply.
-    if now > lastDeadline.advanced(byNanoseconds: 4 * base) { self = TransferPace(requestTimeout: base) }
+    if now > lastDeadline.advanced(byNanoseconds: 4 * base) { self = TransferPace(base: base, bytesMax: bytesMax) }
     sentAt = isRepeating ? nil : now
     lastDeadline = now.advanced(byNanoseconds: timeout)
     return lastDeadline
@@ -50,16 +56,16 @@ struct TransferPace: Sendable, Equatable {
     let elapsed = now.nanoseconds(since: sent)
     latency = max(elapsed, latency - latency / 8)
     if elapsed > 8 * base {
-      bytes = max(Self.bytesMin, bytes / 2)
+      bytes = max(min(Self.bytesMin, bytesMax), bytes / 2)
     } else if elapsed < 2 * base, count >= bytes / 2 {
-      bytes = min(StorageNodeLimits.baselineBytes, bytes * 2)
+      bytes = min(bytesMax, bytes * 2)
     }
   }
 
   mutating func timedOut() {
     // `timeout` is at least four times `latency`, so this doubles it, within the limit of `timeoutsMax`.
     latency = timeout / 2
-    bytes = max(Self.bytesMin, bytes / 2)
+    bytes = max(min(Self.bytesMin, bytesMax), bytes / 2)
     (sentAt, isRepeating) = (nil, true)
   }
 }

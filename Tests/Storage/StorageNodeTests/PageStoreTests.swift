@@ -133,16 +133,16 @@ import Testing
   /// No step visits all slots, and the steps together still give back everything.
   @Test func largeTablesAreReleasedInSteps() {
     var table = PageTable()
-    let count = 2 * PageTable.slotsPerStep + 100
+    let count = 2 * table.slotsPerStep + 100
     for _ in 0..<count { _ = table.allocate() }
     for slot in 0..<UInt32(count) where slot != 7 { table.giveBack(slot) }
-    #expect(table.installed(from: 0, limit: 10).1 == PageTable.slotsPerStep)
+    #expect(table.installed(from: 0, limit: 10).1 == table.slotsPerStep)
     var steps = 0
     repeat {
       let before = table.slotCount
       _ = table.trim(least: 1)
       let released = table.takeFreeRuns(least: 1, limit: 64).reduce(0) { $0 + $1.count }
-      #expect(max(released, before - table.slotCount) <= PageTable.slotsPerStep)
+      #expect(max(released, before - table.slotCount) <= table.slotsPerStep)
       steps += 1
     } while table.isReleasing
     #expect(steps == 3 && table.slotCount == 8 && table.checkInvariants().isEmpty)

@@ -120,7 +120,7 @@ import Testing
   }
 
   @Test func aListFullOfLostPagesAdmitsAnotherPage() throws {
-    let count = UInt64(StorageNodeLimits.damagesMax)
+    let count = UInt64(StorageNodeLimits().damagesMax)
     let trial = try Trial(pages: count + 1, damaged: 0..<count + 1)
     for page in 0..<count { #expect(trial.read(page) == .refused(.damaged)) }
     trial.cluster.pass(milliseconds: 11_000)
