@@ -25,11 +25,8 @@ package struct ArchiveCollection: Sendable {
     case delete(String)
   }
   private enum Stage { case readingPins, announcing, deleting }
-  /// The maximum number of names in one announcement.
-  ///
-  /// This keeps an announcement below 64 KiB. `DirectoryBackupSink` exempts such objects from its size limit, so that a
-  /// full destination can still be collected.
-  private static let namesMax = 400
+  /// See `ArchiveLimits.announcedNames`.
+  package var namesMax: Int = ArchiveLimits().announcedNames
 
   /// The listed objects that a restore can use.
   private let all: ArchiveMap
@@ -134,9 +131,9 @@ package struct ArchiveCollection: Sendable {
   private mutating func announce() {
     let names = obsolete.sorted()
     announced = obsolete
-    for (part, first) in stride(from: 0, to: names.count, by: Self.namesMax).enumerated() {
+    for (part, first) in stride(from: 0, to: names.count, by: namesMax).enumerated() {
       announcements.append("\(announcement)-\(part)")
-      steps.append(.announce("\(announcement)-\(part)", TrashList(Array(names[first...].prefix(Self.namesMax)))))
+      steps.append(.announce("\(announcement)-\(part)", TrashList(Array(names[first...].prefix(namesMax)))))
     }
     if !names.isEmpty, all.plantedBug != .collectWithoutSecondLook { steps.append(.readPins) }
   }

@@ -8,8 +8,6 @@ import BorealisWire
 /// are missing, after a crash or because the consumer is slow, are pulled from the storage nodes. Each record has a
 /// back-link to its predecessor in the volume's log, so this type detects every gap and never skips a record.
 package struct DurableLog: Sendable {
-  /// The buffer size in bytes at which further batches from the writer are ignored; their records are pulled later.
-  private static let waitingMax = 64 << 20
   /// The time without progress before the first pull, and the length of a retry round, in nanoseconds.
   private static let pullAfter: UInt64 = 50_000_000
   /// The numbers of retry rounds without progress after which records count as lost.
@@ -39,6 +37,8 @@ package struct DurableLog: Sendable {
   private var waitRounds = 1
   /// Selects the member to ask; it advances only when a request brings no progress.
   private var memberIndex = 0
+  /// See `ArchiveLimits.waitingBytes`.
+  var waitingMax: Int = ArchiveLimits().waitingBytes
   var plantedBug: PlantedBug?
 
   /// Creates a log that continues after `lsn` and sends its requests as `envelope.sender`.
@@ -59,7 +59,7 @@ package struct DurableLog: Sendable {
 
   /// Adds a batch from the writer, all of whose records must be durable.
   package mutating func add(_ batch: RecordBatch) {
-    guard stream.bytes < Self.waitingMax else { return }
+    guard stream.bytes < waitingMax else { return }
     // A batch that cannot be decoded leaves a gap, whose records are then pulled.
     try? stream.add(batch, epoch: .zero)
   }

@@ -26,6 +26,8 @@ package struct LayerWriter: Sendable {
   private var frames: (stored: [UInt8], table: [UInt8], count: UInt32, size: Int) = ([], [], 0, 0)
   /// Whether data that compresses poorly is compressed with less effort.
   package var prefersSpeed = false
+  /// See `ArchiveLimits.frameBytes`.
+  package var frameBytes: Int = ArchiveLimits().frameBytes
   /// The number of frames that are compressed with less effort before the normal level is tried again.
   private var fastFrames = 0
 
@@ -68,7 +70,7 @@ package struct LayerWriter: Sendable {
     index.appendInteger(UInt32(frames.size + start))
     index.appendInteger(UInt32(data.count - start))
     index.appendInteger(data[start...].withUnsafeBytes { CRC32C.checksum($0) })
-    if data.count >= LayerFrame.targetSize { endFrame() }
+    if data.count >= frameBytes { endFrame() }
   }
   private mutating func endFrame() {
     guard let compressor, !data.isEmpty else { return }

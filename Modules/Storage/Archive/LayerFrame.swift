@@ -5,8 +5,6 @@ import BorealisWire
 ///
 /// All changes of one page are in the same frame.
 package struct LayerFrame: Sendable {
-  /// The uncompressed size in bytes after which a frame ends as soon as the current page's changes are complete.
-  static let targetSize = 64 << 10
   /// The maximum uncompressed size of a layer's changes in bytes; a layer that declares more counts as corrupt.
   private static let contentsMax = 1 << 28
 

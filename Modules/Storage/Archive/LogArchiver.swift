@@ -18,13 +18,14 @@ package struct LogArchiver: Sendable {
       let payload: Range<Int>
     }
     package fileprivate(set) var layer: LogLayer
+    fileprivate let limits: ArchiveLimits
     fileprivate var payloads: [UInt8] = []
     fileprivate var records: [Record] = []
     fileprivate var commits: [ArchivedCommit] = []
 
     package var size: Int { payloads.count + 40 * records.count + 16 * commits.count }
     /// Whether the log file has reached its target size, which shows that the log is growing fast.
-    package var isFull: Bool { size >= LogArchiver.layerBytes }
+    package var isFull: Bool { size >= limits.layerBytes }
     package var isEmpty: Bool { layer.through.lsn == layer.after.lsn }
     /// Returns the encoded log file, in which the records are sorted by page.
     ///
@@ -35,10 +36,10 @@ package struct LogArchiver: Sendable {
     /// Returns the encoded log file in the memory of `buffer`, because new memory costs a page fault for every 4 KiB.
     package func encoded(pageSize: Int, compresses: Bool, reusing buffer: consuming [UInt8]) -> [UInt8] {
       // Large files all request the same capacity, so that the buffer of one fits the next.
-      let least = size >= LogArchiver.layerBytes / 8 ? LogArchiver.layerBytes / 16 * 17 : 0
+      let least = size >= limits.layerBytes / 8 ? limits.layerBytes / 16 * 17 : 0
       var writer = LayerWriter(
         pageSize: pageSize, capacity: max(least, size + LayerFooter.size), compresses: compresses, reusing: buffer)
-      writer.prefersSpeed = isFull
+      (writer.prefersSpeed, writer.frameBytes) = (isFull, limits.frameBytes)
       payloads.withUnsafeBytes { raw in
         for record in records.sorted(by: { ($0.page, $0.lsn) < ($1.page, $1.lsn) }) {
           writer.add(record.page, lsn: record.lsn, kind: record.kind, payload: .init(rebasing: raw[record.payload]))
@@ -47,8 +48,8 @@ package struct LogArchiver: Sendable {
       return writer.finish(commits: commits)
     }
   }
-  /// The target size of a log file in bytes.
-  package static let layerBytes = 16 << 20
+  /// The target size of a log file in production, in bytes.
+  package static let layerBytes: Int = ArchiveLimits().layerBytes
   /// The largest decrease in commit time, in nanoseconds, for which the clock does not count as set back.
   ///
   /// A larger decrease starts a new log file, because the commit times within a file must not decrease.
@@ -68,10 +69,13 @@ package struct LogArchiver: Sendable {
   ///
   /// - Parameter time: The time of the last commit at or before `position`, or 0 if it is unknown.
   package init(
-    after position: ArchivePosition, time: UInt64, run: UInt32, truncation: TruncationList, envelope: MessageHeader
+    after position: ArchivePosition, time: UInt64, run: UInt32, truncation: TruncationList, envelope: MessageHeader,
+    limits: ArchiveLimits = ArchiveLimits()
   ) {
     log = DurableLog(after: position.lsn, truncation: truncation, envelope: envelope)
-    cut = Cut(layer: LogLayer(after: position, through: .init(position.lsn, run: run), firstTime: time, lastTime: time))
+    log.waitingMax = limits.waitingBytes
+    let layer = LogLayer(after: position, through: .init(position.lsn, run: run), firstTime: time, lastTime: time)
+    cut = Cut(layer: layer, limits: limits)
   }
 
   /// The LSN up to which all records have been received, whether or not `take` has returned them.
@@ -97,7 +101,7 @@ package struct LogArchiver: Sendable {
   ///
   /// The result is nil otherwise, and also if there are no new records.
   package mutating func take(isDue: Bool) -> Cut? {
-    while cut.size < Self.layerBytes, !isClockSetBack, let (bytes, offset) = log.first() {
+    while cut.size < cut.limits.layerBytes, !isClockSetBack, let (bytes, offset) = log.first() {
       bytes.withUnsafeBytes { raw in
         // Decoding cannot fail, because the record was decoded when it was buffered.
         guard let record = try? RecordHeader.decode(raw, at: offset, verifying: false) else { return }
@@ -108,7 +112,7 @@ package struct LogArchiver: Sendable {
     guard !cut.isEmpty, isDue || isClockSetBack || cut.isFull else { return nil }
     let (end, time) = (cut.layer.through, cut.layer.lastTime)
     defer {
-      cut = Cut(layer: LogLayer(after: end, through: end, firstTime: time, lastTime: time))
+      cut = Cut(layer: LogLayer(after: end, through: end, firstTime: time, lastTime: time), limits: cut.limits)
       isClockSetBack = false
       swap(&cut.payloads, &spare)
     }
@@ -116,7 +120,7 @@ package struct LogArchiver: Sendable {
   }
   /// Keeps the buffer of a large `Cut` for reuse, because new memory costs a page fault for every 4 KiB.
   package mutating func recycle(_ used: consuming Cut) {
-    spare = used.payloads.count >= Self.layerBytes / 8 ? used.payloads : []
+    spare = used.payloads.count >= cut.limits.layerBytes / 8 ? used.payloads : []
     _ = consume used
     spare.removeAll(keepingCapacity: true)
   }

@@ -46,7 +46,7 @@ extension VolumeWriter {
   }
   /// Starts to release the free frames of a shared cache if there are many, and returns whether to call `trimCache`.
   package mutating func compactCache() -> Bool {
-    pages.cache.beginCompaction(spare: (32 << 20) / configuration.pageSize)
+    pages.cache.beginCompaction(spare: configuration.limits.compactionSpareBytes / configuration.pageSize)
   }
   /// Publishes the consecutive pages from `first` on that are cached with the contents in `bytes`.
   ///

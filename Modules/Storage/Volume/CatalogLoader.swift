@@ -6,9 +6,6 @@ import BorealisWire
 /// Page 0 of the catalog, its superblock, gives the number of entries and is read first. The pages with the entries are
 /// then read in parallel. This type only chooses and decodes the pages; the writer or reader performs the reads.
 struct CatalogLoader: Sendable {
-  /// The maximum number of concurrent page reads.
-  static let parallelMax = 16
-
   enum Phase: Sendable, Equatable {
     case idle, superblock, entries, done
     /// The superblock was never written.
@@ -39,8 +36,8 @@ struct CatalogLoader: Sendable {
   mutating func finish() { phase = .done }
 
   /// Returns the next page to request, or nil if none is left or `parallelMax` reads are in progress.
-  mutating func next() -> PageID? {
-    guard phase == .entries, nextPage < pageCount, nextPage - loaded < CatalogLoader.parallelMax else { return nil }
+  mutating func next(parallelMax: Int) -> PageID? {
+    guard phase == .entries, nextPage < pageCount, nextPage - loaded < parallelMax else { return nil }
     nextPage += 1
     return PageID(object: .catalog, index: UInt64(nextPage))
   }

@@ -48,18 +48,15 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private(set) var count = 0
   private(set) var evictions: UInt64 = 0
 
-  /// The maximum number of frames examined per eviction, which bounds commit latency when nearly all pages are dirty.
-  private static let scanMax = 256
-  /// The maximum slab size.
-  ///
-  /// The C library gives each block of this size its own mapping, so freeing it returns the memory to the system.
-  private static let slabBytesMax = 32 << 20
+  /// See `VolumeLimits.cacheScanFrames`.
+  private let scanMax: Int
 
   /// Creates a cache for as many pages as fit in `bytes`, but at least 8; memory is allocated on demand.
-  init(pageSize: Int, bytes: Int) {
+  init(pageSize: Int, bytes: Int, limits: VolumeLimits = VolumeLimits()) {
     self.pageSize = pageSize
+    scanMax = limits.cacheScanFrames
     capacity = PageCache.capacity(bytes, pageSize: pageSize)
-    slabShift = Int.bitWidth - 1 - min(capacity, PageCache.slabBytesMax / pageSize).leadingZeroBitCount
+    slabShift = Int.bitWidth - 1 - min(capacity, limits.cacheSlabBytes / pageSize).leadingZeroBitCount
     frames = []
     freeFrames = []
     slots = [UInt32](repeating: 0, count: 32)
@@ -266,7 +263,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     return step
   }
   private mutating func trimFrames(vdl: LSN, plantedBug: PlantedBug?) -> CacheTrim {
-    for _ in 0..<PageCache.scanMax {
+    for _ in 0..<scanMax {
       if let last = slabs.last, frames.count <= (slabs.count - 1) << slabShift {
         slabs.removeLast()
         return .released(CacheSlab(last))
@@ -298,7 +295,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     var firstSpared: Int?
     // Two full sweeps find an evictable page if there is one, because the first clears the reference bits of all such
     // pages. In a large cache, `scanMax` ends the search earlier.
-    while looked < min(2 * capacity, PageCache.scanMax) {
+    while looked < min(2 * capacity, scanMax) {
       let frame = hand
       hand = hand + 1 == capacity ? 0 : hand + 1
       looked += 1

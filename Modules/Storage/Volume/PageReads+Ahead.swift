@@ -6,7 +6,7 @@ import BorealisWire
 extension PageReads {
   /// Returns the next pages to prefetch, or nil if there are none or no request can be sent now.
   mutating func nextRun(isOpen: Bool) -> Range<PageID>? {
-    guard isOpen, segments.runs.count < SegmentReads.runsMax else {
+    guard isOpen, segments.runs.count < limits.runsInFlight else {
       ahead.postpone()
       return nil
     }

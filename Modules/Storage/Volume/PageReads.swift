@@ -55,9 +55,14 @@ struct PageReads: ~Copyable, Sendable {
   private(set) var cacheHits: UInt64 = 0
   var cacheMisses: UInt64 = 0
   var pagesAhead: UInt64 = 0
+  let limits: VolumeLimits
 
-  init(cache: consuming PageCache, readAheadPages: Int, segments: SegmentReads, plantedBug: PlantedBug?) {
-    ahead = ReadAhead(window: readAheadPages, capacity: cache.capacity)
+  init(
+    cache: consuming PageCache, readAheadPages: Int, limits: VolumeLimits, segments: SegmentReads,
+    plantedBug: PlantedBug?
+  ) {
+    ahead = ReadAhead(window: readAheadPages, capacity: cache.capacity, limits: limits)
+    self.limits = limits
     self.cache = cache
     self.segments = segments
     self.plantedBug = plantedBug

@@ -33,16 +33,16 @@ struct ReadAhead: Sendable {
   private static let threshold: Int = 4
   /// The maximum number of pages that a sequential access may skip.
   private static let gapMax: UInt64 = 4
-  private static let streamsMax = 8
   private static let replacedMax = 512
-  /// The maximum number of pages in one request.
-  static let runMax = 32
   /// `windows` grows by one for every `windowLatency` nanoseconds of read latency, up to `windowsMax`.
   private static let (windowLatency, windowsMax): (UInt64, UInt64) = (500_000, 4)
 
   /// The prefetch distance in pages before it grows for a long scan; 0 disables read-ahead.
   private(set) var window = 0
   private let windowMax: Int
+  private let streamsMax: Int
+  /// The maximum number of pages in one request.
+  private let runMax: Int
   /// The upper limit of the prefetch distance in pages, which is an eighth of the cache.
   private var share = 0
   /// The factor by which the prefetch distance of long scans exceeds `window`, given the current read latency.
@@ -58,8 +58,8 @@ struct ReadAhead: Sendable {
   /// Whether the driver has been notified that a prefetch is due.
   private var isNotified = false
 
-  init(window: Int, capacity: Int) {
-    windowMax = window
+  init(window: Int, capacity: Int, limits: VolumeLimits = VolumeLimits()) {
+    (windowMax, streamsMax, runMax) = (window, limits.scans, limits.runPages)
     fit(capacity: capacity)
   }
   /// Limits the window for a cache of `capacity` pages.
@@ -112,7 +112,7 @@ struct ReadAhead: Sendable {
   }
   /// Adds a stream, if necessary in place of the least recently used one, and returns its index.
   private mutating func add(_ new: Stream) -> Int {
-    guard streams.count == Self.streamsMax else {
+    guard streams.count == streamsMax else {
       streams.append(new)
       return streams.count - 1
     }
@@ -132,7 +132,7 @@ struct ReadAhead: Sendable {
   /// With `half`, the limit is half of the window.
   private func wants(_ i: Int, half: Bool) -> Bool {
     let (stream, window) = (streams[i], window(of: streams[i]))
-    guard stream.inOrder >= ReadAhead.threshold, stream.unlike < ReadAhead.runMax,
+    guard stream.inOrder >= ReadAhead.threshold, stream.unlike < runMax,
       stream.next < .max - UInt64(2 * window)
     else { return false }
     return max(stream.asked, stream.next) < stream.next + UInt64(half ? (window + 1) / 2 : window)
@@ -155,7 +155,7 @@ struct ReadAhead: Sendable {
       return nil
     }
     let start = max(streams[i].asked, streams[i].next)
-    let end = min(start + UInt64(ReadAhead.runMax), streams[i].next + UInt64(window(of: streams[i])))
+    let end = min(start + UInt64(runMax), streams[i].next + UInt64(window(of: streams[i])))
     streams[i].asked = end
     let object = streams[i].object
     return PageID(object: object, index: start)..<PageID(object: object, index: end)
@@ -174,7 +174,7 @@ struct ReadAhead: Sendable {
       if streams[i].isWriting { continue }
       guard wants(i, half: false) else { return nil }
       // `asked` does not move back, so `next()` does not request pages again that were prefetched and then evicted.
-      let end = page.index + UInt64(min(ReadAhead.runMax, window))
+      let end = page.index + UInt64(min(runMax, window))
       streams[i].asked = max(streams[i].asked, end)
       return page..<PageID(object: page.object, index: end)
     }

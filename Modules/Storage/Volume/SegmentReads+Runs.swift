@@ -5,9 +5,6 @@ import BorealisWire
 // tried on one segment, and on a second one if the first lacks records. If it fails, the pages for which reads are
 // waiting are requested individually, and those requests are repeated on other segments if a response is late.
 extension SegmentReads {
-  /// The limit on concurrent runs, which bounds the number of pending pages during a network outage.
-  static let runsMax = 16
-
   /// A run that awaits its response.
   struct Run: Sendable {
     var request: UInt64

@@ -28,7 +28,7 @@ extension VolumeWriter {
     let (bytes, pageSize) = (configuration.cacheBytes, configuration.pageSize)
     guard let surviving, surviving.cache.pageSize == pageSize,
       surviving.lastRecord >= opened.lastRecord || configuration.plantedBug == .keepCacheOfOlderWriter
-    else { return PageCache(pageSize: pageSize, bytes: bytes) }
+    else { return PageCache(pageSize: pageSize, bytes: bytes, limits: configuration.limits) }
     var cache = surviving.cache
     cache.removeAll(after: configuration.plantedBug == .keepCacheAboveVDL ? .max : opened.vdl)
     cache.resize(bytes: bytes)

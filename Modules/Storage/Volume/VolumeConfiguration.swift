@@ -98,6 +98,8 @@ public struct VolumeWriterConfiguration: Sendable {
   /// because the primary's next records need them. Ordinary commits are refused, because a later recovery would not
   /// void their LSNs, which could then be issued twice.
   package var isMirroring = false
+  /// The internal limits, which only the simulator changes.
+  package var limits: VolumeLimits = VolumeLimits()
   /// A deliberate bug, with which tests verify the simulator's checkers.
   package var plantedBug: PlantedBug?
 
@@ -136,6 +138,8 @@ public struct VolumeReaderConfiguration: Sendable {
   ///
   /// It is capped at an eighth of the cache.
   public var readAheadPages = 0
+  /// The internal limits, which only the simulator changes.
+  package var limits: VolumeLimits = VolumeLimits()
   /// A deliberate bug, with which tests verify the simulator's checkers.
   package var plantedBug: PlantedBug?
 

@@ -9,9 +9,9 @@ extension VolumeReader {
     let readPoint: LSN
     var reads: [(page: PageID, id: ReadID)]
 
-    func continues(with page: PageID, in other: ProtectionGroupID) -> Bool {
+    func continues(with page: PageID, in other: ProtectionGroupID, upTo limit: Int) -> Bool {
       let last = reads[reads.count - 1].page
-      return other == group && reads.count < ReadAhead.runMax && page.object == last.object && page.index > 0
+      return other == group && reads.count < limit && page.object == last.object && page.index > 0
         && page.index - 1 == last.index
     }
   }
@@ -27,7 +27,7 @@ extension VolumeReader {
         continue
       }
       if pages.finishFromCache(id, page, at: readPoint, into: &e) { continue }
-      if runs.last?.continues(with: page, in: group) == true {
+      if runs.last?.continues(with: page, in: group, upTo: pages.limits.runPages) == true {
         runs[runs.count - 1].reads.append((page, id))
       } else {
         runs.append(PointRun(group: group, readPoint: readPoint, reads: [(page, id)]))
@@ -37,7 +37,7 @@ extension VolumeReader {
   }
   private mutating func begin(_ run: PointRun, now: Instant, into e: inout VolumeEffects) {
     let required = groups[Int(run.group.value)].tail.required(at: run.readPoint)
-    guard run.reads.count > 1, pages.segments.runs.count < SegmentReads.runsMax,
+    guard run.reads.count > 1, pages.segments.runs.count < pages.limits.runsInFlight,
       pages.segments.beginRun(
         run.reads[0].page, count: run.reads.count, group: run.group, at: run.readPoint, requiredSCL: required,
         now: now, groups: groups, into: &e.sends)

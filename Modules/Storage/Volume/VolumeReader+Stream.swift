@@ -173,7 +173,7 @@ extension VolumeReader {
       lose("the volume catalog is damaged", now: now, into: &e)
       return
     }
-    while let page = loader.next() {
+    while let page = loader.next(parallelMax: pages.limits.catalogReads) {
       pages.askCatalog(page, at: loader.readPoint, groups: groups, now: now, into: &e)
     }
     guard loader.phase == .done else { return }

@@ -89,8 +89,8 @@ public struct VolumeReader: ~Copyable, Sendable {
       timeout: configuration.readTimeout, hedgeAfter: configuration.readHedgeAfter,
       firstRequest: (now.nanoseconds << 12) | 1)
     pages = PageReads(
-      cache: PageCache(pageSize: configuration.pageSize, bytes: configuration.cacheBytes),
-      readAheadPages: configuration.readAheadPages, segments: segments, plantedBug: nil)
+      cache: PageCache(pageSize: configuration.pageSize, bytes: configuration.cacheBytes, limits: configuration.limits),
+      readAheadPages: configuration.readAheadPages, limits: configuration.limits, segments: segments, plantedBug: nil)
   }
 
   /// Whether the stream is being followed; reads wait otherwise.

@@ -18,8 +18,6 @@ struct VolumeRepair: Sendable {
 
   /// The number of checks for which a group is skipped after the writer has rejected the planner's change of it.
   static let refusalChecks: UInt64 = 10
-  /// The maximum number of damaged segments whose status is requested in one check.
-  static let damagedAsked = 64
 
   var planner: RepairPlanner
   var nodes: NodeHealthTracker
@@ -95,12 +93,12 @@ struct VolumeRepair: Sendable {
   }
 
   /// Returns one health request for each node, and additional ones for segments that are known to be damaged.
-  mutating func requests(about groups: [WriterGroup], _ memberNodes: MemberNodes) -> [Request] {
+  mutating func requests(about groups: [WriterGroup], _ memberNodes: MemberNodes, damagedMax: Int) -> [Request] {
     var damaged: [(group: Int, node: NodeID)] = []
     for i in healthyWith == nil ? groups.indices : 0..<0 {
       for k in groups[i].members.indices where groups[i].members[k].isDamaged {
         let node = groups[i].configuration.members[k].node
-        if nodes.index(of: node) != nil, damaged.count < VolumeRepair.damagedAsked { damaged.append((i, node)) }
+        if nodes.index(of: node) != nil, damaged.count < damagedMax { damaged.append((i, node)) }
       }
     }
     var requests: [Request] = []

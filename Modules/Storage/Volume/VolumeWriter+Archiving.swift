@@ -6,11 +6,8 @@ import BorealisWire
 /// The buffer shares the batches' memory instead of copying it. Its consumer can also place a *log hold*, which keeps
 /// the storage nodes from discarding records that it has not processed yet.
 struct ArchiveTap: Sendable {
-  /// The limit on the memory of the retained batches.
-  ///
-  /// Once the limit is reached, further batches are dropped, and the consumer fetches their records from the storage
-  /// nodes.
-  private static let bytesMax = 64 << 20
+  /// See `VolumeLimits.retainedBatchBytes`.
+  var bytesMax: Int = VolumeLimits().retainedBatchBytes
   var isOpen = false
   /// The LSN above which the nodes must retain records, as they do for a read point, or nil if there is none.
   var hold: LSN?
@@ -18,7 +15,7 @@ struct ArchiveTap: Sendable {
   private var bytes = 0
 
   mutating func keep(_ batch: [UInt8]) {
-    guard isOpen, bytes < Self.bytesMax else { return }
+    guard isOpen, bytes < bytesMax else { return }
     batches.append(batch)
     bytes += batch.capacity
   }

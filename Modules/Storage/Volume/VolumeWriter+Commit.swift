@@ -74,7 +74,7 @@ extension VolumeWriter {
     }
     let bound = try plan(mtr)
     do throws(VolumeError) {
-      if bound.records > VolumeWriter.recordsMax { try checkRecordsPerGroup() }
+      if bound.records > configuration.limits.recordsPerGroup { try checkRecordsPerGroup() }
       try checkLimits(
         records: bound.records + Int(max(wanted, gap(before: mtr, isNewSecond: true))), bytes: bound.bytes)
     } catch {
@@ -148,20 +148,14 @@ extension VolumeWriter {
     counters.commitsBlocked += 1
     return VolumeError(.wouldBlock, operation: operation, detail: detail)
   }
-  /// The maximum number of records that one mini-transaction may have in one group.
-  ///
-  /// During recovery, a node lists its records above the VDL in one `prepared` message, which can describe 2,000,000
-  /// records. If the message had to omit any record, the volume could not be opened.
-  package static var recordsMax: Int { 1_500_000 }
-
   func checkRecordsPerGroup() throws(VolumeError) {
     var counts = [Int](repeating: 0, count: groups.count)
     for number in planned where number >= 0 { counts[Int(catalog.entries[Int(number)].group)] += 1 }
-    guard let most = counts.max(), most > VolumeWriter.recordsMax else { return }
+    let limit: Int = configuration.limits.recordsPerGroup
+    guard let most = counts.max(), most > limit else { return }
     throw VolumeError(
       .tooLarge, operation: "commit",
-      detail: "\(most) records in one protection group exceed the limit of \(VolumeWriter.recordsMax) per "
-        + "mini-transaction")
+      detail: "\(most) records in one protection group exceed the limit of \(limit) per mini-transaction")
   }
   /// Throws if the records would exceed the LAL (I5), the maximum size of a mini-transaction or the limit on bytes in
   /// flight.

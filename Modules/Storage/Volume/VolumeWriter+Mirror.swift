@@ -35,7 +35,7 @@ extension VolumeWriter {
     do throws(VolumeError) {
       // The primary has checked the limit on a mini-transaction's records per group, but the check is repeated, because
       // pages that the primary stores in different groups may share one group here.
-      if planned.count > VolumeWriter.recordsMax { try checkRecordsPerGroup() }
+      if planned.count > configuration.limits.recordsPerGroup { try checkRecordsPerGroup() }
       try checkLimits(records: Int(clamping: next.value - nextLSN.value), bytes: bytes)
     } catch {
       if error.code == .tooLarge { return false }

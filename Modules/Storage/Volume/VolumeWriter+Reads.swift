@@ -157,7 +157,7 @@ extension VolumeWriter {
     loader.receive(completion.page, lsn: lsn, image: image, into: &catalog)
     // The catalog is absent if the volume's first writer stopped before the catalog was durable.
     if loader.phase == .absent { createCatalog(now: now, into: &e) }
-    while let page = loader.next() {
+    while let page = loader.next(parallelMax: pages.limits.catalogReads) {
       pages.askCatalog(page, at: loader.readPoint, groups: groups, now: now, into: &e)
     }
     if loader.phase == .done { considerGrowth(now: now, into: &e) }

@@ -9,7 +9,8 @@ extension VolumeWriter {
   /// If a review of the groups yields no repair, segments may be moved to drain machines or to balance their disks.
   mutating func tickRepair(now: Instant, into e: inout VolumeEffects) {
     guard repair?.isCheckDue(now: now) == true else { return }
-    for (message, group, node) in repair?.requests(about: groups, memberNodes) ?? [] {
+    let damagedMax: Int = configuration.limits.damagedSegmentsAsked
+    for (message, group, node) in repair?.requests(about: groups, memberNodes, damagedMax: damagedMax) ?? [] {
       send(message.encoded(envelope(group)), to: node, into: &e)
     }
     guard isOpen, repair?.needsReview(groups, active: activeGroups, now: now) == true else { return }

@@ -5,8 +5,6 @@ import BorealisWire
 // queued. Queued batches are sent as far as the *send window* allows, which limits the bytes that are *in flight*:
 // sent, but without a write quorum. Sent batches are retained for resending until the VDL covers them.
 extension VolumeWriter {
-  /// The maximum number of batches that are resent to one member at a time.
-  static var resendBatchesMax: Int { 16 }
   /// The time for which an open batch is delayed if it is not full and no caller waits for its records.
   ///
   /// The time is counted from the sending of the group's previous batch.
@@ -145,7 +143,7 @@ extension VolumeWriter {
       send(groups[group].batches[i].bytes, to: member, of: group, into: &e)
       counters.batchesResent += 1
       sent += 1
-      if sent == VolumeWriter.resendBatchesMax { break }
+      if sent == configuration.limits.resentBatches { break }
     }
     groups[group].noteResend(member: member, now: now)
   }

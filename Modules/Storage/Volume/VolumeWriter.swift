@@ -199,7 +199,9 @@ public struct VolumeWriter: ~Copyable, Sendable {
       firstRequest: UInt64(opened.epoch.value) << 40 | 1)
     pages = PageReads(
       cache: VolumeWriter.cache(surviving, configuration, opened), readAheadPages: configuration.readAheadPages,
-      segments: segments, plantedBug: configuration.plantedBug)
+      limits: configuration.limits, segments: segments, plantedBug: configuration.plantedBug)
+    tap.archive.bytesMax = configuration.limits.retainedBatchBytes
+    tap.regions.bytesMax = configuration.limits.retainedBatchBytes
     for (number, group) in opened.groups.enumerated() { memberNodes.update(number, from: nil, to: group.configuration) }
   }
 

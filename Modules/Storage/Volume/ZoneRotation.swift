@@ -15,8 +15,6 @@ struct ZoneRotation: Sendable {
     var bytes: [UInt8]
     var last: LSN
   }
-  /// The size of the largest batch that is withheld; the cost of a larger one depends mostly on its size.
-  private static let bytesMax = 32 << 10
   /// The time for which a withheld batch waits for the next one, in nanoseconds; less frequent ones are not withheld.
   ///
   /// It is shorter than a node's `pullDelay`, after which the node would fetch the records from a peer.
@@ -61,8 +59,8 @@ struct ZoneRotation: Sendable {
   ///
   /// The members of the other zones that have caught up with their batches must form a write quorum, and no
   /// write quorum may be faster than they are by more than a fifth.
-  func omittedZone(of group: WriterGroup, bytes: Int) -> ZoneID? {
-    guard isFrequent, credit > 0, bytes <= Self.bytesMax, group.membership.phase == .stable else { return nil }
+  func omittedZone(of group: WriterGroup, bytes: Int, bytesMax: Int) -> ZoneID? {
+    guard isFrequent, credit > 0, bytes <= bytesMax, group.membership.phase == .stable else { return nil }
     var (ready, faster, slowest) = (MemberSet(), MemberSet(), UInt64(0))
     for i in group.members.indices where group.configuration.members[i].zone != zone && group.isCaughtUp(member: i) {
       ready.insert(MemberSet(member: i))
@@ -106,7 +104,8 @@ extension VolumeWriter {
       releaseWithheld(now: now, into: &e)
       rotation.beginTurn(among: members, now: now)
     }
-    let omitted = rotation.omittedZone(of: groups[group], bytes: bytes.count)
+    let omitted = rotation.omittedZone(
+      of: groups[group], bytes: bytes.count, bytesMax: configuration.limits.withheldBatchBytes)
     groups[group].wasWithheld = omitted != nil
     for i in members.indices {
       if members[i].zone == omitted {

@@ -11,7 +11,7 @@ struct WriterBoundsTests {
   func records() throws {
     let volume = TestVolume()
     var mtr = MiniTransaction(pageSize: 512)
-    for i in 0...VolumeWriter.recordsMax { mtr.write(page(1, 0), at: i % 512, [UInt8(truncatingIfNeeded: i)]) }
+    for i in 0...VolumeLimits().recordsPerGroup { mtr.write(page(1, 0), at: i % 512, [UInt8(truncatingIfNeeded: i)]) }
     let error = #expect(throws: VolumeError.self) { try volume.commit(mtr) }
     #expect(error?.code == .tooLarge)
     _ = try volume.commit(DurabilityTests.write(page(1, 0), 1))
@@ -25,7 +25,7 @@ struct WriterBoundsTests {
     #expect(volume.quiesce())
     let (next, target) = (volume.writer.nextLSN, page(1, 0))
     var transaction = MirroredTransaction()
-    for i in 0...UInt64(VolumeWriter.recordsMax) {
+    for i in 0...UInt64(VolumeLimits().recordsPerGroup) {
       transaction.records.append(.init(lsn: next.advanced(by: i), page: target, kind: .discard, payload: 0..<0))
     }
     let isLargeIssued = try volume.writer.mirror(transaction, now: volume.now, into: &volume.effects)
