@@ -146,7 +146,7 @@ mount-stress: ; $(MAKE) test PART=mount-stress
 
 # Runs the simulator on a release build: `make sim SEEDS=100000`.
 sim: tool
-	.build/release/borealis sim --seeds $(SEEDS)
+	.build/release/borealis sim --world --seeds $(SEEDS)
 
 # Plants each known bug, and records which checker finds it.
 planted-bugs: tool

@@ -114,10 +114,14 @@ public enum PlantedBugCampaign {
     }
   }
 
+  /// The bugs that are searched for with the unchanged options of `borealis sim --world`.
+  package static let foundInWorld: [PlantedBug] = []
+
   /// Returns the seed's options, adjusted to the faults, workload and policy that expose the bug.
   package static func options(_ bug: PlantedBug, seed: UInt64) -> SimulationOptions {
-    var options = SimulationOptions(seed: seed)
+    var options = foundInWorld.contains(bug) ? SimulationOptions(worldSeed: seed) : SimulationOptions(seed: seed)
     options.plantedBug = bug
+    guard options.world == nil else { return options }
     switch bug {
     case .quorumThreeOfSix: options.policy = AuroraPolicy()
     case .countWithheldBatch: (options.policy, options.rotatesZones, options.faults) = (AuroraPolicy(), true, [])

@@ -10,6 +10,9 @@ extension Simulation {
   /// The backup's retention period, in nanoseconds.
   static let window: UInt64 = 300_000_000
 
+  private var archiveLimits: ArchiveLimits { options.world?.archiveLimits ?? ArchiveLimits() }
+  private var compressesBackup: Bool { options.world?.compressesBackup ?? false }
+
   /// Starts an archiver run at the end of the backup, or at the VDL if the sink is empty or after a backup gap.
   func beginRun(on writer: SimulatedWriter, isAfterGap: Bool = false) {
     guard let process = writer.writer else { return }
@@ -29,7 +32,7 @@ extension Simulation {
     nextInstance += 1
     var machine = LogArchiver(
       after: start, time: time, run: run, truncation: ledger.void,
-      envelope: MessageHeader(volume: volume, sender: peer, volumeEpoch: writer.epoch))
+      envelope: MessageHeader(volume: volume, sender: peer, volumeEpoch: writer.epoch), limits: archiveLimits)
     machine.plantedBug = options.plantedBug
     writer.archiver = SimulatedArchiver(
       peer: peer, run: run, machine: machine, archived: start, isRestorable: map.plan(to: start) != nil)
@@ -131,7 +134,7 @@ extension Simulation {
       archiver.machine.pull(upTo: writer.vdl, from: process.machine.configurations, now: now, into: &outgoing)
       return route(&outgoing, from: archiver.peer)
     }
-    let bytes = cut.encoded(pageSize: options.pageSize)
+    let bytes = cut.encoded(pageSize: options.pageSize, compresses: compressesBackup)
     // A decoding error is ignored here, because `store` reports it when the upload completes.
     if let layer = try? WholeLayer(bytes) {
       archives.cut(cut.layer, layer, durable: durability.highest, ledger: ledger, &verdicts)
@@ -156,7 +159,9 @@ extension Simulation {
       // The parts of a second base that begins at the same LSN would have the names of the first one's.
       guard !sink.has(base.partName(0)), !losesObjects || archiver.lastBaseBegin != base.begin else { return }
       archiver.lastBaseBegin = base.begin
-      archiver.base = .init(base: base, images: LayerWriter(pageSize: options.pageSize))
+      var images: LayerWriter = LayerWriter(pageSize: options.pageSize, compresses: compressesBackup)
+      images.frameBytes = archiveLimits.frameBytes
+      archiver.base = .init(base: base, images: images)
     }
     guard var copy = archiver.base else { return }
     for index in copy.nextPage..<min(oracle.indices.count, copy.nextPage + 4) {
@@ -184,10 +189,11 @@ extension Simulation {
     guard archiver.archived.run != 0, archiveChance.chance(1, in: archiver.collection == nil ? 8 : 3) else { return }
     guard let (begun, start, listed) = archiver.collection else {
       let start = wallClock - Self.window
-      let machine = ArchiveCollection(
+      var machine = ArchiveCollection(
         of: sink.all, upTo: archiver.archived, keeping: .window(since: start, budget: .max),
         runs: Array(1..<nextInstance), inProgress: [], number: archiveChance.next(),
         unusable: sink.incompleteBases(in: sink.all))
+      machine.namesMax = archiveLimits.announcedNames
       archiver.changesAtCollection = sink.changes
       return archiver.collection = (machine, start, sink.all)
     }
@@ -236,7 +242,7 @@ extension Simulation {
     guard let first = small.first, let last = small.last else { return }
     let joined = LogLayer(
       after: first.after, through: last.through, firstTime: first.firstTime, lastTime: last.lastTime)
-    store(joined.name, WholeLayer.join(small.compactMap { sink.layer($0.name) }))
+    store(joined.name, WholeLayer.join(small.compactMap { sink.layer($0.name) }, compresses: compressesBackup))
   }
 
   private func restoreAny() {

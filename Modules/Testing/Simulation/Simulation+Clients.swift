@@ -10,6 +10,7 @@ extension Simulation {
     if !open.isEmpty, readers.count < options.readers { superviseReadersSoon() }
     guard !open.isEmpty else { return }
     if options.sharesCache { for writer in open { useSharedCache(of: writer) } }
+    if options.world?.scans == true, clientChance.chance(1, in: 16) { beginScan(open) }
     if database != nil { return databaseStep(open) }
     let writer = open[clientChance.index(open.count)]
     switch clientChance.below(100) {
@@ -118,7 +119,8 @@ extension Simulation {
       committed = try process.machine.commit(
         mtr, isAwaited: !options.commitsLater, timestamp: wallClock, now: now, into: &writer.effects)
     } catch {
-      noteRefusal(error, by: writer)
+      let mayBeTooLarge: Bool = writes.count > options.world?.limits.recordsPerGroup ?? .max
+      if error.code != .tooLarge || !mayBeTooLarge { noteRefusal(error, by: writer) }
     }
     if let lsn = committed {
       let number = noteCommit(writes, showing: showing, first: first, last: lsn, by: writer)

@@ -218,7 +218,7 @@ extension Simulation {
     guard metadata.isCreated, writers.count < 3 else { return false }
     // In some runs, the current writer is suspended while the new one starts, often for longer than its own timeouts.
     // The cache size is unrelated to this fault, and serves only as an arbitrary way to select those runs.
-    if options.cachePages.isMultiple(of: 4), let writer = newestWriter {
+    if options.world?.suspendsWriters ?? options.cachePages.isMultiple(of: 4), let writer = newestWriter {
       writer.stoppedUntil = now.advanced(byNanoseconds: 2 * duration())
       story.note(now, "\(writer.peer) is stopped until \(writer.stoppedUntil)")
     }

@@ -73,6 +73,7 @@ extension Simulation {
     network.quality = .good
     network.endAllPartitions()
     metadata.isAvailable = true
+    endWorldFaults()
     for i in nodes.indices where nodes[i].isLost { heal(.vanished(i)) }
     for i in nodes.indices where !nodes[i].isLost {
       nodes[i].slowness = 1

@@ -57,7 +57,7 @@ extension Simulation {
     configuration.diskRetryInterval = 40_000_000
     configuration.plantedBug = options.plantedBug
     // One run in eight writes page versions without packs, as a node with a nearly full disk does.
-    configuration.packsPages = options.seed % 8 != 7
+    configuration.packsPages = options.world?.packsPages ?? (options.seed % 8 != 7)
     if options.hasSustainedLoads {
       (configuration.sustainedBytes, configuration.loadPause) = (options.chunkBytes, 50_000_000)
       configuration.indexMemory *= 2
@@ -82,6 +82,7 @@ extension Simulation {
       // In a quarter of the runs, half of the node processes behave as if they ran at an older format level, at which a
       // page copy transfers all pages instead of only those that differ.
       machine.comparesPages = options.seed % 4 != 3 || (i + Int(node.incarnation / 2)) % 2 == 0
+      if let world = options.world { machine.comparesPages = world.comparesPages(start: i + Int(node.incarnation / 2)) }
       node.process = NodeProcess(machine)
     } catch {
       node.disk.close()

@@ -33,6 +33,7 @@ extension Simulation {
     c.readTimeout = Self.readTimeout
     c.readHedgeAfter = 10_000_000
     c.plantedBug = options.plantedBug
+    if let world = options.world { (c.limits, c.readAheadPages) = (world.limits, world.readAheadPages) }
     let peer = PeerID.instance(nextInstance)
     nextInstance += 1
     let machine = VolumeReader(volume: volume, instance: peer, writer: writer.peer, configuration: c, now: now)
@@ -105,7 +106,9 @@ extension Simulation {
       queue.push(.closePoint(reader.peer, point), at: now.advanced(byNanoseconds: held))
     }
     // Runs are read with some of the large seeds that the campaigns use, and with none that a regression test pins.
-    let readsRuns = options.seed > UInt32.max && options.seed % 5 == 2 || options.plantedBug == .runPagesMisassigned
+    let readsRuns: Bool =
+      options.world?.readsRuns
+      ?? (options.seed > UInt32.max && options.seed % 5 == 2 || options.plantedBug == .runPagesMisassigned)
     guard readsRuns, page % 2 == 0 else { return beginRead(reader, page, at: point) }
     var reads: [(page: PageID, id: ReadID)] = []
     for page in page..<min(page + 6, oracle.pageCount) {

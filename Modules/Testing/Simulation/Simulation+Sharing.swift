@@ -10,6 +10,7 @@ extension Simulation {
     if let directory = writer.sharedFrames { checkFrames(directory, of: writer) }
     // A mount can end and begin again while the writer keeps running.
     if writer.sharedFrames == nil || clientChance.chance(1, in: 64) { share(process, of: writer) }
+    if options.world != nil, clientChance.chance(1, in: 8) { _ = process.machine.compactCache() }
     let index: Int = clientChance.index(oracle.pageCount)
     let page: PageID = oracle.page(index)
     if clientChance.chance(1, in: 4) {

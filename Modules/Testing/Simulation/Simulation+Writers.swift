@@ -112,9 +112,9 @@ extension Simulation {
   ///
   /// To test resizing, it changes every 17 ms in the runs whose `cachePages` is even.
   private var changingCacheBytes: Int? {
-    guard options.cachePages.isMultiple(of: 2) else { return nil }
+    guard options.world?.resizesCaches ?? options.cachePages.isMultiple(of: 2) else { return nil }
     var sizes = DeterministicGenerator(seed: now.nanoseconds / 17_000_000)
-    return Int(sizes.within(4...32)) * options.pageSize
+    return Int(sizes.within(4...UInt64(max(32, options.cachePages)))) * options.pageSize
   }
 
   func tickInstance(_ peer: PeerID) {
@@ -245,6 +245,7 @@ extension Simulation {
     c.policy = options.policy
     c.topology = topology.filter { !nodes[Int($0.node.value) - 1].isLost }
     c.plantedBug = options.plantedBug
+    options.world?.adjust(&c, nodes: nodeConfiguration())
     return c
   }
 

@@ -33,6 +33,8 @@ public final class Simulation {
   /// After such a fault, two writers can get the same epoch, and the IDs distinguish them.
   var metadataChance: DeterministicGenerator
   var archiveChance: DeterministicGenerator
+  /// Generates the faults of `WorldFault.all`.
+  var worldChance: DeterministicGenerator
 
   var network: SimulatedNetwork
   var metadata = MetadataService()
@@ -115,6 +117,7 @@ public final class Simulation {
     archiveChance = root.fork()
     travel.lossChance = root.fork()
     metadataChance = DeterministicGenerator(seed: options.seed ^ 0x0F0D_5EED_0DD5_EED5)
+    worldChance = options.draws("faults")
     network = SimulatedNetwork(quality: options.network.limited(to: options.faults))
     let maps = (0..<options.objects).map { Inheritance.map(of: ObjectID(UInt64($0 + 1)), 0) }
     oracle = Oracle(
@@ -152,6 +155,7 @@ public final class Simulation {
     } else if !options.faults.isEmpty {
       queue.push(.fault, at: now.advanced(byNanoseconds: clientPause(options.faultInterval)))
     }
+    scheduleWorldFaults()
     if options.isBackedUp { queue.push(.archive, at: now) }
     queue.push(.liveness, at: now.advanced(byMilliseconds: 20))
   }
@@ -190,7 +194,7 @@ public final class Simulation {
     case .fault: beginFault()
     case .heal(let healing): heal(healing)
     case .liveness: checkProgress()
-    case .machines(let step): step()
+    case .machines(let step), .step(let step): step()
     }
   }
 
@@ -206,6 +210,12 @@ public final class Simulation {
     report.violations = verdicts.violations
     report.story = story.lines + travel.traceOfClone
     return report
+  }
+
+  /// Schedules `step` to run after `nanoseconds`.
+  func after(_ nanoseconds: UInt64, _ step: @escaping (Simulation) -> Void) {
+    // The queue must not keep the simulation alive.
+    queue.push(.step { [unowned self] in step(self) }, at: now.advanced(byNanoseconds: nanoseconds))
   }
 
   /// Returns a random duration with an average of `mean`.

@@ -45,6 +45,8 @@ enum SimulationEvent {
   case liveness
   /// A step of a host, a failover controller or the cluster store in a multi-host run.
   case machines(() -> Void)
+  /// A step that `Simulation.after` has scheduled.
+  case step(() -> Void)
 }
 
 /// The end of a fault.

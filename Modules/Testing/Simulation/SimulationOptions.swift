@@ -125,7 +125,11 @@ public struct SimulationOptions: Sendable {
   /// Whether the backup's sink loses objects.
   ///
   /// This is true for a quarter of the seeds, provided that the run has a backup and faults, and `plantedBug` is nil.
-  package var losesBackupObjects: Bool { isBackedUp && plantedBug == nil && !faults.isEmpty && seed % 4 == 2 }
+  package var losesBackupObjects: Bool {
+    isBackedUp && plantedBug == nil && !faults.isEmpty && world?.losesBackupObjects ?? (seed % 4 == 2)
+  }
+  /// The additional settings and faults that `init(worldSeed:)` draws, or nil for options from `init(seed:)`.
+  package var world: WorldSettings?
 
   /// Derives all options from `seed`.
   public init(seed: UInt64) {
@@ -207,5 +211,6 @@ public struct SimulationOptions: Sendable {
       + (disksVanish ? ", node files are deleted" : "") + (isBackedUp ? ", backup enabled" : "")
       + (losesBackupObjects ? ", backup objects are lost" : "") + (sharesCache ? ", shared cache" : "")
       + (workload == .pages ? "" : ", workload \(workload.rawValue)") + (rotatesZones ? ", zone rotation" : "")
+      + (world.map { ", \($0.summary)" } ?? "")
   }
 }

@@ -24,8 +24,10 @@ struct SimulateCommand: AsyncParsableCommand {
   @Option(help: "The first seed, which can be any unsigned 64-bit integer.") var seed: UInt64 = 1
   @Option(help: "Use this replication policy for every seed: \(Self.policyNames).") var policy: String?
   @Option(help: "Inject these faults for every seed: \(Self.faultNames).") var faults: String?
-  @Option(help: "The client workload: \(Self.workloadNames).")
-  var workload: String = SimulationOptions.Workload.pages.rawValue
+  @Option(help: "The client workload: \(Self.workloadNames). The default is pages, but with --world the seed chooses.")
+  var workload: String?
+  @Flag(help: "Let each seed choose every feature and size limit, and add further faults and an operator.")
+  var world = false
   @Flag(help: "Also back up the volume, and check restores, clones and backtracks from that backup.") var backup = false
   @Flag(help: "Simulate weeks of a backup whose objects are damaged instead, with scrubs, repairs and backtracks.")
   var backupDamage = false
@@ -84,7 +86,8 @@ struct SimulateCommand: AsyncParsableCommand {
       }
       faultClass = found
     }
-    guard let load = SimulationOptions.Workload(rawValue: workload) else {
+    let load: SimulationOptions.Workload? = workload.flatMap(SimulationOptions.Workload.init(rawValue:))
+    if let workload, load == nil {
       throw ValidationError("The workload '\(workload)' does not exist. Use one of: \(Self.workloadNames).")
     }
     let result = campaign(policy: chosen, faults: faultClass, workload: load)
@@ -112,7 +115,7 @@ struct SimulateCommand: AsyncParsableCommand {
   }
 
   private func campaign(
-    policy: (any ReplicationPolicy)?, faults: FaultClass?, workload: SimulationOptions.Workload
+    policy: (any ReplicationPolicy)?, faults: FaultClass?, workload: SimulationOptions.Workload?
   ) -> Result {
     let start = ContinuousClock.now
     let deadline = minutes.map { start + .milliseconds(Int64($0 * 60_000)) }
@@ -137,11 +140,12 @@ struct SimulateCommand: AsyncParsableCommand {
         while true {
           let i = next.wrappingAdd(1, ordering: .relaxed).oldValue
           if let deadline { if ContinuousClock.now >= deadline { return } } else if i >= count { return }
-          var options = SimulationOptions(seed: first &+ i)
+          var options = world ? SimulationOptions(worldSeed: first &+ i) : SimulationOptions(seed: first &+ i)
           if let policy { options.policy = policy }
           if let faults { options.faults = faults }
-          options.workload = workload
-          options.isBackedUp = backup
+          if let faults, faults != .all { options.world?.faults = [] }
+          if let workload { options.workload = workload }
+          if backup { options.isBackedUp = true }
           options.isVerbose = isVerbose
           var report = Simulation.run(options)
           if report.passed, count > 1 { report.story = [] }

@@ -1,0 +1,41 @@
+import BorealisCore
+
+/// A kind of fault that only the runs of `borealis sim --world` inject.
+struct WorldFault: Sendable {
+  /// Every kind; a seed enables each with a probability of one half.
+  static let all: [WorldFault] = []
+
+  let name: String
+  /// Runs when all faults end.
+  let end: @Sendable (Simulation) -> Void
+  /// Injects the fault once, and returns whether that was possible.
+  let inject: @Sendable (Simulation) -> Bool
+
+  init(
+    _ name: String, end: @escaping @Sendable (Simulation) -> Void = { _ in },
+    inject: @escaping @Sendable (Simulation) -> Bool
+  ) {
+    (self.name, self.end, self.inject) = (name, end, inject)
+  }
+}
+
+extension Simulation {
+  /// Schedules the next injection of each enabled kind, so that no kind becomes rarer when others are enabled.
+  func scheduleWorldFaults() {
+    for fault in WorldFault.all where options.injects(fault.name) { schedule(fault) }
+  }
+
+  func endWorldFaults() {
+    for fault in WorldFault.all where options.injects(fault.name) { fault.end(self) }
+  }
+
+  private func schedule(_ fault: WorldFault) {
+    after(worldChance.within(options.faultInterval / 4...options.faultInterval * 4)) { simulation in
+      guard simulation.phase == .safety else { return }
+      simulation.schedule(fault)
+      guard fault.inject(simulation) else { return }
+      simulation.counts.faults += 1
+      simulation.digest.event(simulation.now.nanoseconds, 141, UInt64(fault.name.utf8.count))
+    }
+  }
+}
