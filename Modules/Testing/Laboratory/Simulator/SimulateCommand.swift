@@ -61,6 +61,15 @@ struct SimulateCommand: AsyncParsableCommand {
   private static let faultNames =
     "all, none, network, or a comma-separated list of " + FaultClass.named.map(\.name).joined(separator: ", ")
 
+  func validate() throws {
+    let others: [Bool] = [
+      backupDamage, groups != nil, largeCommits, machines, regions, plantedBugs, moves, damagedPages, losses, scrubs,
+    ]
+    if world, others.contains(true) {
+      throw ValidationError("The option --world cannot be combined with an option that selects another simulation.")
+    }
+  }
+
   func run() async throws {
     if backupDamage { return try await simulateBackupDamage() }
     if let groups { return try simulateScale(groups: groups) }
