@@ -53,6 +53,14 @@ package struct CheckedRecord: Sendable {
     return value
   }
 
+  /// The values of an optional field that has to be a list of decimal numbers, separated by commas.
+  fileprivate func numbers(_ name: String) throws(MetadataStoreError) -> [UInt32] {
+    let words = self[name]?.split(separator: ",") ?? []
+    let values = words.compactMap { UInt32($0) }
+    guard values.count == words.count else { throw MetadataStoreError(.corrupt, "\(place) has no valid '\(name)'") }
+    return values
+  }
+
   /// The record as it is stored.
   package var text: String {
     let body = fields.map { "\($0.name) \($0.value)\n" }.joined()
@@ -71,6 +79,7 @@ extension VolumeMetadata {
       allocationLimit: try record.number("allocationLimit"))
     isBeingCreated = record["creating"] != nil
     formatLevel = Int(clamping: try record.number("version"))
+    lostNodes = try record.numbers("lost").map { NodeID($0) }
   }
 
   /// The metadata as every store writes it.
@@ -80,6 +89,8 @@ extension VolumeMetadata {
       ("extentPages", "\(extentPages)"), ("groupPages", "\(groupPages)"), ("policy", policy),
       ("allocationLimit", "\(allocationLimit)"),
     ]
-    return CheckedRecord(fields + (isBeingCreated ? [("creating", "yes")] : []), formatLevel: formatLevel)
+    // Release 0.5.0 and earlier ones ignore `lost`, and omit it when they write the record.
+    let lost = lostNodes.isEmpty ? [] : [("lost", lostNodes.map { "\($0.value)" }.joined(separator: ","))]
+    return CheckedRecord(fields + (isBeingCreated ? [("creating", "yes")] : []) + lost, formatLevel: formatLevel)
   }
 }

@@ -13,6 +13,11 @@ package enum MetadataChange: Sendable {
   case finish(VolumeEpoch)
   case advance(from: VolumeEpoch, atLeast: VolumeEpoch)
   case raise(formatLevel: Int)
+  /// Adds nodes to those that have been declared lost.
+  case exclude([NodeID])
+
+  /// The largest record that every release reads completely from a file.
+  private static let recordBytesMax: Int = 4096
 
   /// Returns the metadata after this change; `place` is the store's location for error messages.
   package func applied(to current: VolumeMetadata?, in place: String) throws(MetadataStoreError) -> VolumeMetadata {
@@ -36,6 +41,16 @@ package enum MetadataChange: Sendable {
       var new = try Self.metadata(current, at: current?.epoch ?? .zero, in: place)
       new.formatLevel = max(new.formatLevel, level)
       return new
+    case .exclude(let nodes):
+      var new = try Self.metadata(current, at: current?.epoch ?? .zero, in: place)
+      new.lostNodes = Set(new.lostNodes + nodes).sorted()
+      // The margin leaves space for a longer epoch.
+      guard new.record.text.utf8.count + 16 <= Self.recordBytesMax else {
+        throw MetadataStoreError(
+          .unavailable, "\(place) cannot list \(new.lostNodes.count) lost storage nodes",
+          advice: "restore the cluster from its backup")
+      }
+      return new
     }
   }
 
@@ -51,8 +66,11 @@ package enum MetadataChange: Sendable {
   }
 }
 
-/// A metadata store in which the format level of an existing volume can be raised.
-package protocol UpgradableMetadataStore: MetadataStore {
+/// A metadata store that applies every kind of `MetadataChange`, as all built-in ones do.
+package protocol ChangeableMetadataStore: MetadataStore {
   /// Applies a change atomically and durably, and returns the new metadata; blocks.
   func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata
 }
+
+/// A metadata store in which the format level of an existing volume can be raised.
+package protocol UpgradableMetadataStore: ChangeableMetadataStore {}

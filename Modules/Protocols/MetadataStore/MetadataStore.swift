@@ -22,6 +22,8 @@ public struct VolumeMetadata: Sendable, Hashable {
   ///
   /// Nothing that needs a higher level is sent or stored for this volume.
   public var formatLevel = 1
+  /// The storage nodes that an operator has declared lost, in ascending order.
+  package var lostNodes: [NodeID] = []
 
   /// Creates metadata.
   public init(

@@ -2,7 +2,7 @@ import BorealisCore
 import Synchronization
 
 /// A metadata store in memory, for tests and for volumes that do not outlive their process.
-public final class InMemoryMetadataStore: MetadataStore {
+public final class InMemoryMetadataStore: MetadataStore, ChangeableMetadataStore {
   private let metadata = Mutex<VolumeMetadata?>(nil)
 
   /// Creates an empty metadata store.
@@ -27,7 +27,7 @@ public final class InMemoryMetadataStore: MetadataStore {
     try change(.advance(from: from, atLeast: atLeast)).epoch
   }
 
-  private func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+  package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
     try metadata.withLock { current throws(MetadataStoreError) in
       let new = try change.applied(to: current, in: "memory")
       current = new
