@@ -446,9 +446,9 @@ let package = Package(
     .target(
       name: "BorealisClusterDirectory",
       dependencies: [
-        "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisMachines",
-        "BorealisModelServices", "BorealisParsing", "BorealisPostgreSQL", "BorealisRADOS", "BorealisS3",
-        "BorealisSQLShell", "BorealisSystem",
+        "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisLeadership",
+        "BorealisMachines", "BorealisModelServices", "BorealisParsing", "BorealisPostgreSQL", "BorealisRADOS",
+        "BorealisS3", "BorealisSQLShell", "BorealisSystem",
       ],
       path: "Modules/Library/ClusterDirectory"),
     .target(

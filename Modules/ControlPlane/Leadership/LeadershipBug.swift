@@ -25,6 +25,10 @@ package enum LeadershipBug: CaseIterable, Sendable {
   case neverFence
   /// A host that was suspended answers reads before it has checked that it is still the writer.
   case serveAfterPause
+  /// A host of a service stops its database server when its writer lease expires.
+  case stopWriterWithoutLease
+  /// A host of a service closes the connections to its writer as soon as its writer lease expires.
+  case disconnectWithoutLease
   /// A primary Region keeps its writer after it has learned that another Region has become the primary.
   case ignoreLaterTerm
   /// A host that takes over the volume of a primary Region assumes that the secondaries have all commits, and so

@@ -60,20 +60,21 @@ package struct RoleController: Sendable {
 
     package init() {}
   }
+  /// What the process knows; `HostRules` derives the part that depends on other hosts and on the writer lease.
   package struct Inputs: Sendable {
     /// The highest writer assignment that the process knows.
     package var assignment: WriterAssignment?
     /// Whether the old writer of a planned failover has stopped, or is no longer waited for.
-    package var mayBegin = true
+    package internal(set) var mayBegin = true
     /// Whether the host must not hold the volume, even if the writer assignment names it.
     ///
     /// For example, its writer lease has expired, or an older process uses the same host name.
-    package var isExcluded = false
+    package internal(set) var isExcluded = false
     /// Whether the writer lease has expired on a host that can keep all clients away from its database server.
     ///
     /// This has the effect of `isExcluded`, except that a running writer is kept for as long as it is assigned.
     /// An overload can expire every lease, and restarting all writers would prolong it.
-    package var isSuspended = false
+    package internal(set) var isSuspended = false
     /// Whether a writer accepts connections on this host, and whether one does so on another host of the cluster.
     package var (hasWriter, hasWriterElsewhere) = (false, false)
     /// Whether another process has opened the volume, or no instance of this host could replace a failed writer.

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisEtcd
+import BorealisLeadership
 import BorealisMachines
 import BorealisSystem
 import Foundation
@@ -42,7 +43,7 @@ extension ClusterFile {
     options.failover = ClusterHost.FailoverOptions(
       listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
     options.region = try regionOptions(in: directory)
-    options.includesController = try ManagedNetwork.load(from: directory)?.service != nil
+    options.mode = try ManagedNetwork.load(from: directory)?.service != nil ? .service : .cluster
     return options
   }
   /// Probes each member of a host's etcd, and returns nil if that is not possible; blocks for two seconds at most.

@@ -58,8 +58,7 @@ extension MachineWorld {
     if isDue { state.reachesQuorum = reachesQuorum(host) }
     let isLatest = !host.hasOpened || host.writer.map { successor(of: $0) == nil } ?? true
     host.lease.tick(host.roll, nodesAgree: reachesQuorum(host) && isLatest, now: now)
-    var inputs = RoleController.Inputs(host.roll.appointment)
-    (inputs.mayBegin, inputs.isExcluded) = (host.roll.isToWrite(state.name, now: now), host.lease.isExpired)
+    var inputs = host.rules.inputs(host.roll, host.lease, now: now)
     inputs.hasWriter = host.writer != nil && host.hasOpened
     inputs.hasFailed = host.writer == nil && host.role.state == .writing
     switch host.role.step(inputs, now: now) {

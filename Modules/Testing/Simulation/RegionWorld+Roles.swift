@@ -12,13 +12,18 @@ extension RegionWorld {
       var state = HostState(name: host.name)
       (state.appointment, state.duty, state.reachesQuorum) = (host.assignment, host.role.duty, true)
       region.policy.roll.hear(state, now: now)
+      for other in reachable { other.detector.hear(state, now: now) }
     }
     region.policy.read(region.assignment, now: now)
     if let proposal = region.policy.decide(now: now) {
       note("\(proposal.appointment.host) is assigned the volume: \(proposal.reason.message)")
       (region.assignment, counts.hostFailovers) = (proposal.appointment, counts.hostFailovers + 1)
     }
-    for host in reachable { host.assignment = region.assignment }
+    for host in reachable {
+      host.detector.learn(region.assignment, now: now)
+      host.lease.read(region.assignment, startedAt: now, host.detector)
+    }
+    for host in region.hosts where now >= host.downUntil { host.lease.tick(host.detector, nodesAgree: false, now: now) }
   }
 
   /// Steps the role controller of a host, and performs its action at once.
@@ -30,7 +35,10 @@ extension RegionWorld {
     known.isSuperseded = holds && region.later != nil
     known.isSwitchingOver = region.switchover != nil
     known.isChanging = known.isSwitchingOver
-    var inputs = RoleController.Inputs(host.assignment)
+    // A Region that runs in one process has no writer lease.
+    var inputs =
+      region.hosts.count > 1
+      ? host.rules.inputs(host.detector, host.lease, now: now) : RoleController.Inputs(host.assignment)
     (inputs.region, inputs.hasWriter, inputs.hasFailed) = (
       known, holds && state == .writing, !holds && state != .following
     )

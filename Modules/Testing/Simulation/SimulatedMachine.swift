@@ -43,6 +43,7 @@ class SimulatedProcess {
 final class SimulatedHost: SimulatedProcess {
   var roll: FailureDetector
   var lease: WriterLease
+  var rules: HostRules
   var role: RoleController
   /// The state that the host last broadcast.
   var state: HostState
@@ -62,6 +63,7 @@ final class SimulatedHost: SimulatedProcess {
   init(on machine: SimulatedMachine, nodes: Int, speaksFirstVersion: Bool, now: Instant) {
     roll = FailureDetector(now: now)
     lease = WriterLease(host: machine.name, now: now)
+    rules = HostRules(host: machine.name, mode: .cluster)
     role = RoleController(host: machine.name)
     state = HostState(name: machine.name)
     state.tier = machine.tier

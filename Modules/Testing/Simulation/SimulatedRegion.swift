@@ -6,12 +6,19 @@ import BorealisLeadership
 final class SimulatedRegionHost {
   let name: String
   var role: RoleController
-  /// The last writer assignment that the host has received.
-  var assignment: WriterAssignment?
+  var detector = FailureDetector(now: .zero)
+  var lease: WriterLease
+  var rules: HostRules
   /// The end of the host's outage, and the end of its partition from the cluster store and the storage nodes.
   var (downUntil, cutOffUntil) = (Instant.zero, Instant.zero)
 
-  init(_ name: String) { (self.name, role) = (name, RoleController(host: name)) }
+  init(_ name: String) {
+    (self.name, role) = (name, RoleController(host: name))
+    (lease, rules) = (WriterLease(host: name, now: .zero), HostRules(host: name, mode: .cluster))
+  }
+
+  /// The last writer assignment that the host has received.
+  var assignment: WriterAssignment? { detector.appointment }
 }
 
 /// A Region with its volume and hosts, and the state machine and engine of the host that holds the volume.
@@ -64,7 +71,7 @@ final class SimulatedRegion {
   init(_ name: String, on volume: SimulatedRegionVolume, hosts count: Int) {
     hosts = (1...count).map { SimulatedRegionHost("\(name)\($0)") }
     assignment = WriterAssignment(term: 1, host: hosts[0].name)
-    hosts[0].assignment = assignment
+    hosts[0].detector.learn(assignment, now: .zero)
     (self.name, self.volume, pages) = (name, volume, volume.head.pages)
   }
 

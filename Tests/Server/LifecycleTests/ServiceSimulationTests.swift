@@ -35,6 +35,7 @@
         case .deleteClosedVolume: (.powerLoss, "lost volume")
         case .serveWithoutLease: (.isolation, "stale read")
         case .stopWriterWithoutLease, .ignoreOverload: (.overload, "needless restart")
+        case .disconnectWithoutLease: (.overload, "needless disconnection")
         case .takeWriterBack: (.brokenLink, "needless restart")
         case .restoreIntoView: (.hostsKilled, "failed request")
         case .giveUpDuringFault: (.powerLoss, "failed request")

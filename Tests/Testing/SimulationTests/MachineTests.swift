@@ -32,6 +32,8 @@ import Testing
         case .skipDrain: "no drain"
         case .neverFence, .serveAfterPause: "stale read"
         case .closeWithoutStore: "unnecessary shutdown"
+        // `ServiceSimulationTests` plants these.
+        case .stopWriterWithoutLease, .disconnectWithoutLease: nil
         // `RegionTests` plants these.
         case .ignoreLaterTerm, .startWithOpenGate, .keepOpeningForOtherHosts: nil
         }

@@ -96,8 +96,7 @@ extension ClusterHost {
     for (host, entry) in zip(hosts, reports) {
       if let certificate = certificate(entry.peer) { owners[certificate, default: []].insert(host.machine) }
     }
-    let isController = state.withLock { $0.policy != nil }
-    let included = hosts.filter { isController && $0.isReachable }.map {
+    let included = hosts.filter { mode == .service && $0.isReachable }.map {
       FleetStatus.Controller(machine: $0.machine, hostName: $0.name, release: $0.release ?? "", reachesEtcd: nil)
     }
     let connected =

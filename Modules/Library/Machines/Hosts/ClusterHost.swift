@@ -50,8 +50,8 @@ public final class ClusterHost: Sendable {
     ///
     /// Give all hosts the same Region name, and each its own listening address. It requires `failover`.
     public var region: RegionHost.Options?
-    /// Whether the host is its own failover controller.
-    package var includesController = false
+    /// The kind of deployment that the host belongs to.
+    package var mode = HostMode.cluster
 
     /// Creates the options of a read-only host.
     ///
@@ -91,6 +91,7 @@ public final class ClusterHost: Sendable {
   public let name: String
   /// The object through which this host takes part in a global database; nil if the cluster is not a Region.
   public let region: RegionHost?
+  let mode: HostMode
   let driver: RoleDriver
   let link: NodeLink
   let watch: HostWatch
@@ -113,8 +114,8 @@ public final class ClusterHost: Sendable {
   private init(_ cluster: Cluster, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?, regionRPC: RPCEndpoint?)
   {
     (self.cluster, name, self.link, self.keys) = (cluster, options.name, link, keys)
-    let driver = RoleDriver(cluster, name: options.name)
-    self.driver = driver
+    let driver = RoleDriver(cluster, name: options.name, mode: options.mode)
+    (self.driver, mode) = (driver, options.mode)
     var part: HostReport.Region?
     if let options = options.region, let regionRPC, let gate = cluster.configuration.storage.volume.gate {
       region = RegionHost(driver, options, regionRPC, gate, hasOtherHosts: true)
@@ -124,7 +125,7 @@ public final class ClusterHost: Sendable {
     }
     secrets = SecretReplica(of: cluster)
     // In a service, the agents probe etcd on behalf of all hosts.
-    monitor = FleetMonitor(options.includesController ? nil : options.failover?.store) {
+    monitor = FleetMonitor(options.mode == .service ? nil : options.failover?.store) {
       cluster.post($0, $1, level: $2)
     }
     var own = HostState(name: name)
@@ -133,7 +134,7 @@ public final class ClusterHost: Sendable {
     var report = HostReport(state: own, startedAt: SystemClock.wallClock, address: address)
     report.region = part
     state = Guarded(State(report: report, lease: WriterLease(host: name, now: SystemClock.now)))
-    if options.includesController { state.withLock { $0.policy = FailoverPolicy(now: SystemClock.now) } }
+    if mode == .service { state.withLock { $0.policy = FailoverPolicy(now: SystemClock.now) } }
     sql = SQLService(cluster)
     watch = HostWatch(link) { [sql] sender, report, hasChanged in
       sql.claim(report.sessions, of: sender)
@@ -175,7 +176,7 @@ public final class ClusterHost: Sendable {
       do throws(MachinesError) {
         return try NodeLink(
           cluster: identifier, options.nodes, options.security, listening: options.failover?.listening,
-          allowsApplicationBundle: !needsSecrets, isOneOfMany: options.includesController)
+          allowsApplicationBundle: !needsSecrets, isOneOfMany: options.mode == .service)
       } catch { throw .storage(StorageBackendError(error)) }
     })
     link.relocate(options.failover?.store)
@@ -221,7 +222,7 @@ public final class ClusterHost: Sendable {
     rpc.listen(to: .controlReport) { [self] (sender, report: ControlReport) in receive(report, from: sender) }
     rpc.acceptApplications(with: .host(cluster, sql) { [self] in await auditRefusal(of: $0, from: $1) })
     // Wait briefly for the reports of running hosts, in order to detect a duplicate name. A service has none.
-    for _ in 0..<(link.hosts.isEmpty ? 1 : 10) where state.withLock({ $0.policy == nil }) {
+    for _ in 0..<(link.hosts.isEmpty ? 1 : 10) where mode == .cluster {
       state.withLock { watch.feed(&$0.detector, except: name, now: SystemClock.now) }
       try? await Task.sleep(for: .milliseconds(30))
     }
@@ -321,7 +322,7 @@ public final class ClusterHost: Sendable {
       awaitedEvidence = lease.awaitsEvidence
       link.rpc.broadcast(.hostReport, json: report.json, except: link.machinePeers)
       // Nothing else wakes the role driver when these values change, so compare them with the previous ones.
-      let (reachable, isInService) = state.withLock { ($0.detector.heard(now: now).count, $0.policy != nil) }
+      let reachable: Int = state.withLock { $0.detector.heard(now: now).count }
       let inputs = [
         report.state.appointment?.term ?? 0, lease.isExpired ? 1 : 0, UInt64(reachable),
         cluster.openedVolume?.vdl.value ?? 0,
@@ -330,7 +331,7 @@ public final class ClusterHost: Sendable {
       if now >= next {
         // A writer without other hosts only renews its lease. The longer period is below the gap that counts as a
         // suspension of the process.
-        let isAlone: Bool = isInService && reachable == 1 && report.writer != nil
+        let isAlone: Bool = mode == .service && reachable == 1 && report.writer != nil
         (next, rounds) = (now.advanced(byMilliseconds: Self.reportPeriod * (isAlone ? 4 : 1)), rounds + 1)
         sql.tick(isConnected: link.rpc.transport.isListening)
         if rounds % 5 == 1, let address = report.address { link.rpc.broadcast(.hostAddress, address) }
@@ -380,8 +381,8 @@ public final class ClusterHost: Sendable {
   /// This reduces the load on etcd in a service on several machines, where many such hosts share one etcd.
   private func waitForNextRead() {
     for _ in 0..<5 {
-      guard !storeWanted.wait(milliseconds: Self.storeReadPeriod),
-        state.withLock({ $0.policy != nil && $0.nodesAgree && $0.storeProblem == nil && $0.report.state.hearsWriter })
+      guard !storeWanted.wait(milliseconds: Self.storeReadPeriod), mode == .service,
+        state.withLock({ $0.nodesAgree && $0.storeProblem == nil && $0.report.state.hearsWriter })
       else { return }
     }
   }

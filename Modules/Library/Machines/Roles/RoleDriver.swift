@@ -20,12 +20,13 @@ actor RoleDriver {
   var routing = Routing()
   var membership = RegionMembership()
   private var lacksStore = false
-  /// The time since which the clients of this host's writer have been waiting for its lease.
-  private var heldSince: Instant?
+  private var rules: HostRules
   private let rounds = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
-  /// - Parameter name: The name of the host, or of the Region if that runs in one process.
-  init(_ cluster: Cluster, name: String) { (self.cluster, controller) = (cluster, RoleController(host: name)) }
+  /// Creates the driver of the host `name`, or of the Region `name` if that runs in one process.
+  init(_ cluster: Cluster, name: String, mode: HostMode = .cluster) {
+    (self.cluster, controller, rules) = (cluster, RoleController(host: name), HostRules(host: name, mode: mode))
+  }
 
   /// Schedules a call of `reconcile` because an input has changed; it does not block.
   nonisolated func wake() { rounds.continuation.yield() }
@@ -54,20 +55,18 @@ actor RoleDriver {
     let writerState = await cluster.writerState
     let (now, hasOlderDuplicate) = (SystemClock.now, host?.hasOlderDuplicate == true)
     var inputs = RoleController.Inputs(region.map { WriterAssignment(term: 1, host: $0.name) })
-    var isCutOff = false
     if let host {
-      let (detector, isExpired, isInService) = host.state.withLock { state in
+      let (detector, lease) = host.state.withLock { state in
         host.watch.feed(&state.detector, except: host.name, now: now)
-        return (state.detector, state.lease.isExpired, state.policy != nil)
+        return (state.detector, state.lease)
       }
-      inputs.assignment = detector.appointment
-      let mayHold: Bool = isInService && detector.appointment?.host == host.name
-      isCutOff = !holdsClients(isExpired && mayHold, now) && isExpired
-      inputs.mayBegin = detector.isToWrite(host.name, now: now)
-      // In a service, clients reach a server only through the endpoints, which hold them back. Elsewhere they can
-      // connect to the server's own port, so the server has to stop.
-      inputs.isSuspended = isExpired && isInService
-      inputs.isExcluded = isExpired && !isInService || hasOlderDuplicate || host.keys == nil
+      let waited: Bool = rules.waitsSince != nil
+      inputs = rules.inputs(detector, lease, isEligible: !hasOlderDuplicate && host.keys != nil, now: now)
+      if !waited, rules.waitsSince != nil {
+        cluster.logEvent("the writer lease has expired, so clients wait until it is renewed", .warning)
+      } else if waited, rules.waitsSince == nil {
+        cluster.logEvent("clients no longer wait for the writer lease", .info)
+      }
     }
     let others = host.map { host in host.watch.hosts.filter { $0.report.state.name != host.name } } ?? []
     let holder = others.first { other in
@@ -91,22 +90,10 @@ actor RoleDriver {
     if let action = controller.step(inputs, now: now) { await begin(action) }
     if let region { maintain(region, isFenced: isFenced) }
     if controller.duty == .writes, !membership.isRetrying { note(failure: nil) }
+    let isCutOff: Bool = rules.clients == .cutOff
     offer(others, isCutOff ? nil : inputs.assignment, isCutOff: isCutOff, now)
     await follow(holder, now)
     report(writerState.writer, tier: writerState.tier)
-  }
-
-  /// Returns whether the connections to a writer without a lease stay open, which they do for a minute.
-  ///
-  /// The endpoints forward no request meanwhile. After an overload, reconnecting clients would only add to the load.
-  private func holdsClients(_ isWanted: Bool, _ now: Instant) -> Bool {
-    if isWanted, heldSince == nil {
-      cluster.logEvent("the writer lease has expired, so clients wait until it is renewed", .warning)
-    } else if !isWanted, heldSince != nil {
-      cluster.logEvent("clients no longer wait for the writer lease", .info)
-    }
-    heldSince = isWanted ? heldSince ?? now : nil
-    return heldSince.map { now < $0.advanced(byMilliseconds: 60_000) } ?? false
   }
 
   // MARK: Actions

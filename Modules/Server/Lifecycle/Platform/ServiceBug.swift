@@ -8,6 +8,8 @@ enum ServiceBug: CaseIterable, Sendable {
   case serveWithoutLease
   /// A host stops its database server when its writer lease expires.
   case stopWriterWithoutLease
+  /// A host closes the connections to its writer as soon as its writer lease expires.
+  case disconnectWithoutLease
   /// A host soon takes the writer back from a host that it cannot reach.
   case takeWriterBack
   /// A restore uses the directory that the leader also updates while it observes the cluster.

@@ -23,6 +23,7 @@
     private var state: HostState
     private var policy: FailoverPolicy
     private var lease: WriterLease
+    private var rules: HostRules
     private var role: RoleController
     /// The volume epoch of the running writer.
     private(set) var epoch: Int?
@@ -46,6 +47,9 @@
       let now = Instant(nanoseconds: world.now * 1_000_000)
       (state, policy) = (HostState(name: name), FailoverPolicy(now: now))
       (lease, role) = (WriterLease(host: name, now: now), RoleController(host: name))
+      rules = HostRules(host: name, mode: .service)
+      if world.bug == .stopWriterWithoutLease { rules.plantedBug = .stopWriterWithoutLease }
+      if world.bug == .disconnectWithoutLease { rules.plantedBug = .disconnectWithoutLease }
       policy.yieldsToUnreachedHosts = world.bug != .takeWriterBack
       if world.bug == .serveWithoutLease { policy.roll.plantedBug = .neverFence }
     }
@@ -131,14 +135,16 @@
         if isRead, let proposal = policy.decide(now: self.now) { swap(proposal.expected, for: proposal.appointment) }
       }
     }
-    /// Gives the role controller the inputs that `RoleDriver` gives it.
     private func stepRole(hasFailed: Bool) {
-      var inputs = RoleController.Inputs(policy.roll.appointment)
-      inputs.mayBegin = policy.roll.isToWrite(state.name, now: now) && !isStopping
+      // A process that is stopping takes no new role.
+      guard !isStopping || role.state != .following else { return }
+      var inputs = rules.inputs(policy.roll, lease, now: now)
       (inputs.hasWriter, inputs.hasFailed) = (epoch != nil && !hasFailed, hasFailed)
-      inputs.isSuspended = lease.isExpired
-      inputs.isExcluded = lease.isExpired && world.bug == .stopWriterWithoutLease
       let served = role.served
+      // No fault lasts as long as clients are held.
+      if rules.clients == .cutOff, inputs.hasWriter, role.state == .writing, served == volume.assignment {
+        world.fail("needless disconnection: \(network.prefix) closes the clients of a writer that is still assigned")
+      }
       switch role.step(inputs, now: now) {
       case .promote:
         wasCanceled = false
