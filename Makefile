@@ -47,7 +47,7 @@ server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fP
 
 .PHONY: demo tool package image examples test test-product test-ci test-release test-long soak test-build test-list \
   test-only test-times test-baseline test-package test-hosts run-on-test-build run-on-package fleet-test mount-stress \
-  docs sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql bench-targets clean check-image-host \
+  docs sim sim-coverage planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql bench-targets clean check-image-host \
   setup setup-server setup-rados setup-ceph setup-etcd setup-image setup-package setup-s3 setup-sysbench
 
 # MARK: Using Borealis
@@ -147,6 +147,13 @@ mount-stress: ; $(MAKE) test PART=mount-stress
 # Runs the simulator on a release build: `make sim SEEDS=100000`.
 sim: tool
 	.build/release/borealis sim --world --seeds $(SEEDS)
+
+# Prints the share of each storage module's lines that the simulator executes, and the functions that never ran. It fails
+# if a share has fallen, and RECORD=1 records the new shares.
+sim-coverage: setup-server
+	BOREALIS_COVERAGE_BUILD=1 BOREALIS_TARGETS=BorealisLaboratory $(SWIFT_BUILD) --scratch-path .build-coverage \
+	  -debug-info-format none --disable-index-store
+	SWIFT=$(SWIFT) Tests/Testing/Coverage/coverage.py .build-coverage/debug $(if $(filter 1,$(RECORD)),--record)
 
 # Plants each known bug, and records which checker finds it.
 planted-bugs: tool

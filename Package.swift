@@ -762,6 +762,8 @@ enum Profile: String, CaseIterable {
   case demo = "BOREALIS_DEMO_BUILD"
   /// A debug build that optimizes the storage path, where the simulator and the crash tests spend their time.
   case test = "BOREALIS_TEST_BUILD"
+  /// The same, with counters for the executed lines of the storage modules.
+  case coverage = "BOREALIS_COVERAGE_BUILD"
   /// A release build that does not optimize the modules that only parse commands and settings, and print results.
   case tool = "BOREALIS_TOOL_BUILD"
 
@@ -769,7 +771,7 @@ enum Profile: String, CaseIterable {
   var exceptions: [String] {
     switch self {
     case .demo: ["Modules/Base/Core", "Modules/Base/Wire"]
-    case .test:
+    case .test, .coverage:
       [
         "Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/Testing/Simulation",
         "Plugins/StorageBackend/", "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/",
@@ -792,6 +794,8 @@ enum Profile: String, CaseIterable {
     // a second time.
     return ["-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2", "-no-emit-module-separately-wmo"]
       + (isException ? ["-O"] : [])
+      + (self == .coverage && path.hasPrefix("Modules/Storage/")
+        ? ["-profile-generate", "-profile-coverage-mapping"] : [])
   }
 }
 let profile = Profile.allCases.first { Context.environment[$0.rawValue] == "1" }
@@ -840,8 +844,11 @@ if profile != nil {
 
 for target in package.targets where target.type != .system {
   guard !target.name.hasPrefix("CBorealis") else {
-    if profile == .demo || profile == .test { target.cSettings = (target.cSettings ?? []) + [.unsafeFlags(["-O2"])] }
+    if let profile, profile != .tool { target.cSettings = (target.cSettings ?? []) + [.unsafeFlags(["-O2"])] }
     continue
+  }
+  if profile == .coverage, target.type == .executable {
+    target.linkerSettings = (target.linkerSettings ?? []) + [.unsafeFlags(["-profile-generate"])]
   }
   var flags = profile?.swiftFlags(forFolder: target.path ?? "") ?? []
   if target.type == .test, let indexStore { flags += ["-index-store-path", indexStore] }

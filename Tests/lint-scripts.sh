@@ -1,6 +1,6 @@
 #!/bin/bash
 # lint-scripts.sh [--format]: checks Python with ruff, shell scripts with shellcheck, and the console's files with Biome.
-# It also checks the types of the container image's Python, of the manual's tools and of the test runner with mypy.
+# It also checks the types of the container image's Python, of the manual's tools and of the tests' tools with mypy.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 Tests/install-dependencies.sh linters
@@ -40,4 +40,5 @@ biome check --error-on-warnings
 shellcheck .ci/run "${shell[@]}"
 mypy Modules/Server/Container/entrypoint
 MYPYPATH=Tests/Released mypy Documentation/Tools/*.py
+mypy Tests/Testing/Coverage
 mypy Tests/Runner --exclude '/test_[^/]*\.py$'
