@@ -48,11 +48,16 @@ package struct ArchiveVerifier: Sendable {
   /// `deleting` has those that the latest collection deletes. `removed` has those of every collection that may overlap
   /// with the current listing.
   private var (deleting, removed): (Set<String>, Set<String>) = ([], [])
+  /// The listing on which the collection in progress is based, and the archiver run that performs the collection.
+  private var collection: (listed: ArchiveMap, run: UInt32)?
 
   package init() {}
 
   /// Records that a log file was stored.
   package mutating func wrote(_ name: String, size: Int) { written[name] = size }
+  /// Records that the archiver run `run` has chosen a listing from which a collection decides what to delete.
+  package mutating func beginCollection(of listed: ArchiveMap, by run: UInt32) { collection = (listed, run) }
+  package mutating func endCollection() { collection = nil }
   /// Records that a collection is about to delete objects, whose absence is therefore no loss.
   package mutating func willDelete(_ names: Set<String>) {
     deleting = names
@@ -82,7 +87,7 @@ package struct ArchiveVerifier: Sendable {
   package mutating func verify(
     _ listing: ArchiveMap, announced: Set<String>, upTo head: ArchivePosition?, since start: UInt64
   ) -> Report {
-    let removed = removed.union(announced)
+    let removed = removed.union(announced).union(lateBases(in: listing))
     var listing = listing.without(removed)
     if plantedBug == .trustsMemory { listing = ArchiveMap(listing.sizes.merging(expected) { $1 }).without(removed) }
     for (name, size) in expected where listing.sizes[name] ?? size != size { corrupt[name] = listing.sizes[name] }
@@ -115,6 +120,15 @@ package struct ArchiveVerifier: Sendable {
       plan: plan, lost: lost,
       isBaseExpired: plan.map { $0.base.time < start && $0.base.begin < head?.lsn ?? .zero } ?? false,
       damage: ArchiveDamage(listed: listing, usable: usable, upTo: head, since: start))
+  }
+  /// Returns the base backups that a fenced writer's archiver has completed since the collection's listing.
+  ///
+  /// The collection may delete their parts and their log, so they do not count until it has ended.
+  private func lateBases(in listing: ArchiveMap) -> [String] {
+    guard let (listed, run) = collection else { return [] }
+    return listing.allBases.filter { base in
+      base.run != run && listed.sizes[base.name] == nil && !listed.objects(of: [base.run]).isEmpty
+    }.map(\.name)
   }
 }
 

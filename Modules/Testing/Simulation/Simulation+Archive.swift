@@ -195,6 +195,7 @@ extension Simulation {
         unusable: sink.incompleteBases(in: sink.all))
       machine.namesMax = archiveLimits.announcedNames
       archiver.changesAtCollection = sink.changes
+      archiver.verifier.beginCollection(of: sink.all, by: archiver.run)
       return archiver.collection = (machine, start, sink.all)
     }
     var machine = begun
@@ -212,7 +213,9 @@ extension Simulation {
       archives.collected(before: before, after: after, since: start, &verdicts)
     }
     archiver.collection = continues ? (machine, start, listed) : nil
-    if !continues { join(in: archiver.run) }
+    guard !continues else { return }
+    archiver.verifier.endCollection()
+    join(in: archiver.run)
   }
   /// Performs one step or several deletions, and returns false once the collection has finished.
   private func step(_ collection: inout ArchiveCollection, of archiver: SimulatedArchiver) -> Bool {

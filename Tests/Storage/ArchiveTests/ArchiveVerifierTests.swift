@@ -67,6 +67,18 @@ import Testing
     #expect(report.lost == [Self.base(10).name] && seconds(report) == [25...40] && report.plan != nil)
   }
 
+  @Test(arguments: [1, 2] as [UInt32]) func aLateBaseBackupOfAnotherRunCountsOnlyAfterTheCollection(run: UInt32) {
+    var history = History()
+    history.sizes[Self.base(10).name] = nil
+    _ = history.verify()
+    history.verifier.beginCollection(of: ArchiveMap(history.sizes), by: run)
+    history.sizes[Self.base(10).name] = 100
+    let report = history.verify()
+    #expect(seconds(report) == [(run == 1 ? 10 : 25)...40] && report.unusable.isEmpty)
+    history.verifier.endCollection()
+    #expect(seconds(history.verify()) == [10...40])
+  }
+
   @Test func aBaseBackupWithoutTheLogFileOfItsEndDoesNotCount() {
     var history = History()
     for name in [Self.log(0), Self.base(25).name] { history.sizes[name] = nil }

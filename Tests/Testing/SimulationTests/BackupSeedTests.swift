@@ -18,6 +18,13 @@ import Testing
     #expect(Simulation.run(options).violations.isEmpty)
   }
 
+  @Test("I20: a base that a replaced archiver ends during a collection is not shown as restorable")
+  func baseDuringCollection() {
+    var options = SimulationOptions(seed: 265_331_871_484_142)
+    options.isBackedUp = true
+    #expect(Simulation.run(options).violations.isEmpty)
+  }
+
   @Test("I20: lost objects return while a collection runs", arguments: [881_240_214, 881_240_302] as [UInt64])
   func returningObjects(seed: UInt64) {
     var options = SimulationOptions(seed: seed)

@@ -88,7 +88,10 @@ final class BackupVerification {
   }
   /// Records that a base backup lost objects while it was written.
   func foundNewBaseIncomplete() { isDamaged = true }
-  func maintenanceDidEnd() { recentListing = nil }
+  func maintenanceDidEnd() {
+    recentListing = nil
+    verifier.endCollection()
+  }
 
   // MARK: Verifying
 
@@ -189,6 +192,7 @@ final class BackupVerification {
         recentListing == nil, "backup objects would be deleted on the basis of a listing that overlapped deletions")
       recentListing = Listing(
         run: current, objects: objects, unusable: unusable, basesInProgress: basesInProgress, pins: all)
+      verifier.beginCollection(of: objects, by: current.number)
       jobs.wake(.maintenance)
     }
     return true
