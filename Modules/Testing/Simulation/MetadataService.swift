@@ -10,6 +10,8 @@ struct MetadataService {
   var isAvailable = true
   /// Whether any writer has finished opening the volume.
   var isCreated = false
+  /// The nodes that an operator has declared lost.
+  var declared: [NodeID] = []
 
   /// Advances the epoch past `from` and to at least `atLeast`, as the first step of a recovery.
   ///

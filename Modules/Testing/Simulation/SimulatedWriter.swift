@@ -54,6 +54,10 @@ final class SimulatedWriter {
   ///
   /// The recovery does not contact nodes that were added later.
   var recoveryStart = (time: Instant.zero, nodeCount: 0)
+  /// The operator's command, if this process runs one instead of opening the volume for clients.
+  var declaration: Declaration?
+  /// The nodes whose loss was on record when the recovery began.
+  var declaredBefore: [NodeID] = []
   var writer: WriterProcess?
   /// The frames of the cache that the database server can read, or nil if the cache is not shared.
   var sharedFrames: SimulatedFrameDirectory?

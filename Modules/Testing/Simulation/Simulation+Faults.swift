@@ -35,7 +35,7 @@ extension Simulation {
     case .readerCrash: crashReader()
     case .slowDisk: beginDiskFault(full: false)
     case .fullDisk: beginDiskFault(full: true)
-    case .bitRot: rot()
+    case .bitRot: mayDamage && rot()
     case .lostDisk: loseDisk()
     case .membership: changeMembership()
     case .metadata: beginMetadataOutage()
@@ -149,16 +149,12 @@ extension Simulation {
     return true
   }
 
-  /// Loses a disk permanently, if the fault model allows it.
+  /// Returns whether the volume stays available without an operator if a node's disk is lost.
   ///
   /// The remaining members without flipped bits must form a write quorum under every quorum rule that may be in force.
   /// A partition may have kept some members from creating their segment, so the remaining members that do have a
   /// segment must also form a write quorum under the current rule.
-  private func loseDisk() -> Bool {
-    let i = faultChance.index(nodes.count)
-    let node = nodes[i]
-    // Disks are lost only after the volume has been created; until then, they hold no commits.
-    guard metadata.isCreated, !node.isLost, !fleet[node.id].hasRot else { return false }
+  func toleratesLoss(of node: SimulatedNode) -> Bool {
     for group in recentConfigurations where group.index(of: node.id) != nil {
       let rotten = nodes.filter { fleet[$0.id].hasRot }.map(\.id)
       var left = fleet.existing(group)
@@ -171,6 +167,15 @@ extension Simulation {
       }
       guard group.rule.isWriteQuorum(left), !fleet.dependsOnPageCopy(left, in: group) else { return false }
     }
+    return true
+  }
+
+  /// Loses a disk permanently, if the policy tolerates that.
+  private func loseDisk() -> Bool {
+    let i = faultChance.index(nodes.count)
+    let node = nodes[i]
+    // Disks are lost only after the volume has been created; until then, they hold no commits.
+    guard metadata.isCreated, !node.isLost, !fleet[node.id].hasRot, toleratesLoss(of: node) else { return false }
     if options.disksVanish, node.isUp {
       // This simulates files that are deleted while they are open. The node keeps using them, and their contents
       // disappear when its process ends for any reason.

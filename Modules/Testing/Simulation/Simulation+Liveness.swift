@@ -52,7 +52,8 @@ extension Simulation {
         repair()
       }
     case .liveness:
-      advanceStages()
+      if options.world != nil { repair() }
+      if !awaitsOperator() { advanceStages() }
       if liveness.isMinimal { bringBackForGrowth() }
       if now > liveness.deadline {
         verdicts.report(.liveness, "stage \(liveness.stage) did not finish: \(liveness.waitingFor)")
@@ -85,11 +86,13 @@ extension Simulation {
     // `keepOnlySurvivors` stops all but a minimal set of nodes, to test recovery and commits on that set. The volume
     // must already exist, because an interrupted creation would start over instead of being recovered. Multi-host runs,
     // in which `machines` is set, skip this test, as do runs that need a repair before they can commit.
-    if metadata.isCreated, machines == nil, faultChance.chance(1, in: 2), canCommitUnrepaired { keepOnlySurvivors() }
+    if metadata.isCreated, machines == nil, faultChance.chance(1, in: 2), canCommitUnrepaired, !losses.exceedPolicy {
+      keepOnlySurvivors()
+    }
     superviseSoon()
   }
 
-  private func enter(_ stage: LivenessProgress.Stage) {
+  func enter(_ stage: LivenessProgress.Stage) {
     story.note(now, "liveness: \(stage)")
     liveness.stage = stage
     liveness.stageSince = now
@@ -183,6 +186,7 @@ extension Simulation {
   private func isRepaired() -> Bool {
     guard let writer = newestWriter else { return false }
     repair()
+    if options.world != nil, !isRedundant(writer) { return false }
     for group in configurations(of: writer) {
       if group.pending != nil {
         liveness.waitingFor = "the transition of \(group.group) at membership epoch \(group.epoch) does not finish"

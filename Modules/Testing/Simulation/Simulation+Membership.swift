@@ -10,17 +10,7 @@ extension Simulation {
     writer.writer?.machine.configurations ?? []
   }
   /// The newest proposed configuration of each group.
-  var latestConfigurations: [GroupConfiguration] {
-    var result: [GroupConfiguration] = []
-    for c in quorums.configurations {
-      if let i = result.firstIndex(where: { $0.group == c.group }) {
-        if c.supersedes(result[i]) { result[i] = c }
-      } else {
-        result.append(c)
-      }
-    }
-    return result
-  }
+  var latestConfigurations: [GroupConfiguration] { ProofChecker.newest(of: quorums.configurations) }
   /// The configurations that may still be in force, which are those of each group's two highest membership epochs.
   var recentConfigurations: [GroupConfiguration] {
     let latest = latestConfigurations
@@ -77,7 +67,9 @@ extension Simulation {
 
   private func replace(_ old: SegmentMember, in group: GroupConfiguration, by writer: SimulatedWriter) -> Bool {
     let free = nodes.filter { !$0.isLost && group.index(of: $0.id) == nil }
-    guard let spare = free.first(where: { $0.zone == old.zone }) ?? free.first else { return false }
+    // The repair planner, which has to restore the redundancy in the end, expects each zone to have its share of copies.
+    let elsewhere: SimulatedNode? = options.world == nil ? free.first : nil
+    guard let spare = free.first(where: { $0.zone == old.zone }) ?? elsewhere else { return false }
     return change(
       group.group, .replace(old.node, with: SegmentMember(node: spare.id, zone: spare.zone, kind: old.kind)), by: writer
     )
@@ -99,7 +91,16 @@ extension Simulation {
   }
 
   /// Replaces permanently lost members, and restores the members of zones that have returned.
+  ///
+  /// With `SimulationOptions.world`, the writers' own repair planners do that, and only learn of new nodes here.
   func repair() {
+    if let world = options.world {
+      for process in writers.compactMap(\.writer) {
+        process.machine.setTopology(topology, now: now)
+        process.machine.keepLostZones(world.keepsLostZones)
+      }
+      return
+    }
     guard let writer = newestWriter else { return }
     for group in configurations(of: writer) {
       // During a transition, a replacement changes only the pending rule, so lost members are looked for in that rule.

@@ -18,6 +18,8 @@ extension Simulation {
       }
     }
     for i in 0..<options.spares { _ = addNode(in: zones[i % zones.count]) }
+    // The repair planner can use only the nodes of the topology.
+    if options.world != nil { topology = nodes.map { NodePlacement(node: $0.id, zone: $0.zone) } }
   }
 
   /// Adds a node with an empty disk.
@@ -50,7 +52,7 @@ extension Simulation {
     configuration.openingPause = 20_000_000
     configuration.baselinePages = options.baselinePages
     configuration.baselineHold = 500_000_000
-    configuration.lostZoneRetention = 300_000_000
+    if options.world?.retainsLostZones != true { configuration.lostZoneRetention = 300_000_000 }
     configuration.scrubInterval = 50_000_000 * pace
     // The scrubber saves its progress every thousandth of this period, which is often enough to occur in a short run.
     configuration.scrubPeriod = 600_000_000_000 * pace

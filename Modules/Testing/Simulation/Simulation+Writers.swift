@@ -24,7 +24,8 @@ extension Simulation {
   }
 
   /// Starts a writer, which requests an epoch from the metadata store.
-  func startWriter(on host: SimulatedHost? = nil) {
+  @discardableResult
+  func startWriter(on host: SimulatedHost? = nil) -> SimulatedWriter {
     let writer = SimulatedWriter(peer: .instance(nextInstance), zone: zones[clientChance.index(zones.count)])
     nextInstance += 1
     writers.append(writer)
@@ -34,6 +35,7 @@ extension Simulation {
     if options.isBackedUp { isolateArchiver(of: writer) }
     askMetadata(writer)
     queue.push(.instanceTick(writer.peer), at: now.advanced(byNanoseconds: instanceTickInterval))
+    return writer
   }
 
   private func askMetadata(_ writer: SimulatedWriter) {
@@ -71,7 +73,7 @@ extension Simulation {
       story.note(now, "\(peer) got epoch \(epoch) and recovers")
       var machine = VolumeRecovery(
         volume: volume, epoch: epoch, instance: peer, nodes: nodes.map(\.id),
-        allocationLimit: options.allocationLimit, opening: writer.opening, now: now)
+        allocationLimit: options.allocationLimit, rebuild: rebuild(for: writer), opening: writer.opening, now: now)
       machine.plantedBug = options.plantedBug
       machine.voidsUnknownWriters = true
       machine.start(now: now, into: &outgoing)
@@ -98,6 +100,7 @@ extension Simulation {
     if writer.writer != nil {
       stepWriter(writer) { machine, effects, now in machine.receive(bytes, now: now, into: &effects) }
     } else if let recovery = writer.recovery {
+      writer.declaration?.noteResponse(bytes)
       recovery.machine.receive(bytes, now: now, into: &outgoing)
       route(&outgoing, from: writer.peer)
       settleOpening(writer)
@@ -161,6 +164,7 @@ extension Simulation {
 
   /// Handles the success or failure of a recovery or volume creation, if it has finished.
   private func settleOpening(_ writer: SimulatedWriter) {
+    if writer.declaration != nil { continueDeclaration(by: writer) }
     let outcome = writer.recovery?.machine.outcome ?? writer.creation?.machine.outcome
     if let failure = writer.recovery?.machine.failure ?? writer.creation?.machine.failure {
       let named = writer.recovery?.machine.refusedFor ?? writer.creation?.machine.refusedFor
@@ -191,6 +195,10 @@ extension Simulation {
     ledger.decide(opened.truncation)
     fencing.opened(opened, fleet: fleet, &verdicts)
     durability.opened(opened, oracle: oracle, fleet: fleet, &verdicts)
+    if options.world != nil {
+      proofs.opened(opened, ignoring: writer.declaredBefore, among: quorums.configurations, fleet: fleet, &verdicts)
+    }
+    if writer.declaration != nil { return finishDeclaration(by: writer) }
     writer.recovery = nil
     writer.creation = nil
     writer.base = opened.vdl
@@ -243,7 +251,7 @@ extension Simulation {
     c.heartbeatInterval = 20_000_000 * pace
     c.readerDeadline = Self.readerDeadline
     c.policy = options.policy
-    c.topology = topology.filter { !nodes[Int($0.node.value) - 1].isLost }
+    c.topology = topology.filter { options.world != nil || !nodes[Int($0.node.value) - 1].isLost }
     c.plantedBug = options.plantedBug
     options.world?.adjust(&c, nodes: nodeConfiguration())
     return c
@@ -287,6 +295,7 @@ extension Simulation {
     for read in writer.effects.reads { completeRead(writer, read) }
     for event in writer.effects.events {
       if case .readerExpired(let reader) = event { releaseReadPoints(of: reader) }
+      if case .repair = event { counts.membershipChanges += 1 }
       note(event, by: writer.peer)
     }
     if clientChance.chance(1, in: 8) {
@@ -302,7 +311,9 @@ extension Simulation {
   func note(_ event: VolumeEvent, by peer: PeerID) {
     switch event {
     case .readerAttached, .attached, .nodeTrouble, .nodeTroubleEnded: story.detail(now, "\(peer): \(event)")
-    case .configured(let c): story.note(now, "\(peer): \(c.group) is at membership epoch \(c.epoch)")
+    case .configured(let c):
+      proofs.decided(c)
+      story.note(now, "\(peer): \(c.group) is at membership epoch \(c.epoch)")
     case .fenced, .grown, .growthStalled, .readerExpired, .readPointsExpired, .lostStream, .repair, .repairRefused:
       story.note(now, "\(peer): \(event)")
     }

@@ -69,6 +69,7 @@ public final class Simulation {
   var fresh = FreshLSNChecker()
   var single = SingleWriterChecker()
   let fencing = FencingChecker()
+  var proofs: ProofChecker = ProofChecker()
   var quorums = QuorumChecker()
   var segmentReads = SegmentReadChecker()
   let readPoints = ReadPointChecker()
@@ -89,6 +90,7 @@ public final class Simulation {
   var buffer: [UInt8]
   var phase = Phase.safety
   var liveness = LivenessProgress()
+  var losses: LossState = LossState()
   var outgoing: [Outgoing] = []
   var isSupervising = false
   var isSupervisingReaders = false

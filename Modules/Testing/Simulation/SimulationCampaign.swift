@@ -42,6 +42,8 @@ public enum SimulationCampaign {
       counts.messagesLost += c.messagesLost
       counts.events += c.events
       counts.groups += c.groups
+      counts.declarations += c.declarations
+      counts.closedVolumes += c.closedVolumes
     }
     /// A one-line summary.
     public var description: String {
@@ -51,6 +53,8 @@ public enum SimulationCampaign {
         + (counts.holds > 0
           ? " \(counts.holds) holds, \(counts.clones) clones (\(counts.clonesOfClones) of clones), \(counts.backtracks)"
             + " backtracks (\(counts.backtracksForth) forward)," : "")
+        + (counts.declarations + counts.closedVolumes > 0
+          ? " \(counts.declarations) declarations of lost nodes, \(counts.closedVolumes) volumes lost," : "")
         + " \(counts.discards) extents discarded, \(counts.reads) reads compared, \(counts.faults) faults,"
         + " \(counts.nodeCrashes) node crashes, \(counts.recoveries) of \(counts.recoveriesBegun) recoveries completed,"
         + " \(counts.membershipChanges) membership changes, \(counts.messages) messages (\(counts.messagesLost) lost),"

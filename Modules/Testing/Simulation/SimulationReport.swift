@@ -50,6 +50,10 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     public var events = 0
     /// Protection groups at the end.
     public var groups = 0
+    /// Declarations of lost nodes that succeeded.
+    package var declarations: Int = 0
+    /// Volumes that stayed closed, because the surviving disks did not prove that they hold every commit.
+    package var closedVolumes: Int = 0
 
     /// Adds another run's counters for the backup, clones and backtracks to these.
     mutating func addBackupCounts(of other: Counts) {

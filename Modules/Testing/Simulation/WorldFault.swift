@@ -2,8 +2,12 @@ import BorealisCore
 
 /// A kind of fault that only the runs of `borealis sim --world` inject.
 struct WorldFault: Sendable {
-  /// Every kind; a seed enables each with a probability of one half.
-  static let all: [WorldFault] = []
+  /// The kinds that take disks away without damaging any.
+  static let losses: [String] = ["outage", "disk-loss", "operator"]
+  /// Every kind; a seed enables each independently of the others.
+  static let all: [WorldFault] = [
+    WorldFault("outage") { $0.beginLongOutage() }
+  ]
 
   let name: String
   /// Runs when all faults end.
@@ -25,6 +29,9 @@ extension Simulation {
     for fault in WorldFault.all where options.injects(fault.name) { schedule(fault) }
   }
 
+  /// Whether the time has come from which faults may damage data.
+  var mayDamage: Bool { now >= options.world?.damageBegins ?? .zero }
+
   func endWorldFaults() {
     for fault in WorldFault.all where options.injects(fault.name) { fault.end(self) }
   }
@@ -33,7 +40,7 @@ extension Simulation {
     after(worldChance.within(options.faultInterval / 4...options.faultInterval * 4)) { simulation in
       guard simulation.phase == .safety else { return }
       simulation.schedule(fault)
-      guard fault.inject(simulation) else { return }
+      guard WorldFault.losses.contains(fault.name) || simulation.mayDamage, fault.inject(simulation) else { return }
       simulation.counts.faults += 1
       simulation.digest.event(simulation.now.nanoseconds, 141, UInt64(fault.name.utf8.count))
     }

@@ -31,6 +31,18 @@ package struct WorldSettings: Sendable {
   /// Whether a writer is suspended while a second one starts.
   var suspendsWriters: Bool = false
   var losesBackupObjects: Bool = false
+  /// The settings of the production repair planner, whose times are scaled to a run of a few seconds.
+  var repair: RepairPlanner.Settings = RepairPlanner.Settings()
+  /// Whether each zone counts as one machine, so that the planner never gives one up.
+  var keepsLostZones: Bool = false
+  /// Whether a node keeps its segments until the end of the run after its zone was given up.
+  var retainsLostZones: Bool = true
+  /// The number of times that disks may be lost beyond what the policy tolerates.
+  var losses: Int = 0
+  /// Whether such losses may leave too few disks to open the volume.
+  var losesProof: Bool = false
+  /// The time before which no disk is damaged, because damage rules out losses beyond the policy from then on.
+  var damageBegins: Instant = .zero
   /// The writer's limits on a batch, on the bytes above the VDL and on the unacknowledged bytes of a group.
   var (batchBytes, bytesInFlight, sendWindowBytes): (Int, Int, Int) = (256 << 10, 16 << 20, 2 << 20)
 
@@ -41,7 +53,7 @@ package struct WorldSettings: Sendable {
 
   /// Applies these settings to a writer, whose limits depend on those of the nodes as they do in production.
   func adjust(_ writer: inout VolumeWriterConfiguration, nodes: StorageNodeConfiguration) {
-    (writer.limits, writer.readAheadPages) = (limits, readAheadPages)
+    (writer.limits, writer.readAheadPages, writer.repair) = (limits, readAheadPages, repair)
     writer.batchBytesMax = min(batchBytes, nodes.stagedLimit / 16)
     writer.bytesInFlightMax = min(bytesInFlight, Int(nodes.logLimit / 16))
     writer.sendWindowBytes = min(sendWindowBytes, nodes.stagedLimit / 2)
@@ -63,7 +75,7 @@ extension SimulationOptions {
     self.init(seed: seed)
     var world: WorldSettings = WorldSettings()
     world.hasProductionSettings = seed % 4 == 1
-    world.faults = faults.isEmpty ? [] : WorldFault.all.map(\.name).filter { has($0, 1, in: 2) }
+    drawFaults(&world)
     world.resizesCaches = has("resizing", 1, in: 2)
     world.suspendsWriters = has("suspension", 1, in: 4)
     world.losesBackupObjects = has("lost objects", 1, in: 4)
@@ -101,6 +113,28 @@ extension SimulationOptions {
   private func pick<T>(_ name: String, _ choices: [T]) -> T {
     var generator: DeterministicGenerator = draws(name)
     return choices[generator.index(choices.count)]
+  }
+
+  private func drawFaults(_ world: inout WorldSettings) {
+    // Runs with few kinds of fault reach states that other faults would prevent, so the share of kinds varies too.
+    let rarity: UInt64 = pick("rarity", [2, 2, 4, 8])
+    for fault in WorldFault.all where !faults.isEmpty {
+      if has(fault.name, 1, in: WorldFault.losses.contains(fault.name) ? 2 : rarity) { world.faults.append(fault.name) }
+    }
+    world.losses = pick("losses", [1, 1, 2, 3, 5])
+    world.losesProof = has("loses proof", 1, in: 4)
+    if world.faults.contains(where: ["disk-loss", "operator"].contains) {
+      world.damageBegins = Instant(nanoseconds: pick("damage begins", [0, 1, 2, 4]) * safetyTime / 4)
+    }
+    let millisecond: UInt64 = 1_000_000
+    world.repair.downAfter = pick("down after", [80, 120, 250]) * millisecond
+    world.repair.zoneLostAfter = world.repair.downAfter * pick("zone lost after", [1, 2, 3])
+    (world.repair.backAfter, world.repair.checkEvery) = (100 * millisecond, 20 * millisecond)
+    world.repair.ailingAfter = 600 * millisecond
+    world.repair.lagMax = pick("lag", [20, world.repair.lagMax])
+    world.repair.concurrentRepairsMax = pick("repairs", [1, world.repair.concurrentRepairsMax])
+    world.keepsLostZones = has("keeps zones", 1, in: 6)
+    world.retainsLostZones = has("retains zones", 2, in: 3)
   }
 
   private mutating func useProductionSettings() {
