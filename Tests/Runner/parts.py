@@ -224,7 +224,7 @@ PARTS = [
     Part("scrub", LONG, 130, 1200,
          'Tests/EndToEnd/Damage/scrub.py "$BOREALIS" requested restarted stopped unrepaired'),
     Part("lost-copies", LONG, 240, 1800,
-         'Tests/EndToEnd/Damage/lost_copies.py "$BOREALIS" zone-and-one spares two-full-copies hosts',
+         'Tests/EndToEnd/Damage/lost_copies.py "$BOREALIS" zone-and-one after-outage spares two-full-copies hosts',
          alone=True,
          needs=("etcd",)),
     Part("lost-copies-regions", LONG, 120, 900, 'Tests/EndToEnd/Damage/lost_copies.py "$BOREALIS" regions'),

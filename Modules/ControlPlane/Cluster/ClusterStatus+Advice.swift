@@ -37,7 +37,12 @@ extension ClusterStatus {
     let blocked = candidates.filter { $0.blockingPage != nil }
     let damage = blocked.first?.blockingPage.map { "on \(names(blocked)), \(ScrubReport.problem(blockedBy: $0))" }
     guard !steps.isEmpty else { return damage ?? "check the disks and the network of the storage nodes" }
-    let lastResort = "; if a zone and one more copy are permanently lost, use `borealis declare-lost`"
+    // A writer needs a write quorum to add members, so spares and former members cannot take over by themselves.
+    let silent = nodes.filter { !$0.isRunning }.map(\.identifier).joined(separator: " ")
+    let stop = instances.contains { $0.host != nil } ? "" : "stop the cluster, and "
+    let lastResort =
+      "; other nodes cannot replace them without a write quorum, so if their data is permanently lost, \(stop)run "
+      + "`borealis declare-lost DIR \(silent)`, which continues with the remaining copies if they are sufficient"
     let advice = steps.joined(separator: ", or ") + (down.isEmpty ? "" : lastResort)
     return damage.map { "\(advice); \($0)" } ?? advice
   }

@@ -57,6 +57,8 @@ extension ClusterHost.FailoverOptions {
   package func definition(of cluster: String) throws -> String? {
     try ClusterKeys(store, cluster: cluster).definition()
   }
+  /// Returns the store of the volume's metadata that all hosts use.
+  package func volumeMetadata(of cluster: String) -> any MetadataStore { ClusterKeys(store, cluster: cluster).metadata }
 }
 
 extension RegionHost {

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisMetadataStore
 import BorealisReplicationPolicy
 import BorealisStorageBackend
 import BorealisStorageNode
@@ -8,17 +9,24 @@ import BorealisVolumeHost
 import BorealisWire
 import Synchronization
 
-// A node that an operator has declared lost never starts again. The other nodes record a disk identity for it that no
-// disk has, so the declaration is stored with the data on every backend, and earlier releases obey it too.
+// A node that an operator has declared lost never starts again. The declaration is stored in the volume's metadata. In
+// addition, the other nodes record a disk identity for the node that no disk has, so the declaration is stored with the
+// data on every backend, and earlier releases obey it too. Each kind of record is restored from the other.
 extension StorageFleet {
   /// Lets the volume continue without nodes whose data is permanently lost; blocks, and fences the writer.
   ///
-  /// The declaration cannot be undone. It is therefore stored only after a recovery has shown that the other nodes have
-  /// every acknowledged commit. The call can be repeated after an interruption.
+  /// The declaration cannot be undone. It is therefore stored only after a recovery has copied every acknowledged
+  /// commit to a write quorum of other nodes. The call can be repeated after an interruption.
   ///
+  /// - Parameters:
+  ///   - hostsStore: The metadata store of the hosts, if the fleet has another. It is used only while it is reachable.
+  ///   - timeoutMilliseconds: The time for which the call waits while no node receives data.
+  ///   - onProgress: Receives the nodes that are fetching data, about once a second.
   /// - Returns: The lowest number of copies that a group has on running nodes.
   package func declareLost(
-    _ lost: [NodeID], policy: any ReplicationPolicy, isRegion: Bool = false, timeoutMilliseconds: UInt64 = 30_000
+    _ lost: [NodeID], policy: any ReplicationPolicy, isRegion: Bool = false, hostsStore: (any MetadataStore)? = nil,
+    timeoutMilliseconds: UInt64 = 30_000,
+    onProgress: @escaping ([(node: NodeID, copy: CopyProgress)]) -> Void = { _ in }
   ) throws(VolumeError) -> Int {
     let access = access
     let known = access.topology.map(\.node)
@@ -26,35 +34,71 @@ extension StorageFleet {
     for node in lost where known.allSatisfy({ $0 < node }) {
       throw VolumeError(.notFound, operation: "open", detail: "the volume has no storage node \(node)")
     }
+    let hostsRecord = (try? hostsStore?.load()).flatMap { $0.volume == volume ? $0 : nil }
+    if let earlier = hostsRecord?.lostNodes, !earlier.allSatisfy(access.lostNodes().contains) { try record(earlier) }
     var options = VolumeOptions()
     options.policy = policy
-    func rebuild() throws(VolumeError) -> [GroupConfiguration] {
-      try Volume.rebuild(
-        on: access, options: options, without: lost + lostNodes, isRegion: isRegion,
-        timeoutMilliseconds: timeoutMilliseconds)
+    var last: [[UInt64]] = []
+    let declaration = LossDeclaration(nodes: lost) { lost throws(VolumeError) in
+      try self.checkAreDown(lost)
+      try self.record(lost)
+      // If this fails, the next host that opens the volume copies the list from the storage machines.
+      if hostsRecord != nil { _ = try? (hostsStore as? any ChangeableMetadataStore)?.change(.exclude(lost)) }
+    } isCopying: {
+      let copies = self.reports(on: []).compactMap { report in report.statistics?.copy.map { (report.place.node, $0) } }
+      let amounts = copies.map { [$0.1.copiedBytes, $0.1.remainingBytes] }
+      defer { last = amounts }
+      if !copies.isEmpty { onProgress(copies) }
+      return amounts != last
     }
-    let groups = try rebuild()
-    if let remote {
-      try remote.exclude(lost.filter { node in known.contains(node) || groups.contains { $0.index(of: node) != nil } })
-    } else {
-      exclude(lost)
-      // A node promises an epoch only when its journal is durable, so this waits until the declaration is stored.
-      _ = try rebuild()
-    }
+    try checkAreDown(lost)
+    let groups = try Volume.rebuild(
+      on: access, options: options, for: declaration, isRegion: isRegion, timeoutMilliseconds: timeoutMilliseconds)
     return groups.map { group in
       group.rule.members.filter(group.members) { access.transport.isListening(.node($0.node)) }.count
     }.min() ?? 0
   }
 
+  private func checkAreDown(_ lost: [NodeID]) throws(VolumeError) {
+    let access = access
+    for node in lost where access.transport.isListening(.node(node)) && !access.lostNodes().contains(node) {
+      throw .stillRunning(node)
+    }
+  }
+
+  /// Stores a declaration in the metadata, and on the nodes or their machines.
+  ///
+  /// A node answers a recovery only when its journal is durable, so each node that stores a later configuration or
+  /// truncation list has the declaration too.
+  private func record(_ lost: [NodeID]) throws(VolumeError) {
+    do throws(MetadataStoreError) {
+      _ = try (metadataStore as? any ChangeableMetadataStore)?.change(.exclude(lost))
+    } catch {
+      throw VolumeError(
+        .unavailable, operation: "open", detail: "the declaration could not be stored: \(error)",
+        advice: error.advice ?? "make the volume's metadata writable, and repeat the command")
+    }
+    if let remote { try remote.exclude(lost) } else { exclude(lost) }
+  }
+
   /// Stops those of the nodes that belong to this process, and prevents them from starting again.
   package func exclude(_ lost: [NodeID]) {
-    for node in placements.map(\.node) where lost.contains(node) && !lostNodes.contains(node) {
+    for node in placements.map(\.node) where lost.contains(node) && (!lostNodes.contains(node) || host(node) != nil) {
       knownDisks.withLock { known in
         known = (known.filter { $0.node != node } + [.lost(node)]).sorted { $0.node < $1.node }
       }
       stop(node)
       distributeDisks()
     }
+  }
+
+  /// Excludes the nodes that the metadata or a node's journal lists as lost, and adds them to the other records.
+  func applyDeclarations() {
+    // A volume whose metadata cannot be read does not open, and the next start tries again to update the metadata.
+    let stored = (try? metadataStore.load()).flatMap { $0.volume == volume ? $0.lostNodes : nil }
+    let lost = DeclaredLosses.excluded(metadata: stored ?? [], journals: [lostNodes])
+    exclude(lost)
+    if let stored, stored != lost { _ = try? (metadataStore as? any ChangeableMetadataStore)?.change(.exclude(lost)) }
   }
 
   /// The nodes of this process that have been declared lost.

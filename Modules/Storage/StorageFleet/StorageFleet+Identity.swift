@@ -33,7 +33,8 @@ extension StorageFleet {
         if let host = candidate.host { host.stop() } else { candidate.backend.close() }
       }
     }
-    for i in placements.indices {
+    applyDeclarations()
+    for i in placements.indices where !lostNodes.contains(placements[i].node) {
       do throws(StorageBackendError) {
         let backend = try openBackend(placements[i])
         var candidate = Candidate(place: i, backend: backend)
@@ -58,6 +59,7 @@ extension StorageFleet {
         }
       } catch { try refused(next.place, error) }
     }
+    applyDeclarations()
     distributeDisks()
   }
 
@@ -76,7 +78,7 @@ extension StorageFleet {
     let disks = knownDisks.withLock { $0 }
     let known = disks.first { $0.node == placements[i].node }
     var isRight = known == nil || known == disk
-    if disk == nil, disks.isEmpty {
+    if disk == nil, disks.allSatisfy(\.isLost) {
       // No node with data has been opened, so only the metadata store can tell a new volume from one that has lost its
       // disks. An empty disk is accepted only if the volume does not exist yet.
       do throws(MetadataStoreError) { isRight = try !volumeExists() } catch {

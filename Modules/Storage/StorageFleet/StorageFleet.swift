@@ -184,7 +184,10 @@ public final class StorageFleet: Sendable {
     let backend = try openBackend(placements[i])
     try check(try disk(of: i, on: backend), i, backend)
     let host = try open(i, on: backend)
+    let before = lostNodes
     run(host, i)
+    // This node may be the only one that has recorded a declaration.
+    if lostNodes != before { applyDeclarations() }
     distributeDisks()
   }
   /// Opens a node without connecting it to the transport, which `run` does.
@@ -281,6 +284,7 @@ public final class StorageFleet: Sendable {
     var access = plainAccess
     access.readTimeout = sharing.withLock { $0.readTimeout }
     access.whyDown = { [self] in startFailure(of: $0)?.detail }
+    access.lostNodes = { [self] in lostNodes }
     access.freeBytes = { [self] in
       let free = topology.compactMap { availableBytes(on: $0) }.sorted()
       // The lower median is the space that a majority of the reporting nodes each have.

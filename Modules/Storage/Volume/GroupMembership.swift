@@ -265,15 +265,7 @@ struct GroupMembership: Sendable {
     return decided.rule.isWriteQuorum(holders(in: decided))
       && proposal.configuration.isCommitQuorum(holders(in: proposal.configuration))
   }
-  private var handover: GroupConfiguration {
-    var next = decided
-    next.epoch = decided.epoch.next
-    next.proposedBy = epoch
-    next.rule = decided.pending ?? decided.rule
-    next.pending = decided.rule
-    next.hydrationTarget = GroupConfiguration.handedOver
-    return next
-  }
+  private var handover: GroupConfiguration { decided.handingOver(by: epoch) }
   /// Performs the automatic steps: the handover after hydration, and then the end of the transition.
   private mutating func advanceTransition(envelope: MessageHeader, now: Instant, into out: inout [Outgoing]) {
     switch phase {

@@ -10,13 +10,18 @@ package import BorealisWire
 struct RecoveryGroup: Sendable {
   /// The newest known configuration, or nil if none is known yet.
   var configuration: GroupConfiguration?
-  /// The configuration without the copies that an operator has declared permanently lost, or nil if recovery removes no
-  /// copies.
+  /// The configuration with which a rebuild ends the group's handover, or nil if the group needs no rebuild.
   ///
   /// It is not sent to any node until the recovered log is on a write quorum of this configuration.
   var successor: GroupConfiguration?
-  /// The configuration that was in force before `successor` was proposed.
-  var predecessor: GroupConfiguration?
+  /// The nodes whose inventory lists the group, including former members.
+  var holders: [NodeID] = []
+  /// In a rebuild, the full copies that have confirmed that they are complete.
+  var pageSources: [NodeID] = []
+  /// In a rebuild, the members that have confirmed that they are complete as the segments that `configuration` names.
+  var hydrated: [NodeID] = []
+  /// Whether a rebuild waits for the members of the group's new rule.
+  var isCopying: Bool = false
   /// The responses of the nodes that have promised the epoch, including non-members, in order of arrival.
   var answers: [RecoveryAnswer] = []
   /// The highest LSN up to which each node is known to be complete, indexed like `answers`.
@@ -56,14 +61,15 @@ struct RecoveryGroup: Sendable {
         return false
       })
   }
-  /// Whether enough nodes hold the new configuration that no recovery can complete with `predecessor`.
-  ///
-  /// Such a recovery would have to store its results on a write quorum of `predecessor`. Once a read quorum of
-  /// `predecessor` holds the new configuration, each write quorum has a member that reports the new configuration to
-  /// that recovery.
-  var isPredecessorSuperseded: Bool {
-    guard let predecessor else { return true }
-    return predecessor.isOpeningQuorum(predecessor.set { configured.contains($0) })
+  /// Returns whether a node counts toward a quorum or has a copy, and has not reported the state of its segment yet.
+  func awaitsAnswer(of node: NodeID) -> Bool {
+    guard let configuration, !answers.contains(where: { $0.node == node }) else { return false }
+    return !members { $0 == node }.isDisjoint(with: configuration.openingMembers)
+      || holders.contains(node) && !lacking.contains(node)
+  }
+  /// Returns whether the responding segment is a full one, by its own configuration and, for a member, by the newest.
+  func isFull(_ answer: RecoveryAnswer) -> Bool {
+    answer.configuration.kind(of: answer.node) == .full && configuration?.kind(of: answer.node) != .tail
   }
   /// The responses that recovery counts, which are those of `openingMembers`.
   ///
@@ -87,6 +93,20 @@ extension GroupConfiguration {
     var set = MemberSet()
     for (i, member) in members.enumerated() where predicate(member.node) { set.insert(MemberSet(member: i)) }
     return set
+  }
+  func members(in set: MemberSet) -> [SegmentMember] {
+    members.indices.filter { set.contains(MemberSet(member: $0)) }.map { members[$0] }
+  }
+  fileprivate func kind(of node: NodeID) -> SegmentKind? { index(of: node).map { members[$0].kind } }
+  /// Returns the handover that follows this transition.
+  func handingOver(by proposer: VolumeEpoch) -> GroupConfiguration {
+    var next = self
+    next.epoch = epoch.next
+    next.proposedBy = proposer
+    next.rule = pending ?? rule
+    next.pending = rule
+    next.hydrationTarget = GroupConfiguration.handedOver
+    return next
   }
   /// The value of `hydrationTarget` that marks a handover, in which the new rule is in force and `pending` is the old
   /// rule.

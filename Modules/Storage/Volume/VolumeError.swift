@@ -58,6 +58,8 @@ public struct VolumeError: Error, Hashable, Sendable, CustomStringConvertible {
   public let advice: String?
   /// Whether recovery or creation timed out, rather than failing because nodes rejected it.
   package var isLate = false
+  /// Why a declaration of lost nodes was refused, if this is such an error.
+  package var rebuildRefusal: RebuildRefusal?
 
   /// Creates an error whose outcome is `.notApplied` unless another is given.
   public init(

@@ -33,6 +33,7 @@ extension VolumeRecovery {
       askToPrepare(id, configuration, into: &out)
       giveMissingSegments(id, configuration, into: &out)
       sendFoundList(id, into: &out)
+      if isDeclaring, rebuilding.stage != .finishing { return askInRebuild(id, configuration, into: &out) }
       askToCatchUp(id, configuration, into: &out)
     case .truncating:
       guard let chain, id < geometry else { return }
@@ -67,7 +68,7 @@ extension VolumeRecovery {
   /// one.
   private func giveMissingSegments(_ id: Int, _ configuration: GroupConfiguration, into out: inout [Outgoing]) {
     let group = groups[id]
-    guard id < geometry, !group.lacking.isEmpty else { return }
+    guard id < geometry, !group.lacking.isEmpty, mayConfigure(id) else { return }
     for member in configuration.members
     where group.lacking.contains(member.node) && !group.answers.contains(where: { $0.node == member.node }) {
       send(.configure(configuration), to: member.node, group: id, into: &out)
@@ -117,6 +118,11 @@ extension VolumeRecovery {
         send(.prepare, to: member.node, group: id, into: &out)
       }
     }
+    // The copies of former members matter to a rebuild, and to the advice whether a rebuild is possible.
+    guard isDeclaring || rebuild != nil && (lastStall != nil || ticksStalled >= Self.stallTicks) else { return }
+    for node in group.holders where configuration.index(of: node) == nil && group.awaitsAnswer(of: node) {
+      send(.prepare, to: node, group: id, into: &out)
+    }
   }
 
   /// Asks the members that lack some of the group's recovered records to fetch them from a member that has them all.
@@ -159,7 +165,7 @@ extension VolumeRecovery {
       }
       return describe(id, "preparing", needs: "a read quorum", missing: groups[id].answered)
     case .repairing:
-      guard let id = groups.prefix(geometry).firstIndex(where: { !$0.isReady }), let chain else { return "repairing" }
+      guard let chain, let id = waitingGroup else { return "repairing" }
       return describe(
         id, "repairing", needs: "a write quorum complete up to \(chain.tails[id])",
         missing: groups[id].members(completeTo: chain.tails[id]))
@@ -182,6 +188,13 @@ extension VolumeRecovery {
       configuration.openingMembers.subtracting(present).contains(MemberSet(member: $0))
     }
     .map { configuration.members[$0].node }
+  }
+
+  /// The first group that does not meet the condition of the phase or of the rebuild's stage, or lacks a write quorum.
+  private var waitingGroup: Int? {
+    let known = groups.prefix(geometry)
+    return known.firstIndex { !$0.isReady }
+      ?? known.firstIndex { $0.configuration?.isCommitQuorum($0.answered) == false }
   }
 
   private var unknownGroups: [Int] {

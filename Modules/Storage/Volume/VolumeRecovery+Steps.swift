@@ -59,6 +59,14 @@ extension VolumeRecovery {
       groups[id].answers.append(answer)
       groups[id].completeness.append(answer.status.scl)
     }
+    if isDeclaring, phase == .repairing, answer.truncation.epoch <= found.epoch,
+      !groups[id].sample.contains(where: { $0.node == answer.node }),
+      let known = groups[id].answers.firstIndex(where: { $0.node == answer.node })
+    {
+      // The response of a new or a former member cannot change the end of the log.
+      groups[id].completeness[known] = answer.completeness(under: found)
+      return refresh(id)
+    }
     // R2: A late response may contain more of the log, or a truncation list that must be honored.
     if phase == .repairing, plantedBug != .recoverWithTwoAnswers { startOver() } else { refresh(id) }
   }
@@ -137,11 +145,10 @@ extension VolumeRecovery {
       }
       findEnd()
       guard chain != nil else { return }
-      for id in 0..<geometry { groups[id].successor = successor(of: id, under: rebuild) }
       enter(.repairing)
       for id in 0..<geometry { ask(id, into: &out) }
     }
-    if phase == .repairing, isEveryGroupReady {
+    if phase == .repairing, isDeclaring ? advanceRebuild(into: &out) : isEveryGroupReady {
       settleList()
       for id in 0..<geometry { propose(in: id) }
       enter(.truncating)
@@ -164,7 +171,8 @@ extension VolumeRecovery {
   /// Discards the recovered VDL, so that it is computed again from newer responses.
   private mutating func startOver() {
     chain = nil
-    for id in groups.indices { groups[id].successor = nil }
+    for id in groups.indices { (groups[id].successor, groups[id].pageSources, groups[id].hydrated) = (nil, [], []) }
+    (rebuilding.stage, rebuilding.isBlocked, rebuilding.awaitsRecording) = (.verifying, false, false)
     enter(isEveryGroupKnown ? .preparing : .learning)
   }
 
@@ -182,7 +190,7 @@ extension VolumeRecovery {
     return configuration.proposedBy >= first.proposedBy
   }
   /// Whether all groups but group 0 meet the phase's condition.
-  private var isEveryOtherGroupReady: Bool { readyCount - (groups[0].isReady ? 1 : 0) == geometry - 1 }
+  var isEveryOtherGroupReady: Bool { readyCount - (groups[0].isReady ? 1 : 0) == geometry - 1 }
 
   /// Discards the responses and requests them again, after the phase `repairing` has stalled (R6).
   ///
@@ -193,6 +201,11 @@ extension VolumeRecovery {
     for id in groups.indices {
       groups[id].answers.removeAll()
       groups[id].completeness.removeAll()
+    }
+    // A rebuild must notice that a node without a copy has failed, so that it does not choose that node again.
+    if isDeclaring {
+      inventoried.removeAll()
+      for node in nodes { send(.inventoryRequest, to: node, into: &out) }
     }
     ticksReady = 0
     startOver()
@@ -219,14 +232,15 @@ extension VolumeRecovery {
     case .preparing:
       if plantedBug == .sampleBeforeFencing, isFencingSampled { return group.isReadQuorum(group.fencedAfterSampling) }
       if plantedBug == .recoverWithTwoAnswers { return group.sample.count >= 2 }
-      return configuration.isOpeningQuorum(group.answered)
+      return isDeclaring
+        ? configuration.overlapsEveryWriteQuorum(group.answered) : configuration.isOpeningQuorum(group.answered)
     case .repairing:
       guard let chain else { return false }
       if plantedBug == .skipRepairBeforeOpening { return true }
+      if isDeclaring { return isReadyInRebuild(id, tail: chain.tails[id]) }
       return group.isRepaired(completeTo: chain.tails[id])
     case .truncating:
       guard let chain else { return false }
-      if !group.isPredecessorSuperseded { return false }
       if !configuration.isCommitQuorum(group.members { group.configured.contains($0) }) { return false }
       if plantedBug == .skipTruncation { return true }
       guard configuration.isCommitQuorum(group.members { group.truncated.contains($0) }) else { return false }
@@ -264,10 +278,11 @@ extension VolumeRecovery {
     for group in groups.prefix(geometry) {
       for answer in group.answers where answer.truncation.epoch > found.epoch { found = answer.truncation }
     }
-    let known = groups
+    let (known, isDeclaring) = (groups, isDeclaring)
     do throws(RecoveredChain.Obstacle) {
       chain = try RecoveredChain(samples: known.prefix(geometry).map(\.sample), list: found) { id, nodes in
-        known[id].isReadQuorum(nodes)
+        guard isDeclaring, let configuration = known[id].configuration else { return known[id].isReadQuorum(nodes) }
+        return configuration.overlapsEveryWriteQuorum(configuration.set(where: nodes.contains))
       }
       obstacle = nil
     } catch {
@@ -298,15 +313,14 @@ extension VolumeRecovery {
 
   /// Proposes the group's configuration with this epoch as the ballot (R4).
   ///
-  /// If the group has a `successor`, that is proposed instead. A successor is the group's configuration without a zone
-  /// whose nodes an operator has declared permanently lost.
+  /// If a rebuild has given the group a `successor`, that is proposed instead.
   ///
   /// During a transition, recovery has ensured only that the old members hold the records up to the group's tail, its
   /// last LSN at or below the VDL. The new members must therefore reach the tail (`hydrationTarget`) before the
   /// handover.
-  private mutating func propose(in id: Int) {
-    adoptSuccessor(of: id)
-    guard var configuration = groups[id].configuration else { return }
+  mutating func propose(in id: Int) {
+    guard var configuration = groups[id].successor ?? groups[id].configuration else { return }
+    groups[id].successor = nil
     configuration.proposedBy = epoch
     if configuration.isHydrating, let chain { configuration.hydrationTarget = chain.tails[id] }
     groups[id].configuration = configuration

@@ -53,7 +53,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     case truncating
     /// The volume may be written to: `outcome` is set.
     case opened
-    /// Another attempt holds this epoch or a newer one: `failure` is set.
+    /// Another attempt holds this epoch or a newer one, or a declaration was wrong: `failure` is set.
     case failed
   }
 
@@ -72,6 +72,9 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   let allocationLimit: UInt64
   /// The nodes that were declared lost, which are removed only if recovery cannot complete otherwise.
   let rebuild: Rebuild?
+  var rebuilding: RebuildState = RebuildState()
+  /// The nodes that were passed to `init`.
+  let listedNodes: [NodeID]
   /// The nodes to ask for their inventory: those passed to `init` and the members of all known configurations.
   var nodes: [NodeID]
   /// The nodes whose inventory has been received.
@@ -116,7 +119,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   public internal(set) var phase: Phase = .learning
   /// The initial state of the writer, once recovery is complete.
   public internal(set) var outcome: OpenedVolume?
-  /// The error, if recovery has failed; the only cause is that another attempt holds this epoch or a newer one.
+  /// The error, if another attempt holds this epoch or a newer one, or if a node that was declared lost has responded.
   public internal(set) var failure: VolumeError?
   /// The volume epoch that fenced this attempt, if any; a retry needs a higher one.
   public internal(set) var refusedFor: VolumeEpoch?
@@ -144,6 +147,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     self.allocationLimit = allocationLimit
     self.rebuild = rebuild
     self.nodes = nodes.sorted()
+    listedNodes = nodes
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
   }
 
@@ -159,7 +163,12 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     let decoded: (header: MessageHeader, message: Message)
     do throws(DecodeError) { decoded = try Message.decode(bytes) } catch { return }
     let header = decoded.header
-    guard header.volume == volume, let node = header.sender.node else { return }
+    guard header.volume == volume, let node = header.sender.node, !isExcluded(node) else { return }
+    guard !isLost(node) else {
+      phase = .failed
+      failure = .stillRunning(node)
+      return
+    }
     guard header.volumeEpoch < epoch || header.volumeEpoch == epoch && header.opening == opening else {
       return fail(by: header.volumeEpoch)
     }
@@ -169,14 +178,24 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     switch decoded.message {
     case .inventory(let configurations):
       if !inventoried.contains(node) { inventoried.append(node) }
-      for configuration in configurations { learn(configuration, into: &out) }
+      for configuration in configurations {
+        learn(configuration, into: &out)
+        let id = Int(configuration.group.value)
+        guard id < groups.count, !groups[id].holders.contains(node) else { continue }
+        groups[id].holders.append(node)
+        if isDeclaring, phase != .truncating, groups[id].configuration?.index(of: node) == nil {
+          send(.prepare, to: node, group: id, into: &out)
+        }
+      }
     case .prepared(let status, let list, let retention, let configuration, let links):
       guard configuration.group == header.group else { return }
       learn(configuration, into: &out)
       let answer = RecoveryAnswer(
         node: node, status: status, truncation: list, retention: retention, configuration: configuration, links: links)
       prepared(answer, group: header.group, by: header.volumeEpoch, into: &out)
-    case .status(let status): receiveStatus(status, from: node, header: header, into: &out)
+    case .status(let status):
+      receiveStatus(status, from: node, header: header, into: &out)
+      confirm(status, from: node, header: header)
     case .truncated(let status):
       refusals.clear(node)
       receiveStatus(status, from: node, header: header, into: &out)
@@ -213,6 +232,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     advance(into: &out)
     guard phase != .opened, now >= nextResend else { return }
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
+    rebuilding.isBlocked = false
     resend(into: &out)
   }
 
@@ -252,6 +272,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   func send(
     _ message: Message, to node: NodeID, group: Int = 0, epoch other: VolumeEpoch? = nil, into out: inout [Outgoing]
   ) {
+    guard !isExcluded(node) else { return }
     let membership = group < groups.count ? groups[group].configuration?.epoch ?? .zero : .zero
     let header = MessageHeader(
       volume: volume, sender: instance, volumeEpoch: other ?? epoch, group: ProtectionGroupID(UInt32(group)),

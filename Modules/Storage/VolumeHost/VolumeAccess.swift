@@ -46,6 +46,8 @@ public struct VolumeAccess: Sendable {
   ///
   /// It must not block.
   public var whyDown: @Sendable (NodeID) -> String? = { _ in nil }
+  /// Returns the nodes that the storage nodes or machines have recorded as lost, without blocking.
+  package var lostNodes: @Sendable () -> [NodeID] = { [] }
   /// Returns the free disk space in bytes that a majority of the nodes each have, or nil if it is unknown.
   package var freeBytes: @Sendable () -> UInt64? = { nil }
   /// Returns the disk space that a node reserves for its compressed pages, without blocking.

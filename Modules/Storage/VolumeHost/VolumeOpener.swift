@@ -96,22 +96,32 @@ struct VolumeOpener: Sendable {
   ///
   /// - Throws: `.fenced` if the metadata store shows that another writer has opened the volume in the meantime.
   private func run<Machine: OpeningMachine & ~Copyable>(
-    from first: VolumeEpoch, _ machine: (VolumeEpoch, OpeningID) -> sending Machine
+    from first: VolumeEpoch, rebuild: RebuildDriver? = nil, _ machine: (VolumeEpoch, OpeningID) -> sending Machine
   ) throws(VolumeError) -> OpenedVolume {
     var epoch = first
+    var refusals = 0
     while true {
       access.peers.used(epoch)
       let opening = OpeningID(UInt32.random(in: 1...UInt32.max))
       let driver = VolumeOpeningHost(machine(epoch, opening), on: access)
       let left = deadline.nanoseconds(since: SystemClock.now) / 1_000_000
       do throws(VolumeError) {
-        let opened = try driver.run(as: .instance(epoch.value), timeoutMilliseconds: left) { nodes in
+        let opened = try driver.run(as: .instance(epoch.value), timeoutMilliseconds: left, rebuild: rebuild) { nodes in
           access.recoveryWait.withLock { $0 = (nodes, SystemClock.now) }
         }
         access.recoveryWait.withLock { $0 = ([], .zero) }
         return opened
       } catch {
-        guard let promised = driver.refusedFor, SystemClock.now < deadline else { throw explained(error) }
+        guard let promised = driver.refusedFor, SystemClock.now < rebuild?.deadline ?? deadline else {
+          throw explained(error)
+        }
+        // Repeated refusals come from a process with another source of epochs, which `borealis declare-lost` is in a
+        // multi-host cluster. It needs several round trips without being fenced, so other recoveries yield to it.
+        refusals += 1
+        if rebuild == nil, refusals >= 3 {
+          let left = deadline.nanoseconds(since: SystemClock.now) / 1_000_000
+          ThreadSignal().wait(milliseconds: min(left, 50 << min(refusals - 3, 5)))
+        }
         guard let next = try advanceEpoch(past: max(promised, epoch), since: epoch) else { throw error }
         epoch = next
       }
@@ -123,9 +133,11 @@ struct VolumeOpener: Sendable {
     guard error.code == .unavailable,
       let failure = access.topology.lazy.compactMap({ access.whyDown($0.node) }).first
     else { return error }
-    return VolumeError(
+    var explained = VolumeError(
       error.code, operation: error.operation, isFull: error.isFull, detail: "\(error.detail); \(failure)",
       advice: error.advice)
+    explained.rebuildRefusal = error.rebuildRefusal
+    return explained
   }
 
   /// Obtains an epoch above all known ones, or returns nil if another writer has obtained one after `mine`.
@@ -144,20 +156,13 @@ struct VolumeOpener: Sendable {
   }
 
   private func checkAreDown(_ lost: [NodeID]) throws(VolumeError) {
-    for node in lost where access.transport.isListening(.node(node)) {
-      throw VolumeError(
-        .invalidArgument, operation: "open",
-        detail: "\(node) cannot be declared lost, because it is still running",
-        advice: "name only the storage nodes whose data is permanently lost")
-    }
+    for node in lost where access.transport.isListening(.node(node)) { throw .stillRunning(node) }
   }
 
-  /// Runs a recovery that removes lost nodes where a write quorum requires it, but starts no writer.
-  func rebuild(without lost: [NodeID], isRegion: Bool) throws(VolumeError) -> [GroupConfiguration] {
-    try checkAreDown(lost)
-    let opened = try recover(voiding: isRegion ? 0 : nil, lost: lost).opened
-    try checkAreDown(lost)
-    return opened.groups.map(\.configuration)
+  /// Runs a recovery that replaces lost nodes where a write quorum requires it, but starts no writer.
+  func rebuild(_ driver: RebuildDriver, isRegion: Bool) throws(VolumeError) -> [GroupConfiguration] {
+    try recover(voiding: isRegion ? 0 : nil, lost: driver.declaration.nodes, driver: driver).opened.groups
+      .map(\.configuration)
   }
 
   func open(succeeding former: Volume?, lost: [NodeID]) throws(VolumeError) -> Volume {
@@ -198,7 +203,7 @@ struct VolumeOpener: Sendable {
       former: former?.access.peers === access.peers ? former : nil)
   }
   private func recover(
-    voiding count: UInt64?, lost: [NodeID]
+    voiding count: UInt64?, lost: [NodeID], driver: RebuildDriver? = nil
   ) throws(VolumeError) -> (metadata: VolumeMetadata, opened: OpenedVolume) {
     var metadata: VolumeMetadata
     var epoch: VolumeEpoch
@@ -235,12 +240,15 @@ struct VolumeOpener: Sendable {
           + "\(access.limits.pageSize)")
     }
     let limit = count ?? metadata.allocationLimit
-    let opened = try run(from: epoch) { epoch, opening in
+    let excluded = DeclaredLosses.excluded(metadata: metadata.lostNodes, journals: [access.lostNodes()])
+    let opened = try run(from: epoch, rebuild: driver) { epoch, opening in
+      let topology = access.topology
+      var rebuild = VolumeRecovery.Rebuild(
+        declaring: lost, excluded: excluded, policy: options.policy, topology: topology)
+      rebuild.needsRecording = driver != nil
       var recovery = VolumeRecovery(
-        volume: access.volume, epoch: epoch, instance: .instance(epoch.value), nodes: access.topology.map(\.node),
-        allocationLimit: limit,
-        rebuild: VolumeRecovery.Rebuild(lost: lost, policy: options.policy), opening: opening,
-        now: SystemClock.now)
+        volume: access.volume, epoch: epoch, instance: .instance(epoch.value), nodes: topology.map(\.node),
+        allocationLimit: limit, rebuild: rebuild, opening: opening, now: SystemClock.now)
       recovery.voidsUnknownWriters = count == nil
       return recovery
     }

@@ -34,14 +34,15 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
 
   /// Blocks until the volume is open, the attempt fails, or the timeout expires.
   ///
-  /// After three seconds, it periodically calls `onWait` with the nodes for which it is waiting.
-  func run(as instance: PeerID, timeoutMilliseconds: UInt64, onWait: ([NodeID]) -> Void) throws(VolumeError)
-    -> OpenedVolume
-  {
+  /// After three seconds, it periodically calls `onWait` with the nodes for which it is waiting. The deadline of
+  /// `rebuild` replaces the timeout.
+  func run(
+    as instance: PeerID, timeoutMilliseconds: UInt64, rebuild: RebuildDriver? = nil, onWait: ([NodeID]) -> Void
+  ) throws(VolumeError) -> OpenedVolume {
     var nextReport = SystemClock.now.advanced(byMilliseconds: 3000)
     transport.register(instance, self)
     defer { transport.unregister(instance) }
-    let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+    var deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     var refusedSince: Instant?
     var out: [Outgoing] = []
     machine.withLock { $0.start(now: SystemClock.now, into: &out) }
@@ -54,6 +55,10 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
       if let outcome { return outcome }
       if let failure { throw failure }
       if isCancelled() { throw VolumeError(.unavailable, operation: "open", detail: "the start was cancelled") }
+      if let rebuild {
+        try serve(rebuild, into: &out)
+        deadline = rebuild.deadline
+      }
       if SystemClock.now >= nextReport {
         nextReport = SystemClock.now.advanced(byMilliseconds: 500)
         onWait(machine.withLock { $0.awaitedNodes })
@@ -68,14 +73,32 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
       }
       if SystemClock.now >= deadline {
         let (state, advice) = machine.withLock { $0.diagnosis }
+        let cause =
+          rebuild.map { "recovery has made no progress for \($0.patienceMilliseconds) ms" }
+          ?? "recovery timed out after \(timeoutMilliseconds) ms"
         var error = VolumeError(
-          .unavailable, operation: "open",
-          detail: "recovery timed out after \(timeoutMilliseconds) ms; last state: \(state)", advice: advice)
+          .unavailable, operation: "open", detail: "\(cause); last state: \(state)", advice: advice)
         error.isLate = true
         throw error
       }
       if !signal.wait(milliseconds: 5) { machine.withLock { $0.tick(now: SystemClock.now, into: &out) } }
     }
+  }
+
+  /// Records the declaration when the recovery asks for that, and throws if it has refused the declaration.
+  private func serve(_ rebuild: RebuildDriver, into out: inout [Outgoing]) throws(VolumeError) {
+    if let nodes = machine.withLock({ $0.awaitsRecording ? $0.nodesToRecord : nil }) {
+      try rebuild.record(nodes)
+      machine.withLock { $0.declarationWasRecorded(into: &out) }
+    }
+    guard rebuild.isCheckDue else { return }
+    let (confirmed, refusal, diagnosis) = machine.withLock { ($0.confirmedCopies, $0.refusal, $0.diagnosis) }
+    guard rebuild.check(confirmedCopies: confirmed, refusal: refusal) else { return }
+    var error = VolumeError(
+      .unavailable, operation: "open", detail: "the declaration was refused; \(diagnosis.state)",
+      advice: diagnosis.advice)
+    error.rebuildRefusal = refusal
+    throw error
   }
 
   /// The time for which disk errors may persist before the attempt fails.
@@ -100,10 +123,20 @@ protocol OpeningMachine: ~Copyable, Sendable {
   var diagnosis: (state: String, advice: String?) { get }
   var refusals: DiskRefusals { get }
   var awaitedNodes: [NodeID] { get }
+  var awaitsRecording: Bool { get }
+  var nodesToRecord: [NodeID] { get }
+  mutating func declarationWasRecorded(into out: inout [Outgoing])
+  var confirmedCopies: Int { get }
+  var refusal: RebuildRefusal? { get }
 }
 
 extension VolumeRecovery: OpeningMachine {}
 extension VolumeCreation: OpeningMachine {
   var awaitedNodes: [NodeID] { [] }
+  var awaitsRecording: Bool { false }
+  var nodesToRecord: [NodeID] { [] }
+  func declarationWasRecorded(into out: inout [Outgoing]) {}
+  var confirmedCopies: Int { 0 }
+  var refusal: RebuildRefusal? { nil }
   var diagnosis: (state: String, advice: String?) { (progress, nil) }
 }

@@ -24,15 +24,17 @@ extension VolumeWriterHost {
     return try RecordsProbe.firstHolder(access, until: SystemClock.now.advanced(byMilliseconds: 30_000)) == nil
   }
 
-  /// Gives every group a write quorum without the `lost` nodes, so that any later `open` succeeds; blocks.
+  /// Gives every group a write quorum without the declared nodes, so that any later `open` succeeds; blocks.
   ///
   /// The call fences the writer, and returns the resulting configurations. With `isRegion`, it leaves the voiding of
-  /// LSNs to that `open`, because a secondary Region must not void those that its primary will send.
+  /// LSNs to that `open`, because a secondary Region must not void those that its primary will send. The timeout
+  /// starts again whenever copying makes progress.
   package static func rebuild(
-    on access: VolumeAccess, options: VolumeOptions, without lost: [NodeID], isRegion: Bool, timeoutMilliseconds: UInt64
+    on access: VolumeAccess, options: VolumeOptions, for declaration: LossDeclaration, isRegion: Bool,
+    timeoutMilliseconds: UInt64
   ) throws(VolumeError) -> [GroupConfiguration] {
     try VolumeOpener(access, options, timeoutMilliseconds: timeoutMilliseconds)
-      .rebuild(without: lost, isRegion: isRegion)
+      .rebuild(RebuildDriver(declaration, patienceMilliseconds: timeoutMilliseconds), isRegion: isRegion)
   }
 
   /// Opens an existing volume as its only writer.
@@ -44,9 +46,9 @@ extension VolumeWriterHost {
   ///   - options: Only `policy`, `repair` and the cache options apply; the others were fixed at creation.
   ///   - former: This process's previous writer, open or closed, which this call fences. The valid part of its cache is
   ///     reused (see `VolumeOptions.cacheSurvives`).
-  ///   - lost: Nodes whose disks are permanently lost. This is needed only when a zone and one more copy are lost, so
-  ///     that no write quorum remains; the volume then continues with the remaining three copies. Listing a node that
-  ///     is not lost can lose committed data.
+  ///   - lost: Nodes whose disks are permanently lost. This is needed only if a read quorum remains, but no write
+  ///     quorum; recovery then removes a lost zone, or copies the data to spare nodes within the timeout. The list is
+  ///     not stored, so never start these nodes again. Listing a node that is not lost can lose committed data.
   ///   - timeoutMilliseconds: The timeout for recovery.
   /// - Returns: The open volume.
   /// - Throws: `.notFound` if the volume does not exist; `.unavailable`, naming the group and the missing nodes, if no

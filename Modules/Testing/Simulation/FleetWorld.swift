@@ -113,11 +113,13 @@ final class FleetWorld {
   /// Stops the writer, and starts the recovery of its successor.
   func failOver(lost: [NodeID] = []) {
     (writer, epoch) = (nil, epoch.next)
+    var rebuild = VolumeRecovery.Rebuild(declaring: lost, excluded: [], policy: policy, topology: topology)
+    rebuild.needsRecording = false
     let process = RecoveryProcess(
       VolumeRecovery(
         volume: Self.volume, epoch: epoch, instance: .instance(epoch.value), nodes: topology.map(\.node),
         allocationLimit: VolumeWriterConfiguration().allocationLimit,
-        rebuild: VolumeRecovery.Rebuild(lost: lost, policy: policy), opening: OpeningID(epoch.value), now: now))
+        rebuild: rebuild, opening: OpeningID(epoch.value), now: now))
     process.machine.start(now: now, into: &wire)
     recovery = process
   }

@@ -6,8 +6,8 @@ import BorealisWire
 
 /// Loses copies of a volume with full and tail segments, and checks the decisions of repair and recovery.
 ///
-/// Consecutive seeds take the scenarios in turn. Node `n` is in zone `n % 3`, and nodes 0 to 2 have the full segments
-/// of group 0 and the tail segments of group 1.
+/// Consecutive seeds take the scenarios in turn, and those below 100 omit the last two. Node `n` is in zone `n % 3`.
+/// Nodes 0 to 2 have the full segments of group 0 and the tail segments of group 1.
 package final class LossSimulation {
   private struct Failure: Error {
     let invariant: Invariant
@@ -29,7 +29,7 @@ package final class LossSimulation {
     var simulation: LossSimulation?
     do {
       simulation = try LossSimulation(seed: options.seed)
-      try simulation?.play(scenario: options.seed % 5)
+      try simulation?.play(scenario: options.seed % (options.seed < 100 ? 5 : 7))
     } catch {
       let failure = error as? Failure ?? Failure(invariant: .machine, text: "\(error)")
       report.violations = [
@@ -59,7 +59,9 @@ package final class LossSimulation {
     case 1: try loseZoneAndOne([first, first + 3, second + 3 * chance.index(2)])
     case 2: try leaveStaleCopy(3 - first - second, losing: [first, second])
     case 3: try replaceLaggingCopy(first + 3, whileDown: second)
-    default: try fillLogsDuringPromotion(losing: [first, second])
+    case 4: try fillLogsDuringPromotion(losing: [first, second])
+    case 5: try rebuild(losing: [first, second, 6 - first - second], afterOutageOf: nil)
+    default: try rebuild(losing: [first, first + 3], afterOutageOf: second)
     }
     try verify()
     counts.membershipChanges = world.events.count { if case .repair = $0 { true } else { false } }
@@ -148,7 +150,47 @@ package final class LossSimulation {
     try world.startNode(stale)
     try expectRefusal(declaring: missing, saying: ["n\(stale) responds", "n\(stale) is too old", "borealis restore"])
     for node in lost { try world.startNode(node) }
+    world.failOver()
     try waitForWriter()
+  }
+
+  /// The volume opens after losses that leave no whole zone, or that follow the removal of a zone, and is repaired.
+  private func rebuild(losing lost: [Int], afterOutageOf zone: Int?) throws {
+    // If the zone has missed more than the logs hold, its pages must not be overwritten, and spares are needed.
+    let isFarBehind = chance.chance(1, in: 2)
+    if let zone {
+      // A zone counts as lost only while most other nodes are up.
+      for node in 0..<12 {
+        if node % 3 == zone { world.stopNode(node) } else if node >= 6 { try world.startNode(node) }
+      }
+      world.repairSettings.zoneLostAfter = 12_000_000_000
+      world.failOver()
+      try waitForWriter()
+      try commit(until: "the zone is removed") { configurations.allSatisfy { $0.members.count == 4 } }
+      if isFarBehind { try load(Self.overflow) }
+    }
+    for node in lost + Array(6..<12) { world.stopNode(node) }
+    for node in 0..<6 where !lost.contains(node) { try world.startNode(node) }
+    var missing = lost.sorted() + Array(6..<12)
+    let names = missing.map { world.topology[$0].node.description }.joined(separator: " ")
+    try expectRefusal(declaring: [], saying: ["declare-lost DIR " + names])
+    if zone == nil || isFarBehind || chance.chance(1, in: 2) {
+      for spare in 6..<12 { try world.startNode(spare) }
+      missing = lost
+    }
+    // The first attempt is interrupted. A spare that it may have chosen is lost, and the other nodes restart.
+    world.failOver(lost: missing.map { world.topology[$0].node })
+    world.run(milliseconds: chance.index(300))
+    let spare = 6 + chance.index(6)
+    world.stopNode(spare)
+    if !missing.contains(spare) { missing.append(spare) }
+    for node in 0..<12 where !missing.contains(node) { try world.startNode(node) }
+    for declared in [missing, []] {
+      world.failOver(lost: declared.map { world.topology[$0].node })
+      try wait(until: "the volume is open", seconds: 30) { world.writer?.machine.isOpen == true }
+    }
+    try verify()
+    try addSpares(replacing: lost)
   }
 
   /// I18: A lagging member is replaced only after the member that is down has returned.

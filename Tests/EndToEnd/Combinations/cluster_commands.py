@@ -1,6 +1,5 @@
 """The commands and faults that change the instances, settings, secrets and machines of a cluster."""
 
-import re
 import shutil
 import time
 from pathlib import Path
@@ -83,7 +82,6 @@ def declare_lost(d: CommandLine, number: int) -> None:
     for node in lost:
         shutil.rmtree(Path(place.directory, f"zone-{'abc'[node % 3]}", f"node-{node}"))
     said = d.ask(place, "declare-lost", *[f"n{node}" for node in lost], "--yes")
-    d.ask(place, "set", *re.findall(r"spares=\d+", said))
     d.start(place)
     d.eventually(lambda: require(len(member_nodes(d)) == 6, "lost copies are rebuilt", said))
     d.eventually(d.check_health)

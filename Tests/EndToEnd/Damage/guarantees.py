@@ -140,13 +140,14 @@ def three_tails(fleet: Fleet, megabytes: int) -> None:
 
 
 def three_zones(fleet: Fleet, megabytes: int) -> None:
-    """After a loss in every zone, the volume opens only when one of the copies returns."""
+    """After a loss in every zone, the declaration adds spares, whose copies then suffice without the last full one."""
     place, wanted = start(fleet, megabytes)
-    lose_quorum(place, wanted, "n0", "n1", "n5")
-    place.ask("declare-lost", "n0", "n1", "n5", "--yes", fails=True)
-    shutil.rmtree(folder(place, "n5"), ignore_errors=True)
-    Path(fleet.work, "n5").rename(folder(place, "n5"))
-    reopen(place, wanted)
+    said = lose_quorum(place, wanted, "n0", "n1", "n5")
+    expect("`borealis declare-lost DIR n0 n1 n5`" in said, said)
+    place.ask("declare-lost", "n0", "n1", "n5", "--yes")
+    folder(place, "n2").rename(Path(fleet.work, "n2"))
+    expect(contents(place.up()) == wanted, "commits were lost")
+    reopen(place, rewrite(place, megabytes))
 
 
 def restore_after(fleet: Fleet, megabytes: int, *nodes: str) -> None:

@@ -5,13 +5,16 @@ import argparse
 import os
 import re
 import shutil
+import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from support.checks import expect
 from support.hosts import Fleet, Place
 from support.scenarios import run_in_parallel
 from support.sessions import sql
+from support.waiting import PATIENCE
 
 OPTIONS = ("--readers", "0", "--backup-to", "none")
 LOST = ("n0", "n1", "n3")
@@ -48,7 +51,7 @@ def wait_for(place: Place, field: str, count: int) -> None:
 
 
 def zone_and_one(fleet: Fleet, megabytes: int) -> None:
-    """The command in the error opens the cluster without spares, and the lost disks stay unused when they return."""
+    """The command in the error opens the cluster, and the lost disks stay unused when they return, even alone."""
     place = fleet.place("orders").up(*OPTIONS)
     create(place)
     wanted = rewrite(place, megabytes)
@@ -67,7 +70,50 @@ def zone_and_one(fleet: Fleet, megabytes: int) -> None:
     for node in LOST:
         Path(fleet.work, node).rename(folder(place, node))
     expect(contents(place.up()) == wanted, "the old disks have changed the data")
-    expect(running(place) == {"n2", "n4", "n5"}, "a lost node runs")
+    others = running(place)
+    expect(not others & set(LOST), "a lost node runs")
+    place.kill()
+    for node in others:
+        folder(place, node).rename(Path(fleet.work, node))
+    for said in (place.ask("up", fails=True), place.ask("declare-lost", *others, "--yes", fails=True)):
+        expect("were declared lost" in said and "declare-lost DIR" not in said, said)
+    for node in others:
+        Path(fleet.work, node).rename(folder(place, node))
+    expect(contents(place.up()) == wanted, "the refused declaration has changed the data")
+
+
+def after_outage(fleet: Fleet, megabytes: int) -> None:
+    """Two of the four copies are lost while a zone is given up; the second pair leaves only that zone's pages."""
+    places = {lost: fleet.place("-".join(lost)).up(*OPTIONS) for lost in (("n0", "n3"), ("n0", "n1"))}
+    for place in places.values():
+        create(place)
+        place.ask("chaos", "zone-down", "c")
+    for lost, place in places.items():
+        fleet.until("the zone is given up", partial(has_given_up_zone, place), 3 * PATIENCE)
+        wanted = rewrite(place, min(megabytes, 400))  # The tail copies keep 512 MiB for the missing full copy.
+        for node in lost:
+            place.ask("chaos", "kill-node", node)
+            shutil.rmtree(folder(place, node))
+        place.ask("chaos", "zone-up", "c")
+        command = f"`borealis declare-lost DIR {' '.join(lost)}`"
+        fleet.until("the status names the command", partial(advises, place, command))
+        place.kill()
+        said = place.ask("up", fails=True)
+        expect(command in said, said)
+        place.ask("declare-lost", *lost, "--yes")
+        expect(contents(place.up()) == wanted, "commits were lost")
+        rewrite(place, 1)
+        wait_for(place, "availableCopies", 6)
+        place.stop()
+
+
+def has_given_up_zone(place: Place) -> bool:
+    time.sleep(1)  # Each call starts a process.
+    return any(len(found.split(", ")) == 4 for found in re.findall("the copies are on (.*)", place.ask("events")))
+
+
+def advises(place: Place, command: str) -> bool:
+    return command in place.ask("status")
 
 
 def spares(fleet: Fleet, megabytes: int) -> None:
@@ -81,7 +127,7 @@ def spares(fleet: Fleet, megabytes: int) -> None:
         place.kill()
         for node in lost:
             shutil.rmtree(folder(place, node))
-        place.ask("set", *re.findall(r"spares=\d+", place.ask("declare-lost", *lost, "--yes")))
+        place.ask("declare-lost", *lost, "--yes")
         expect(contents(place.up()) == wanted, "commits were lost")
 
 
@@ -178,4 +224,4 @@ def main(description: str, *functions: Callable[[Fleet, int], None]) -> None:
 
 
 if __name__ == "__main__":
-    main(__doc__, zone_and_one, spares, two_full_copies, hosts, regions)
+    main(__doc__, zone_and_one, after_outage, spares, two_full_copies, hosts, regions)

@@ -42,6 +42,42 @@ struct DeclaredLostTests {
     try volume.waitUntilDurable(try volume.write { $0.write(page(2), at: 0, [8]) })
   }
 
+  @Test("the metadata alone excludes the disks, and gets the declaration back from the nodes after a restore")
+  func records() throws {
+    let directory = try TemporaryDirectory()
+    let (file, survivors) = (URL(filePath: directory.path + "/volume.meta"), [NodeID(2), NodeID(4), NodeID(5)])
+    var fleet = try fleetWithCommit(in: directory.path)
+    let older = try Data(contentsOf: file)
+    for node in lost { fleet.stop(node) }
+    _ = try fleet.declareLost(lost, policy: policy)
+    fleet.stop()
+    try older.write(to: file)
+    try StorageFleet.files(at: directory.path, policy: policy).stop()
+
+    for place in fleet.topology where survivors.contains(place.node) {
+      try FileManager.default.removeItem(atPath: "\(directory.path)/zone-\(place.zone)/node-\(place.node.value)")
+    }
+    fleet = try StorageFleet.files(at: directory.path, policy: policy)
+    defer { fleet.stop() }
+    #expect(lost.allSatisfy { fleet.host($0) == nil })
+    let error = #expect(throws: VolumeError.self) { try fleet.declareLost(survivors, policy: policy) }
+    #expect(error?.rebuildRefusal == .unknownGroups && error?.hint.contains("n0, n1, n3") == true)
+    #expect(try fleet.metadataStore.load()?.lostNodes == lost)
+  }
+
+  @Test("after a loss in each zone, spares get copies before the volume opens")
+  func newCopies() throws {
+    let directory = try TemporaryDirectory()
+    let (fleet, lost) = (try fleetWithCommit(in: directory.path, spares: 3), [NodeID(0), NodeID(1), NodeID(5)])
+    defer { fleet.stop() }
+    for node in lost { fleet.stop(node) }
+    #expect(try fleet.declareLost(lost, policy: policy) == 6)
+    fleet.stop(NodeID(2))
+    let volume = try Volume.open(on: fleet, options: options)
+    defer { volume.close() }
+    #expect(try volume.bytes(page(1))[0] == 7)
+  }
+
   @Test("a declaration of a running node, an unknown node or too many nodes is refused and excludes none")
   func refusals() throws {
     let directory = try TemporaryDirectory()

@@ -56,7 +56,7 @@ struct RebuildTests {
     }
   }
 
-  @Test("three lost in three zones, or four: there is no rule for it, it waits")
+  @Test("without spare nodes, recovery waits after three losses in three zones, and after four")
   func noRule() throws {
     for lost in [[0, 1, 2], [1, 2, 4, 5]] {
       let cluster = try SmallCluster(policy: AuroraPolicy())
@@ -84,7 +84,7 @@ struct RebuildTests {
   func interrupted(name: String) throws {
     let policy = try #require(BuiltInPolicies.named(name))
     var opened = 0
-    for stop in 0..<80 {
+    for stop in 0..<160 {
       let cluster = try RebuildTests.cluster(policy)
       let first = cluster.recovery(2, rebuild: RebuildTests.lost([1, 2, 5], policy))
       cluster.run(first, messages: stop)

@@ -20,6 +20,10 @@ struct RecoveryNode {
   var sampledEpoch = VolumeEpoch.zero
   var list = TruncationList()
   var knownVDL = LSN.zero
+  /// The GC point to report; the node serves older records nevertheless, which stands for a page copy.
+  var gcPoint: LSN = .zero
+  /// Whether the node is in the middle of a page copy, and so reports no status.
+  var isCopyingPages: Bool = false
   /// By group.
   var segments: [Segment?]
 
@@ -45,7 +49,7 @@ struct RecoveryNode {
 
   func status(_ group: Int) -> SegmentStatus {
     SegmentStatus(
-      scl: scl(group), gcPoint: .zero, knownVDL: knownVDL, minReadPoint: .zero, truncationEpoch: list.epoch)
+      scl: scl(group), gcPoint: gcPoint, knownVDL: knownVDL, minReadPoint: .zero, truncationEpoch: list.epoch)
   }
   func envelope(_ group: Int) -> MessageHeader {
     MessageHeader(
@@ -53,6 +57,7 @@ struct RecoveryNode {
       membershipEpoch: segments[group]?.configuration.epoch ?? .zero)
   }
   func send(_ message: Message, to peer: PeerID, _ group: Int, _ out: inout [Outgoing]) {
+    if case .status = message, isCopyingPages { return }
     out.append(Outgoing(to: peer, bytes: message.encoded(envelope(group))))
   }
   // VDLs of an epoch mean something only under its truncation list. Epoch 1 created the volume.

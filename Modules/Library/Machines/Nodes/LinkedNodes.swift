@@ -19,6 +19,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
     access.zonesAreMachines = { link.roster.map { $0.members.count == $0.zones } ?? false }
     access.machines = { link.machines }
     access.whyDown = { link.whyDown($0) }
+    access.lostNodes = { link.roster?.lostNodes ?? [] }
     access.freeBytes = { link.diskSpace?.free.value }
   }
 
@@ -39,18 +40,10 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
     }
   }
   func exclude(_ lost: [NodeID]) throws(VolumeError) {
-    guard var roster = link.roster else { return }
-    roster.add(lost: lost.map(\.value))
-    var isStored = false
-    for (address, report) in link.recentReports() where report.state.membership?.roster.volume == roster.volume {
-      // One machine suffices, because the machines merge their rosters. One of an earlier release drops the list.
-      let stored = (try? link.ask(address, .learn(roster)))?.membership?.roster.lostNodes
-      if let stored, lost.allSatisfy(stored.contains) { isStored = true }
-    }
-    guard isStored else {
+    guard link.exclude(lost) else {
       throw VolumeError(
         .unavailable, operation: "open",
-        detail: "the cluster can start, but no storage machine has recorded which nodes are lost",
+        detail: "no storage machine has recorded which nodes are lost",
         advice: "keep the lost nodes stopped, and repeat the command when the other machines run this release")
     }
   }
@@ -105,6 +98,20 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
 }
 
 extension NodeLink {
+  /// Tells the reachable machines that these nodes are lost, and returns whether one of them has stored that; blocks.
+  func exclude(_ lost: [NodeID]) -> Bool {
+    guard var roster else { return false }
+    roster.add(lost: lost.map(\.value))
+    var isStored = false
+    for (address, report) in recentReports() where report.state.membership?.roster.volume == roster.volume {
+      // One machine suffices, because the machines merge their rosters. One of an earlier release drops the list.
+      let stored = (try? ask(address, .learn(roster)))?.membership?.roster.lostNodes
+      if let stored, lost.allSatisfy(stored.contains) { isStored = true }
+    }
+    if isStored { adopt(roster) }
+    return isStored
+  }
+
   /// Returns why a node is unreachable or has failed, or nil if it is running or was stopped on request.
   fileprivate func whyDown(_ node: NodeID) -> String? {
     if let report = nodes()[node] { return report.trouble }

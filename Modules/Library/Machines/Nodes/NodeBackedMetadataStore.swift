@@ -3,7 +3,7 @@ import Borealis
 /// Wraps a metadata store that may lose its contents, and restores them from the storage machines.
 ///
 /// The machines store the metadata with which the volume was created, and report the epochs that they have promised.
-struct NodeBackedMetadataStore: MetadataStore {
+struct NodeBackedMetadataStore: ChangeableMetadataStore {
   private let store: any MetadataStore
   private let link: NodeLink
 
@@ -17,12 +17,31 @@ struct NodeBackedMetadataStore: MetadataStore {
       do { try store.create(created) } catch { guard error.code == .conflict else { throw error } }
       found = try store.load()
     }
-    guard let found, !found.isBeingCreated, found.volume != roster.volumeID else { return found }
+    guard let found, !found.isBeingCreated else { return found }
+    guard found.volume != roster.volumeID else { return exchangingLostNodes(found, roster) }
     throw MetadataStoreError(
       .corrupt, "the metadata belongs to a different volume than the one on the storage nodes",
       advice:
         "check the node addresses; if the cluster was recreated, delete the old metadata (volume.meta, or its keys in etcd)"
     )
+  }
+  /// Copies the nodes that were declared lost from the store to the machines and back, and returns them all.
+  ///
+  /// Recovery ignores those nodes even if a copy fails, which the next call then tries again.
+  private func exchangingLostNodes(_ stored: VolumeMetadata, _ roster: Roster) -> VolumeMetadata {
+    var metadata = stored
+    metadata.lostNodes = DeclaredLosses.excluded(metadata: stored.lostNodes, journals: [roster.lostNodes])
+    if metadata.lostNodes != roster.lostNodes { _ = link.exclude(metadata.lostNodes) }
+    if metadata.lostNodes != stored.lostNodes { _ = try? change(.exclude(metadata.lostNodes)) }
+    return metadata
+  }
+  /// Changes the store; a custom store cannot list lost nodes, which only the machines record then.
+  func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+    if let store = store as? any ChangeableMetadataStore { return try store.change(change) }
+    guard case .exclude = change else {
+      throw MetadataStoreError(.unavailable, "the store does not support this change")
+    }
+    return try change.applied(to: try store.load(), in: "the metadata store")
   }
   func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) {
     // If the volume exists, loading restores its metadata, so that the creation fails with a conflict.

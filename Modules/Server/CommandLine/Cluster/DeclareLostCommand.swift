@@ -11,12 +11,17 @@ struct DeclareLostCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "declare-lost", abstract: "Continue without storage nodes whose data is permanently lost.",
     discussion: """
-      After the loss of a zone and one more copy, the remaining three copies have every acknowledged commit, but are \
-      too few for a write quorum. This command lets the cluster continue with them. Name all storage nodes that do \
-      not respond, including spares. They are never used again, even if their disks return.
+      Use this command when too many copies are lost for a write quorum. It checks that the remaining copies are a \
+      read quorum and include a complete full copy, and copies the data to other nodes until there is a write quorum \
+      again. A cluster that runs in one process gets the spare nodes that it needs. You can interrupt the command and \
+      repeat it.
 
-      The command is refused if a named node responds, or if the remaining copies may lack a commit. Never use it \
-      for nodes that are only unreachable: if it runs on both sides of a network partition, the database diverges.
+      Name all storage nodes that do not respond, including spares. They are never used again, even if their disks \
+      return.
+
+      The command is refused if a named node responds, or if the remaining copies may lack a commit; \
+      `borealis salvage` can then save what remains. Never use it for nodes that are only unreachable: if it runs on \
+      both sides of a network partition, the database diverges.
 
       Stop a cluster that runs in one process first. In a multi-host cluster, run the command on one host. The hosts \
       may keep running, and their writer restarts.
@@ -35,32 +40,83 @@ struct DeclareLostCommand: ParsableCommand {
       }
       return NodeID(number)
     }
-    let file = try ClusterFile.existing(in: directory)
+    var file = try ClusterFile.existing(in: directory)
     // The files of new nodes and of the metadata must belong to the user who runs the cluster.
     if file.host == nil { try ClusterDirectory.prepare(directory) }
     try confirm()
-    var storage = try file.volume(in: directory)
-    if file.host != nil, let addresses = file.nodes {
-      // The machines supply the metadata, so etcd is not needed.
-      storage.place = .nodes(
-        addresses, security: file.security(in: directory), metadataStore: nil, mayCreate: false, isExclusive: false)
-    }
-    let fleet = try open(storage)
+    var (fleet, policy) = try open(file)
     defer { fleet.stop() }
     let (audit, text) = (CommandAudit(in: directory), "borealis declare-lost " + nodes.joined(separator: " "))
     if audit?.add("request", text) != true {
       printToStderr("warning: this command could not be recorded in the audit trail of \(directory)")
     }
-    let policy = storage.replication.resolved { (try? fleet.metadataStore.load())?.policy }
-    let copies: Int
-    do { copies = try fleet.declareLost(lost, policy: policy, isRegion: file.region != nil) } catch {
+    var copies = 0
+    do {
+      do throws(VolumeError) { copies = try declare(lost, on: fleet, policy, file) } catch {
+        guard case .needsNodes = error.rebuildRefusal, try addSpares(to: &file, fleet, policy) else { throw error }
+        fleet.stop()
+        (fleet, policy) = try open(file)
+        copies = try declare(lost, on: fleet, policy, file)
+      }
+    } catch {
       audit?.add("failed", text, error: "\(error)")
       throw error
     }
     audit?.add("succeeded", text)
-    print("Declared lost: \(nodes.joined(separator: ", ")). The cluster can start with every acknowledged commit.")
+    print(
+      "Declared lost: \(nodes.joined(separator: ", ")). The cluster can start. It has every acknowledged commit, "
+        + "provided that no remaining disk is an older copy or was itself declared lost before.")
     guard copies < policy.copies else { return }
-    print("Only \(copies) of \(policy.copies) copies remain. To restore the others, \(remedy(file, policy)).")
+    guard file.nodes == nil else {
+      return print(
+        "Only \(copies) of \(policy.copies) copies remain. To restore the others, first replace the machines that have "
+          + "no copy left. Replace a disk that still has a copy only when they have caught up.")
+    }
+    _ = try addSpares(to: &file, fleet, policy)
+    print("Only \(copies) of \(policy.copies) copies exist. Spare nodes get the others when the cluster runs.")
+  }
+
+  private func declare(
+    _ lost: [NodeID], on fleet: StorageFleet, _ policy: any ReplicationPolicy, _ file: ClusterFile
+  ) throws(VolumeError) -> Int {
+    let hostsStore = (try? file.hostOptions(in: directory))?.failover?.volumeMetadata(of: file.identifier)
+    var nextReport = ContinuousClock.now
+    return try fleet.declareLost(lost, policy: policy, isRegion: file.region != nil, hostsStore: hostsStore) { copies in
+      guard ContinuousClock.now >= nextReport else { return }
+      nextReport = ContinuousClock.now + .seconds(5)
+      let parts = copies.map { node, copy in
+        "\(node) has received \(ByteCount(copy.copiedBytes)), with about \(ByteCount(copy.remainingBytes)) left"
+      }
+      printToStderr("Copying: \(parts.joined(separator: "; ")).")
+    }
+  }
+
+  /// Raises the number of spare nodes until each zone has a node for each of its copies; returns whether it has risen.
+  private func addSpares(
+    to file: inout ClusterFile, _ fleet: StorageFleet, _ policy: any ReplicationPolicy
+  ) throws -> Bool {
+    guard file.nodes == nil else { return false }
+    let existing = StorageFleet.topology(for: policy, spares: file.spares)
+    func isEnough(_ spares: Int) -> Bool {
+      let usable = StorageFleet.topology(for: policy, spares: spares).filter {
+        !existing.contains($0) || fleet.host($0.node) != nil
+      }
+      return (0..<policy.zones).allSatisfy { zone in
+        usable.count { Int($0.zone.value) == zone } >= policy.slots.count { $0.zone == zone }
+      }
+    }
+    let old = file
+    var spares = file.spares
+    while !isEnough(spares) { spares += 1 }
+    guard spares > old.spares else { return false }
+    try file.assign("spares", "\(spares)")
+    _ = try file.save(in: directory, since: old)
+    let added = StorageFleet.topology(for: policy, spares: spares).dropFirst(existing.count)
+    print(
+      "Added the spare nodes \(added.map(\.node.description).joined(separator: ", ")) (spares=\(spares)). Each stores "
+        + "its data beside the other nodes of its zone."
+        + (file.program == nil ? "" : " The program that runs this cluster must now specify \(spares) spares as well."))
+    return true
   }
 
   private func confirm() throws(ControlError) {
@@ -76,11 +132,20 @@ struct DeclareLostCommand: ParsableCommand {
   }
 
   /// Opens the storage nodes; if a service keeps trying to start the cluster, it waits for the end of an attempt.
-  private func open(_ storage: Storage) throws -> StorageFleet {
+  private func open(_ file: ClusterFile) throws -> (StorageFleet, any ReplicationPolicy) {
+    var storage = try file.volume(in: directory)
+    if file.host != nil, let addresses = file.nodes {
+      // The machines supply the metadata, so the command also works without etcd.
+      storage.place = .nodes(
+        addresses, security: file.security(in: directory), metadataStore: nil, mayCreate: false, isExclusive: false)
+    }
     let isManaged = ControlClient.isManaged(directory)
     let deadline = ContinuousClock.now + .seconds(isManaged ? 90 : 0)
     while true {
-      do throws(StorageBackendError) { return try storage.open() } catch {
+      do throws(StorageBackendError) {
+        let fleet = try storage.open()
+        return (fleet, storage.replication.resolved { (try? fleet.metadataStore.load())?.policy })
+      } catch {
         guard error.code == .locked, !error.isKeyProblem else { throw error }
         guard ContinuousClock.now < deadline else {
           let command = isManaged ? "aws rds stop-db-cluster" : "borealis down \(ShellWord.quoted(directory))"
@@ -89,15 +154,5 @@ struct DeclareLostCommand: ParsableCommand {
         ThreadSignal().wait(milliseconds: 200)
       }
     }
-  }
-
-  private func remedy(_ file: ClusterFile, _ policy: any ReplicationPolicy) -> String {
-    guard file.nodes == nil else {
-      return "first replace the machines that have no copy left. Replace a disk that still has a copy only when they "
-        + "have caught up"
-    }
-    guard !ControlClient.isManaged(directory) else { return "take a snapshot, and restore it as a new cluster" }
-    return "each zone needs a spare node for each lost copy; `borealis set \(ShellWord.quoted(directory)) "
-      + "spares=\(file.spares + policy.copies)` adds enough at the next start"
   }
 }
