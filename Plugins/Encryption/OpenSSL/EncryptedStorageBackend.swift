@@ -67,6 +67,11 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
   public func read(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(StorageBackendError) {
+    try read(file, at: offset, into: buffer, from: base)
+  }
+  private func read(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer, from base: any StorageBackend
+  ) throws(StorageBackendError) {
     try exclusively(unless: cipher.isAligned(offset, buffer.count)) { () throws(StorageBackendError) in
       try cipher.read(into: buffer, at: offset, stream: file.rawValue) { blocks, at throws(StorageBackendError) in
         try base.read(file, at: start(of: file) + at, into: blocks)
@@ -161,6 +166,22 @@ private final class PlaintextLane: LogLane {
   }
   func returned(_: StorageJob) { if let original = job.withLock({ $0.take() }) { lane.returned(original) } }
   func goOn() { lane.goOn() }
+}
+
+extension EncryptedStorageBackend: ScrubbableBackend {
+  package func readFromDevice(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) {
+    try read(file, at: offset, into: buffer, from: base.uncached)
+  }
+  /// Rewrites the damaged copies of the key envelope, without which a start cannot decrypt anything.
+  package func repairOwnData() throws(StorageBackendError) -> Int {
+    let repaired: Int = try envelope.withLock { envelope throws(StorageBackendError) in
+      guard let envelope else { return 0 }
+      return try NodeKeyHeader(backend: base.uncached).repair(envelope)
+    }
+    return try repaired + ((base as? any ScrubbableBackend)?.repairOwnData() ?? 0)
+  }
 }
 
 extension EncryptedStorageBackend: LocalFilesBackend {

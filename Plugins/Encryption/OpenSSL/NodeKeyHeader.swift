@@ -62,13 +62,29 @@ struct NodeKeyHeader {
   }
   /// Writes both copies durably, a damaged one first, so that a crash cannot destroy the only valid copy.
   func store(_ new: KeyEnvelope) throws(StorageBackendError) {
-    let body = new.bytes
-    var header = EncryptedFormat.nodeMagic + [UInt8(body.count & 255), UInt8(body.count >> 8)] + body
-    header += [UInt8](repeating: 0, count: Self.size - header.count)
+    let header: [UInt8] = Self.encoded(new)
     for file in try envelope(in: .journalB) == nil ? Self.files.reversed() : Self.files {
       if try envelope(in: file) != new { try backend.perform(.write(file, at: 0, header)) }
       // An earlier process may have written the copy without syncing it.
       try backend.sync(file)
     }
+  }
+  /// Rewrites the copies that are unreadable or differ from `stored`, and returns their number.
+  func repair(_ stored: KeyEnvelope) throws(StorageBackendError) -> Int {
+    var count: Int = 0
+    for file in Self.files {
+      do throws(StorageBackendError) { if try envelope(in: file) == stored { continue } } catch {
+        guard error.code == .inputOutput else { throw error }
+      }
+      try backend.perform(.write(file, at: 0, Self.encoded(stored)))
+      try backend.sync(file)
+      count += 1
+    }
+    return count
+  }
+  private static func encoded(_ envelope: KeyEnvelope) -> [UInt8] {
+    let body: [UInt8] = envelope.bytes
+    let header: [UInt8] = EncryptedFormat.nodeMagic + [UInt8(body.count & 255), UInt8(body.count >> 8)] + body
+    return header + [UInt8](repeating: 0, count: size - header.count)
   }
 }

@@ -20,6 +20,7 @@ final class DataFile: Sendable {
   /// Linux reports a writeback error once per open file, so a flush that `reserve` made through `descriptor` could
   /// receive an error that the flush of a concurrent commit would then miss.
   private let reserving: Descriptor
+  private let uncached: DirectReads
   private let flush: FileStorageOptions.Flush
   private let isInMemory: Bool
   /// Why the first failed flush failed.
@@ -57,7 +58,7 @@ final class DataFile: Sendable {
 
   init(
     _ file: StorageFile, _ descriptor: Descriptor, reserving: Descriptor? = nil, flush: FileStorageOptions.Flush,
-    direct: DirectWrites? = nil
+    direct: DirectWrites? = nil, path: String? = nil
   ) throws(SystemFailure) {
     self.file = file
     self.descriptor = descriptor
@@ -67,6 +68,7 @@ final class DataFile: Sendable {
     isInMemory = descriptor.isInMemory
     settledEnd = Atomic(try descriptor.size())
     written = Mutex(direct?.unflushed == nil ? ByteRanges() : descriptor.writtenBlocks())
+    uncached = DirectReads(path, cached: descriptor)
   }
 
   func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageBackendError) {
@@ -81,6 +83,12 @@ final class DataFile: Sendable {
     try calling("read") { () throws(SystemFailure) in
       try descriptor.read(at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<Int(limit - offset)]))
     }
+  }
+
+  func readFromDevice(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageBackendError) {
+    // No device has data at such an offset, and rounding it up could overflow.
+    guard offset < 1 << 62 else { return try read(at: offset, into: buffer) }
+    try calling("read") { () throws(SystemFailure) in try uncached.read(at: offset, into: buffer) }
   }
 
   func readIfReady(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
@@ -280,6 +288,7 @@ final class DataFile: Sendable {
     if reserving.number != descriptor.number { reserving.close() }
     descriptor.close()
     direct?.close()
+    uncached.close()
   }
   private func checkUsable(_ operation: String) throws(StorageBackendError) {
     if !hasFailed.load(ordering: .relaxed) { return }

@@ -91,12 +91,13 @@ final class DirectWrites: @unchecked Sendable {
     device?.close()
   }
 
-  /// O_DIRECT and O_DSYNC, which Swift does not import.
-  private static var flags: Int32? {
+  private static var flags: Int32? { directFlag.map { $0 | O_DSYNC } }
+  /// O_DIRECT, which Swift does not import.
+  static var directFlag: Int32? {
     #if os(Linux) && (arch(x86_64) || arch(i386) || arch(riscv64) || arch(s390x))
-      0o40000 | 0o10000
+      0o40000
     #elseif os(Linux) && (arch(arm64) || arch(arm))
-      0o200000 | 0o10000
+      0o200000
     #else
       nil
     #endif

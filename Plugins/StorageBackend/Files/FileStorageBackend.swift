@@ -64,7 +64,8 @@ public final class FileStorageBackend: StorageBackend {
             // `reserve` needs its own descriptor, or its flush could consume a writeback error that a commit must see.
             let reserving = file == .log ? try Descriptor.open(path, flags: O_RDWR) : descriptor
             if file == .log { opened.append(reserving) }
-            return try DataFile(file, descriptor, reserving: reserving, flush: options.flush, direct: direct)
+            return try DataFile(
+              file, descriptor, reserving: reserving, flush: options.flush, direct: direct, path: path)
           })
       }
       // All logs in a `FlushQueue` share one device flush. The queue is therefore chosen by the device of the log
@@ -228,6 +229,16 @@ extension FileStorageBackend: LocalFilesBackend {
     return files.compactMap(\.descriptor.allocatedBytes).reduce(0, +)
   }
   package func expectLogReads(_ isExpected: Bool) { files[Int(StorageFile.log.rawValue)].expectReads(isExpected) }
+}
+
+extension FileStorageBackend: ScrubbableBackend {
+  package func readFromDevice(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) {
+    try begin("read", file)
+    defer { use.leave() }
+    try files[Int(file.rawValue)].readFromDevice(at: offset, into: buffer)
+  }
 }
 
 /// Why opening failed.

@@ -11,7 +11,7 @@
   /// `.inputOutput`, and no further change by this process reaches the pool.
   ///
   /// Use `StorageLocation.rados(pool:name:zonePools:)` to store a whole volume in Ceph.
-  public final class RADOSStorageBackend: StorageBackend {
+  public final class RADOSStorageBackend: StorageBackend, ScrubbableBackend {
     private let objects: RADOSObjects
     private let lock: RADOSLock
     private let header: NodeHeader
@@ -92,6 +92,11 @@
       _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
     ) throws(StorageBackendError) {
       try call("read", file) { striped throws(RADOSFailure) in try striped.read(at: offset, into: buffer) }
+    }
+    package func readFromDevice(
+      _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+    ) throws(StorageBackendError) {
+      try call("read", file) { striped throws(RADOSFailure) in try striped.readUncached(at: offset, into: buffer) }
     }
     /// Reads only from the cache.
     public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool

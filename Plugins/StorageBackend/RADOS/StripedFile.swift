@@ -108,6 +108,16 @@
       }
     }
 
+    /// Reads from Ceph without the cache, and so without the writes that have not been sent.
+    func readUncached(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(RADOSFailure) {
+      let wanted: UnsafeMutableRawBufferPointer = beforeEnd(buffer, at: offset)
+      guard !wanted.isEmpty else { return }
+      for piece in Self.pieces(offset..<offset + UInt64(wanted.count)) {
+        let part = UnsafeMutableRawBufferPointer(rebasing: wanted[piece.outer])
+        _ = try objects.read(name(piece.object), at: piece.inner.lowerBound, into: part)
+      }
+    }
+
     // MARK: Changing
 
     func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(RADOSFailure) {

@@ -87,6 +87,34 @@ struct DeviceTests {
     #expect(direct != nil && (direct?.unflushed != nil) == isAround)
   }
 
+  @Test("a scrub reads the device, although the page cache still has the intact data", arguments: [true, false])
+  func readsBelowPageCache(isDirect: Bool) throws {
+    let disk = try LoopDisk()
+    defer { disk.unmount() }
+    let backend = try FileStorageBackend(directory: disk.path + "/node")
+    defer { backend.close() }
+    let marker: [UInt8] = Array("the intact contents".utf8)
+    try backend.put(.journalA, at: 5000, marker)
+    try backend.sync(.journalA)
+    let image = try Descriptor.open(disk.holder.path + "/image", flags: O_RDWR)
+    defer { image.close() }
+    let contents = UnsafeMutableRawBufferPointer.allocate(byteCount: Int(try image.size()), alignment: 16)
+    defer { contents.deallocate() }
+    try image.read(at: 0, into: contents)
+    let blocks = stride(from: 5000 % 1024, to: contents.count, by: 1024)
+    let place: Int = try #require(blocks.first { contents[$0...].starts(with: marker) })
+    try Array("THE".utf8).withUnsafeBytes { try image.write(at: UInt64(place), $0) }
+    #expect(try backend.bytes(.journalA, at: 5000, count: marker.count) == marker, "the page cache has kept it")
+    var found: [UInt8] = [UInt8](repeating: 1, count: marker.count + 2)
+    let file = try Descriptor.open(disk.path + "/node/journal-a", flags: O_RDONLY)
+    defer { file.close() }
+    try found.withUnsafeMutableBytes {
+      if isDirect { return try backend.uncached.read(.journalA, at: 5000, into: $0) }
+      try DirectReads(nil, cached: file).read(at: 5000, into: $0)
+    }
+    #expect(found == Array("THE intact contents".utf8) + [0, 0])
+  }
+
   @Test("what could not be written is not read when opened again, whether a flush has failed or the process was killed")
   func lostWrites() throws {
     for hasFlushed in [true, false] {

@@ -54,6 +54,18 @@ private final class EncryptedPlace: StorageBackendPlace {
     }
   }
 
+  @Test func aScrubRewritesBothCopiesOfTheDataKey() throws {
+    let memory = MemoryPlace()
+    let place = try EncryptedPlace(memory)
+    let backend = try #require(try place.open() as? EncryptedStorageBackend)
+    try backend.perform(.write(.journalA, at: 64, [UInt8](repeating: 7, count: 64)))
+    #expect(try backend.repairOwnData() == 0)
+    for file in [StorageFile.journalA, .journalB] { try memory.backend.perform(.write(file, at: 20, [1, 2, 3])) }
+    #expect(try backend.repairOwnData() == 2)
+    backend.close()
+    #expect(try place.open().uncached.bytes(.journalA, at: 64, count: 64) == [UInt8](repeating: 7, count: 64))
+  }
+
   @Test func storageWithOtherDataIsNotTakenForEmpty() throws {
     let memory = MemoryPlace()
     let plain = try memory.open()
