@@ -173,6 +173,10 @@ struct DamageList: Sendable {
   ///
   /// Nothing is added to the list, because the LSNs are unknown. Gossip restores the records.
   mutating func countLostRecords() { counts.found += 1 }
+  /// Counts damage that the node repairs without its peers, and that is therefore not listed.
+  mutating func countLocal(found: Int = 0, repaired: Int = 0) {
+    counts = (counts.found + UInt64(found), counts.repaired + UInt64(repaired))
+  }
   /// Forgets the items of a segment that has been removed.
   mutating func removeAll(of group: ProtectionGroupID) { all.removeAll { $0.group == group } }
 
@@ -237,7 +241,10 @@ struct DamageList: Sendable {
   }
 
   /// Returns whether a corrupt version is not pinned and has been replaced by a newer one, for example by a page copy.
+  ///
+  /// A corrupt record is superseded once it is void, because no peer would supply it.
   private func isSuperseded(_ damage: Damage, _ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
+    if damage.kind == .record, state.truncation.isVoid(damage.lsn) { return true }
     guard damage.kind == .page, let newest = store.pages.version(damage.group, damage.page), newest > damage.lsn else {
       return false
     }

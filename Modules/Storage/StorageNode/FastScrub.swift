@@ -12,10 +12,12 @@ struct FastScrub: Sendable {
     var repaired: UInt64 = 0
     var pending: Int = 0
   }
-  /// One traversal of the log and then of the pages.
+  /// One traversal of the files' structure, then of the log, and then of the pages.
   ///
-  /// The log comes first, because coalescing can turn a record into a page version without reading it.
+  /// The log precedes the pages, because coalescing can turn a record into a page version without reading it.
   struct Pass: Sendable {
+    /// It is nil until the first step.
+    var files: FilePass?
     var progress: ScrubState = ScrubState()
     var isLogDone: Bool = false
     var isDone: Bool = false

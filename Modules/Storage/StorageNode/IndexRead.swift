@@ -24,17 +24,14 @@ struct IndexRead: Sendable {
   enum ReadFailure: Sendable {
     /// The index and some records are corrupt, so it is unknown which records are missing.
     ///
-    /// `survivors` is a hash of the positions of the intact records, which distinguishes one loss from the next.
-    case lostRecords(survivors: UInt64)
+    /// `survivors` are the intact records.
+    case lostRecords(survivors: [RecordEntry])
     /// The disk has failed.
     case failed(StorageBackendError)
   }
 
   let sequence: UInt64
-  /// The `survivors` of the last loss in this chunk for which the node has lowered its SCLs, if any.
-  ///
-  /// The node then no longer claims to have those records, so an index that lacks exactly them is acceptable.
-  let handledLoss: UInt64?
+  let indexWrites: UInt32
   let queries: [IndexQuery]
   private let identity: StoreIdentity
   /// The byte range of the chunk's flush blocks in the log file.
@@ -60,7 +57,7 @@ struct IndexRead: Sendable {
     queries: [IndexQuery]
   ) {
     sequence = chunk.sequence
-    handledLoss = chunk.handledLoss
+    indexWrites = chunk.indexWrites
     blocks = base..<(base + UInt64(chunk.used))
     flushes = chunk.flushes
     records = chunk.recordCount
@@ -136,9 +133,9 @@ struct IndexRead: Sendable {
     return entries
   }
 
-  /// Rebuilds the entries from the chunk's records, or sets `failure` and returns nil after a new loss.
+  /// Rebuilds the entries from the chunk's records, or sets `failure` and returns nil after a loss.
   ///
-  /// The corrupt index is not rewritten, because the chunk will eventually be retired.
+  /// The corrupt index stays on the disk until the scrubber replaces it.
   private mutating func rebuildEntries(_ backend: any StorageBackend) throws(StorageBackendError) -> [RecordEntry]? {
     var rebuilt = OpenIndex()
     let scan = try ChunkScan.run(
@@ -147,9 +144,8 @@ struct IndexRead: Sendable {
     ) { rebuilt.insert(RecordEntry($0, position: $1)) }
     let isWhole = scan.damaged.isEmpty && !scan.isTorn && scan.flushes >= flushes
     let entries = rebuilt.sorted()
-    let survivors: UInt64 = entries.reduce(0) { ($0 ^ $1.position) &* 0x100_0000_01B3 }
-    guard isWhole || handledLoss == survivors else {
-      failure = .lostRecords(survivors: survivors)
+    guard isWhole else {
+      failure = .lostRecords(survivors: entries)
       return nil
     }
     filter = PageFilter(entries)

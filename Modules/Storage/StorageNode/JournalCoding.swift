@@ -250,6 +250,10 @@ enum JournalFrame {
     let head = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: raw[0..<36]))
     return CRC32C.checksum(UnsafeRawBufferPointer(rebasing: raw[headerSize..<end]), seed: head)
   }
+  /// Returns the checksum in the header of a frame.
+  static func storedChecksum(_ raw: UnsafeRawBufferPointer) -> UInt32 {
+    UInt32(littleEndian: raw.loadUnaligned(fromByteOffset: 36, as: UInt32.self))
+  }
   /// Returns the frame size that a header declares, rounded up to whole sectors, or nil if this is not a header.
   static func size(_ header: UnsafeRawBufferPointer) -> Int? {
     guard header.count >= headerSize,
@@ -265,7 +269,7 @@ enum JournalFrame {
     guard let size = size(raw), size <= raw.count else { return nil }
     let end = headerSize + Int(UInt32(littleEndian: raw.loadUnaligned(fromByteOffset: 4, as: UInt32.self)))
     guard UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 8, as: UInt64.self)) == generation,
-      UInt32(littleEndian: raw.loadUnaligned(fromByteOffset: 36, as: UInt32.self)) == checksum(raw, end: end)
+      storedChecksum(raw) == checksum(raw, end: end)
     else { return nil }
     return (
       UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 16, as: UInt64.self)),

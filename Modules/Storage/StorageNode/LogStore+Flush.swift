@@ -118,7 +118,7 @@ extension LogStore {
   }
 
   /// Whether `beginFlush` has work to do, although it may then find that the log has no free slot.
-  var hasFlush: Bool { flight == nil && (hasBlock || hasWrittenChunks) }
+  var hasFlush: Bool { flight == nil && (hasBlock || hasWrittenChunks || slotRepair.wantsSync) }
   private var hasBlock: Bool { !isBlocked && staging.count > FlushBlock.headerSize }
 
   /// Returns the operations of the next flush, or nil if a flush is in progress or nothing can be written or synced.
@@ -127,13 +127,15 @@ extension LogStore {
     let sealing = writtenChunks
     if let operations = beginBlock(knownVDL: knownVDL) {
       flight?.sealing = sealing
+      slotRepair.syncBegan()
       return operations
     }
     // There is nothing to write, but the index of a full chunk may have been written and still need a sync.
-    return sealing.isEmpty ? nil : beginSync()
+    return sealing.isEmpty && !slotRepair.wantsSync ? nil : beginSync()
   }
   /// Begins a flush without records.
   mutating func beginSync() -> [StorageOperation] {
+    slotRepair.syncBegan()
     flight = FlushedBlock(
       bytes: [], batches: [], end: 0, base: 0, sealing: writtenChunks, completedTicket: completedTicket, count: 0)
     return [.sync(.log)]
@@ -147,7 +149,7 @@ extension LogStore {
     }
     // A cold slot is one that was taken for a bulk load, without preallocated disk space. Its chunk is closed when the
     // load ends, because each small commit to it would have to allocate space.
-    if leavesColdSlot { closeActive() }
+    if leavesColdSlot || leavesDamagedChunk { closeActive() }
     if active == nil {
       let cold = takeColdSlot()
       guard let slot = cold ?? takeSlot() else {
@@ -243,6 +245,8 @@ extension LogStore {
   mutating func endFlush(succeeded: Bool) -> FlushedBlock {
     guard var block = flight else { preconditionFailure("no flush is in progress") }
     flight = nil
+    flushesEnded += 1
+    slotRepair.syncEnded()
     block.succeeded = succeeded
     ensure(block.completedTicket >= completedTicket, "flushes of the log ended out of order")
     completedTicket = block.completedTicket

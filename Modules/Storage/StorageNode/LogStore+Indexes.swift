@@ -15,7 +15,8 @@ extension LogStore {
     for chunk in chunks where chunk.isSealed { total += chunk.loaded?.memory ?? 0 }
     while total > configuration.indexMemory {
       var oldest: Int?
-      for i in chunks.indices where i != kept && chunks[i].isSealed && chunks[i].loaded != nil {
+      for i in chunks.indices
+      where i != kept && chunks[i].isSealed && chunks[i].loaded != nil && !chunks[i].isIndexDamaged {
         if let other = oldest, chunks[other].lastUse <= chunks[i].lastUse { continue }
         oldest = i
       }
@@ -58,7 +59,7 @@ extension LogStore {
     }
     return reads
   }
-  private func indexRead(_ i: Int, _ queries: [IndexQuery]) -> IndexRead {
+  func indexRead(_ i: Int, _ queries: [IndexQuery]) -> IndexRead {
     let base = UInt64(chunks[i].slot) * UInt64(chunkSize)
     return IndexRead(
       chunks[i], base: base, position: base + UInt64(indexOffset(chunks[i])), identity: identity,
@@ -67,11 +68,10 @@ extension LogStore {
 
   /// Caches the index that a read has loaded, or records its failure.
   ///
-  /// Returns false if the read is outdated, because the chunk was retired, or `takeLoss` reported its lost records,
-  /// after the read began.
+  /// Returns false if the read is outdated, because the chunk was retired or its index was replaced meanwhile.
   @discardableResult mutating func take(_ read: IndexRead) -> Bool {
     guard let i = chunks.firstIndex(where: { $0.sequence == read.sequence }),
-      chunks[i].handledLoss == read.handledLoss
+      chunks[i].indexWrites == read.indexWrites
     else { return false }
     if read.hasReadIndex { indexesRead += 1 }
     if read.isRebuilt { rebuiltIndexes += 1 }
@@ -92,12 +92,14 @@ extension LogStore {
   /// Marks the next chunk with lost records as handled and returns its groups, or returns nil if there is none.
   ///
   /// Lookups then return the chunk's remaining records, so the caller must assume that each of these groups has gaps.
+  /// It must queue their lowered SCLs for the journal at once, so that they are durable before the new index is.
   package mutating func takeLoss() -> [ProtectionGroupID]? {
     while let (sequence, survivors) = losses.popLast() {
       guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { continue }
-      chunks[i].handledLoss = survivors
-      // An index that was cached before the chunk became corrupt on disk would still list the lost records.
-      chunks[i].loaded = nil
+      // The survivors become the index. Another read could find other records, because a sector can fail intermittently
+      // or be intact in a cache, and the SCL would then no longer match what lookups return.
+      (chunks[i].loaded, chunks[i].filter) = (SealedIndex(survivors), PageFilter(survivors))
+      replaceIndex(of: sequence)
       return chunks[i].groups.map(\.group)
     }
     return nil

@@ -8,16 +8,15 @@ extension LogStore {
   /// Chunks are sealed in order, because a restart looks for unsealed chunks only above the highest sealed sequence
   /// number.
   private var firstUnsealed: Int? { chunks.firstIndex { !$0.isSealed } }
+  /// Returns that chunk if it is in `phase`, or else a sealed chunk whose damaged index is being replaced.
+  private func nextChunk(in phase: SealPhase) -> Int? {
+    if let i = firstUnsealed, chunks[i].phase == phase { return i }
+    return chunks.firstIndex { $0.isIndexDamaged && $0.isSealed && $0.phase == phase }
+  }
   /// The chunk whose index is to be written.
-  var chunkToSeal: Int? {
-    guard let i = firstUnsealed, chunks[i].phase == .none else { return nil }
-    return i
-  }
+  var chunkToSeal: Int? { nextChunk(in: .none) }
   /// The chunk whose index is durable but whose journal entry has not been written.
-  var chunkToJournal: Int? {
-    guard let i = firstUnsealed, chunks[i].phase == .durable else { return nil }
-    return i
-  }
+  var chunkToJournal: Int? { nextChunk(in: .durable) }
   /// Chunks whose index a sync would make durable.
   var writtenChunks: [UInt64] {
     var result: [UInt64] = []
@@ -31,8 +30,11 @@ extension LogStore {
 
   /// Returns the operation that writes the index of `chunks[i]` at the end of its slot.
   mutating func beginIndexWrite(_ i: Int) -> [StorageOperation] {
-    guard let open = chunks[i].open else { preconditionFailure("a full chunk has its index") }
-    let entries = open.sorted()
+    guard let entries = chunks[i].open?.sorted() ?? chunks[i].loaded?.entries else {
+      preconditionFailure("an index is written from memory")
+    }
+    // An index that was rebuilt from the records can have another number of entries than the one that it replaces.
+    chunks[i].recordCount = entries.count
     let filter = PageFilter(entries)
     let offset = indexOffset(chunks[i])
     precondition(offset >= chunks[i].used, "space was reserved for the index")
@@ -66,6 +68,7 @@ extension LogStore {
   mutating func endSeal(_ sequence: UInt64) {
     guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { return }
     chunks[i].phase = .none
+    if chunks[i].isSealed { (chunks[i].isIndexDamaged, chunks[i].indexWrites) = (false, chunks[i].indexWrites + 1) }
     if spareIndex == nil, var open = chunks[i].open {
       chunks[i].open = nil
       open.removeAll()

@@ -62,12 +62,14 @@ package struct LogStore: ~Copyable, Sendable {
     var filter: PageFilter?
     /// The value of `useCounter` at the last use, for LRU eviction.
     var lastUse: UInt64 = 0
-    /// Identifies the last loss of records for which the node has lowered the affected SCLs; see `IndexRead`.
-    var handledLoss: UInt64?
     /// Whether I/O errors prevent reading both the index and the records.
     ///
     /// Lookups in this chunk then fail immediately, because each retry would read the whole chunk.
     var isUnreadable = false
+    /// Whether the index is to be written again from `loaded`, which must therefore stay cached.
+    var isIndexDamaged = false
+    /// A counter that increases when the replacement of a damaged index begins or ends, which outdates earlier reads.
+    var indexWrites: UInt32 = 0
     /// Whether the chunk belongs to a bulk load, so that coalescing leaves its page images in place.
     var isCold = false
     /// The bytes that compression saves in this chunk; 0 if it was sealed before the node started.
@@ -149,7 +151,12 @@ package struct LogStore: ~Copyable, Sendable {
   /// The sealed chunks whose changes have to be counted again, for example because a restart has lost `changes`.
   var recount = Recount()
   /// The sealed chunks with a corrupt index and corrupt records; lookups in them fail until `takeLoss` is called.
-  var losses: [(sequence: UInt64, survivors: UInt64)] = []
+  var losses: [(sequence: UInt64, survivors: [RecordEntry])] = []
+  /// The newest chunk in which the scrubber has found a damaged flush block, or 0.
+  var damagedChunk: UInt64 = 0
+  /// Whether chunks that the start has not found are to be recorded as retired.
+  var forgetsMissingChunks = false
+  var slotRepair = SlotRepair()
   /// The number of corrupt indexes that were rebuilt from their records.
   package internal(set) var rebuiltIndexes = 0
   /// The number of indexes of sealed chunks that were read from the disk.
@@ -162,6 +169,7 @@ package struct LogStore: ~Copyable, Sendable {
   var lastTicket: UInt64 = 0
   var completedTicket: UInt64 = 0
   var flight: FlushedBlock?
+  var flushesEnded: UInt64 = 0
   var spareBytes: [UInt8] = []
   var spareBatches: [StagedBatch] = []
   var isBlocked = false

@@ -3,7 +3,7 @@ import BorealisStorageBackend
 import BorealisWire
 
 extension NodeJournal {
-  private typealias Frame = (number: UInt64, count: Int, end: Int)
+  typealias Frame = (number: UInt64, count: Int, end: Int)
 
   /// Returns the header of each journal file, or nil for a file without a valid one.
   static func headers(
@@ -14,12 +14,17 @@ extension NodeJournal {
   private static func header(
     _ backend: any StorageBackend, _ file: StorageFile
   ) throws(StorageBackendError) -> JournalHeader? {
+    let copies: [JournalHeader?] = try headerCopies(backend, file)
+    return copies[0] ?? copies[1]
+  }
+  /// Returns the two copies of a file's header, which are in its first two sectors; an invalid one is nil.
+  static func headerCopies(
+    _ backend: any StorageBackend, _ file: StorageFile
+  ) throws(StorageBackendError) -> [JournalHeader?] {
     var bytes: [UInt8] = []
     try backend.append(file, at: 0, count: Int(JournalHeader.framesStart), to: &bytes)
-    // The header is stored twice, in the first two sectors.
     return bytes.withUnsafeBytes { raw in
-      (try? JournalHeader.decode(UnsafeRawBufferPointer(rebasing: raw[..<512])))
-        ?? (try? JournalHeader.decode(UnsafeRawBufferPointer(rebasing: raw[512...])))
+      [raw[..<512], raw[512...]].map { try? JournalHeader.decode(UnsafeRawBufferPointer(rebasing: $0)) }
     }
   }
 
@@ -70,8 +75,9 @@ extension NodeJournal {
   /// journal is corrupt and the node must not start, because it may have lost the promise of a volume epoch.
   private mutating func replay(_ backend: any StorageBackend, table: inout PageTable) throws(StorageBackendError) {
     let size = try backend.size(of: live).value
-    var at = JournalHeader.framesStart
-    var number: UInt64 = 0
+    var position: JournalPosition = JournalPosition()
+    var at: UInt64 { position.offset }
+    var number: UInt64 { position.frames }
     var buffer: [UInt8] = []
     while at < size {
       guard let frame = try Self.frame(backend, live, at: at, size: size, generation: generation, &buffer) else {
@@ -91,10 +97,9 @@ extension NodeJournal {
       }
       // The first frame of a compacted journal does not show whether pages were removed before.
       if number == 0, generation > 1 { state.forgetAbandonableCopies() }
-      at += UInt64(buffer.count)
-      number += 1
+      position = position.advanced(past: buffer)
     }
-    resume(offset: at, frames: number)
+    resume(at: position)
     table.finishReplay()
     // A frame is written only after the previous frame is durable. A valid frame with a higher number therefore proves
     // that the invalid frame was damaged later, and is not a torn write.
@@ -111,7 +116,7 @@ extension NodeJournal {
   }
 
   /// Reads the frame at `offset` into `buffer`, or returns nil if there is no valid frame.
-  private static func frame(
+  static func frame(
     _ backend: any StorageBackend, _ file: StorageFile, at offset: UInt64, size: UInt64, generation: UInt64,
     _ buffer: inout [UInt8]
   ) throws(StorageBackendError) -> Frame? {

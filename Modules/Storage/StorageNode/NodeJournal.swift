@@ -2,6 +2,26 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
+/// The end of the first frames of a journal file.
+struct JournalPosition: Sendable, Equatable {
+  /// The offset of the next frame.
+  private(set) var offset: UInt64 = JournalHeader.framesStart
+  private(set) var frames: UInt64 = 0
+  /// A hash of the frames' checksums, with which the scrubber recognizes the frames that were written.
+  private var digest: UInt64 = 0
+
+  /// Moves past a valid frame, including its padding.
+  mutating func advance(past frame: UnsafeRawBufferPointer) {
+    (offset, frames) = (offset + UInt64(frame.count), frames + 1)
+    digest = (digest ^ UInt64(JournalFrame.storedChecksum(frame))) &* 0x100_0000_01B3
+  }
+  func advanced(past frame: [UInt8]) -> JournalPosition {
+    var next: JournalPosition = self
+    frame.withUnsafeBytes { next.advance(past: $0) }
+    return next
+  }
+}
+
 /// The journal of a node's durable metadata, stored in two files of which one is live.
 ///
 /// Entries are appended to the live file in atomic frames. Each frame starts at a new sector and carries its own number
@@ -17,9 +37,8 @@ import BorealisWire
 struct NodeJournal: Sendable {
   /// The state of a compaction in progress.
   struct Compaction: Sendable {
-    /// The offset of the next frame in the other file.
-    var offset = JournalHeader.framesStart
-    var frames: UInt64 = 0
+    /// The end of the frames in the other file.
+    var end: JournalPosition = JournalPosition()
     /// The next slot of the page table to copy, or nil until the snapshot of `state` has been written.
     var slot: Int?
     /// Whether all of the page table was copied.
@@ -34,9 +53,12 @@ struct NodeJournal: Sendable {
   var state = JournalState()
   private(set) var live: StorageFile
   private(set) var generation: UInt64
-  /// The offset of the next frame in the live file.
-  private(set) var offset = JournalHeader.framesStart
-  private(set) var frames: UInt64 = 0
+  /// The end of the durable frames in the live file.
+  private(set) var end: JournalPosition = JournalPosition()
+  /// Whether the scrubber has found damage, which the next compaction repairs.
+  var isDamaged: Bool = false
+  /// The number of times that a compaction has begun to overwrite the other file.
+  private(set) var compactionsBegun: UInt64 = 0
   /// Whether writing the last frame has failed, in which case it may still be durable.
   private(set) var isFrameInDoubt = false
   /// Whether the other file's header may be durable although its compaction failed.
@@ -45,13 +67,17 @@ struct NodeJournal: Sendable {
   private(set) var hasOldFile: Bool
   private(set) var compaction: Compaction?
   /// The values that take effect if the current job succeeds.
-  private var next: (offset: UInt64, frames: UInt64)?
+  private var next: JournalPosition?
   private var nextCompaction: Compaction?
   private var isFinishing = false
 
   var other: StorageFile { live == .journalA ? .journalB : .journalA }
   /// The size of the live file, in bytes.
-  var size: Int { Int(clamping: offset) }
+  var size: Int { Int(clamping: end.offset) }
+  /// The number of frames that the live file may have, including one that is being written or is in doubt.
+  var framesAttempted: UInt64 { end.frames + (next != nil || isFrameInDoubt ? 1 : 0) }
+  /// Whether the other file holds a part of the next generation.
+  var isCompacting: Bool { compaction != nil || nextCompaction != nil || isHeaderInDoubt }
 
   init(header: JournalHeader, live: StorageFile, hasOldFile: Bool) {
     identity = header.identity
@@ -67,11 +93,8 @@ struct NodeJournal: Sendable {
     JournalHeader(
       generation: generation, identity: identity, pageSize: pageSize, chunkSize: chunkSize, incarnation: incarnation)
   }
-  /// Sets the offset and the number of the next frame after replay.
-  mutating func resume(offset: UInt64, frames: UInt64) {
-    self.offset = offset
-    self.frames = frames
-  }
+  /// Sets the position of the next frame after replay.
+  mutating func resume(at position: JournalPosition) { end = position }
 
   // MARK: Appending
 
@@ -83,14 +106,13 @@ struct NodeJournal: Sendable {
     var body = JournalFrame.begin()
     for entry in entries { entry.encode(into: &body) }
     var frame = body
-    JournalFrame.seal(&frame, count: entries.count, generation: generation, number: frames)
-    next = (offset + UInt64(frame.count), frames + 1)
-    operations += [.write(live, at: offset, frame), .sync(live)]
+    JournalFrame.seal(&frame, count: entries.count, generation: generation, number: end.frames)
+    next = end.advanced(past: frame)
+    operations += [.write(live, at: end.offset, frame), .sync(live)]
     if var copy = compaction, copy.slot != nil {
-      JournalFrame.seal(&body, count: entries.count, generation: generation + 1, number: copy.frames)
-      operations.append(.write(other, at: copy.offset, body))
-      copy.offset += UInt64(body.count)
-      copy.frames += 1
+      JournalFrame.seal(&body, count: entries.count, generation: generation + 1, number: copy.end.frames)
+      operations.append(.write(other, at: copy.end.offset, body))
+      copy.end = copy.end.advanced(past: body)
       nextCompaction = copy
     }
     return operations
@@ -100,10 +122,10 @@ struct NodeJournal: Sendable {
 
   /// Whether a compaction step should be taken.
   func wantsCompaction(_ limits: StorageNodeLimits, pages: Int) -> Bool {
-    if compaction != nil || hasOldFile { return true }
+    if compaction != nil || hasOldFile || isDamaged { return true }
     guard size > limits.journalLimit else { return false }
-    // Each step pads its frame to a whole sector. Without that padding, a compacted journal could exceed the estimate.
-    let padding: Int = 512 * (pages / min(limits.pagesPerStep, limits.slotsPerStep) + 1)
+    // Each frame is padded to a whole sector. Without that padding, a compacted journal could exceed the estimate.
+    let padding: Int = 512 * (pages / min(limits.pagesPerStep, limits.slotsPerStep) + 3)
     return size > 2 * (state.snapshotSize + pages * InstalledPage.encodedSize + padding)
   }
 
@@ -120,12 +142,12 @@ struct NodeJournal: Sendable {
       var new = header
       new.generation += 1
       // Replay takes a corrupt last frame for a torn write, so that frame must not be a part of the page table.
-      var end: [UInt8] = JournalFrame.begin()
-      JournalFrame.seal(&end, count: 0, generation: generation + 1, number: copy.frames)
+      var last: [UInt8] = JournalFrame.begin()
+      JournalFrame.seal(&last, count: 0, generation: generation + 1, number: copy.end.frames)
       operations = [
-        .write(other, at: copy.offset, end), .sync(other), .write(other, at: 0, new.encoded()), .sync(other),
+        .write(other, at: copy.end.offset, last), .sync(other), .write(other, at: 0, new.encoded()), .sync(other),
       ]
-      (copy.offset, copy.frames) = (copy.offset + UInt64(end.count), copy.frames + 1)
+      copy.end = copy.end.advanced(past: last)
     } else {
       var frame = JournalFrame.begin()
       var count = 0
@@ -136,6 +158,7 @@ struct NodeJournal: Sendable {
         copy.slot = after
         copy.isComplete = after >= table.slotCount
       } else {
+        compactionsBegun += 1
         operations.append(.truncate(other, to: 0))
         for entry in state.snapshot {
           entry.encode(into: &frame)
@@ -144,10 +167,9 @@ struct NodeJournal: Sendable {
         copy.slot = 0
         copy.isComplete = table.slotCount == 0
       }
-      JournalFrame.seal(&frame, count: count, generation: generation + 1, number: copy.frames)
-      operations.append(.write(other, at: copy.offset, frame))
-      copy.offset += UInt64(frame.count)
-      copy.frames += 1
+      JournalFrame.seal(&frame, count: count, generation: generation + 1, number: copy.end.frames)
+      operations.append(.write(other, at: copy.end.offset, frame))
+      copy.end = copy.end.advanced(past: frame)
     }
     nextCompaction = copy
     return operations
@@ -161,7 +183,7 @@ struct NodeJournal: Sendable {
     ensure(next != nil, "an append to the journal ended that had not begun")
     isFrameInDoubt = !succeeded
     if succeeded {
-      if let next { (offset, frames) = next }
+      if let next { end = next }
       if let nextCompaction { compaction = nextCompaction }
       isHeaderInDoubt = false
     } else {
@@ -182,7 +204,7 @@ struct NodeJournal: Sendable {
     } else if isFinishing {
       live = other
       generation += 1
-      (offset, frames) = (copy.offset, copy.frames)
+      (end, isDamaged) = (copy.end, false)
       compaction = nil
       hasOldFile = true
     } else {

@@ -7,6 +7,8 @@ struct BackgroundJob: Sendable {
   /// The number of facts, from the front of the queue, that the job makes durable.
   var facts = 0
   var sealed: SealedChunk?
+  /// The last missing chunk that the job records as retired.
+  var forgotten: UInt64?
   var retired: [UInt64] = []
   /// Facts that become durable with the pages.
   var factsWithPages: [JournalFact] = []
@@ -34,7 +36,8 @@ extension NodeStore {
       .compaction, journal.wantsCompaction(configuration.limits, pages: pages.table.slotCount))
     // Compaction alternates with the other jobs, so that neither starves.
     if compacts, lastKind != .compaction { return .compaction }
-    if can(.seal, log.chunkToJournal != nil || log.chunkToSeal != nil) { return .seal }
+    let forgets: Bool = log.missingChunkToForget(after: journal.state.lastSealed) != nil
+    if can(.seal, log.chunkToJournal != nil || log.chunkToSeal != nil || forgets) { return .seal }
     let hasPages = pages.hasStaged || !retires.isEmpty || !pages.kept.vacated.isEmpty
     if can(.pages, hasPages && pack.isReady) { return .pages }
     if compacts { return .compaction }
@@ -67,6 +70,9 @@ extension NodeStore {
         operations = journal.beginAppend([.chunkSealed(entry)])
       } else if let i = log.chunkToSeal {
         operations = log.beginIndexWrite(i)
+      } else if let sequence = log.missingChunkToForget(after: journal.state.lastSealed) {
+        new.forgotten = sequence
+        operations = journal.beginAppend([.lastSealed(sequence)])
       }
     case .pages:
       let (writes, entries) = pages.beginJob()
@@ -93,6 +99,7 @@ extension NodeStore {
   package mutating func endBackgroundJob(succeeded: Bool) -> BackgroundOutcome {
     guard let done = job else { preconditionFailure("no background job is in progress") }
     job = nil
+    jobsEnded += 1
     var outcome = BackgroundOutcome(kind: done.kind, succeeded: succeeded)
     if !succeeded { waiting |= 1 << UInt16(done.kind.rawValue) }
     switch done.kind {
@@ -106,6 +113,11 @@ extension NodeStore {
       }
     case .reserve: log.endReserve()
     case .seal:
+      if let sequence = done.forgotten {
+        journal.endAppend(succeeded: succeeded)
+        if succeeded { journal.state.lastSealed = sequence }
+        break
+      }
       guard let chunk = done.sealed else {
         log.endIndexWrite(succeeded: succeeded)
         break

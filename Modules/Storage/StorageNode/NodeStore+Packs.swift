@@ -33,6 +33,8 @@ struct PagePack: Sendable {
   var phase = Phase.open
   /// Whether coalescing is about to stage more versions, so that the write of `bytes` waits to include them.
   var isCollecting = false
+  /// The number of page jobs that have ended.
+  fileprivate(set) var jobsEnded: UInt64 = 0
   /// The size of `bytes` at the last call of `packWantsMore`.
   fileprivate var collected = 0
   fileprivate var images: CompressedImage?
@@ -157,5 +159,6 @@ extension NodeStore {
     pack.offset += pack.bytes.count
     pack.bytes.removeAll(keepingCapacity: true)
     (pack.phase, pack.collected) = (.open, 0)
+    pack.jobsEnded += 1
   }
 }

@@ -133,6 +133,8 @@ package struct NodeStore: ~Copyable, Sendable {
   /// One bit for each kind of job that has failed and is suspended until `retryBackground`.
   var waiting: UInt16 = 0
   var lastKind: BackgroundOutcome.Kind?
+  /// The number of background jobs that have ended.
+  var jobsEnded: UInt64 = 0
 
   /// Formats an empty backend, or opens an existing one by replaying the journal and scanning the unsealed chunks.
   ///
@@ -269,7 +271,7 @@ package struct NodeStore: ~Copyable, Sendable {
   /// Before the chunk is sealed, the caller should record each segment's SCL in a `.segment` fact. At startup, the node
   /// recomputes an SCL from the records above the recorded value, so it then need not examine the records of this
   /// chunk.
-  package var wantsSealing: Bool { log.chunkToSeal != nil }
+  package var wantsSealing: Bool { log.chunkToSeal.map { !log.chunks[$0].isSealed } ?? false }
   /// Whether the log and the disk have enough free space for coalescing to be deferred.
   var mayDeferCoalescing: Bool { log.fullness < configuration.limits.urgentLogFullness && log.freeSpace == .enough }
   /// Resumes the kinds of jobs that were suspended after a failure.

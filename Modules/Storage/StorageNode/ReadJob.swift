@@ -54,6 +54,10 @@ package struct ReadJob: Sendable {
   private(set) var failures: [(at: Int, error: StorageBackendError)] = []
   /// The indexes to read; a job has either indexes or ranges.
   private(set) var indexes: [IndexRead] = []
+  /// The step of a `FilePass` that the job performs instead of reading ranges or indexes.
+  var inspection: FileInspection?
+  /// Whether the reads bypass the caches of the backend and of the kernel.
+  var readsDevice: Bool = false
   /// The maximum bytes of indexes that the job retains for the node's cache.
   ///
   /// For the indexes that do not fit, the job keeps only the results of its lookups in them.
@@ -79,7 +83,7 @@ package struct ReadJob: Sendable {
   /// Whether at least one read has completed or failed.
   package var isBegun: Bool { next > 0 }
   /// Whether all reads have completed or failed, so that the job can be returned to the node.
-  package var isDone: Bool { next == places.count + indexes.count }
+  package var isDone: Bool { next == places.count + indexes.count + (inspection == nil ? 0 : 1) }
   /// Whether the job is small enough for the driver to attempt it on the thread that delivered the request.
   ///
   /// That thread then also runs the node's next step, which should not block. A step reads the disk itself once the
@@ -96,7 +100,12 @@ package struct ReadJob: Sendable {
   }
 
   /// Reads the next index, or the next range together with the ranges close to it.
-  package mutating func readNext(from backend: any StorageBackend) {
+  package mutating func readNext(from storage: any StorageBackend) {
+    let backend: any StorageBackend = readsDevice ? storage.uncached : storage
+    guard inspection == nil else {
+      inspection?.perform(on: backend)
+      return next = 1
+    }
     guard indexes.isEmpty else { return readNextIndex(from: backend) }
     let end = endOfNeighbours()
     if end > next + 1 {
@@ -124,6 +133,10 @@ package struct ReadJob: Sendable {
 
   /// Marks all remaining reads as failed.
   package mutating func fail(with error: StorageBackendError) {
+    guard inspection == nil else {
+      if !isDone { inspection?.hasFailed = true }
+      return next = 1
+    }
     guard !indexes.isEmpty else { return fail(upTo: places.count, with: error) }
     for k in next..<indexes.count { indexes[k].fail(with: error) }
     next = indexes.count

@@ -35,6 +35,8 @@ struct ReadQueue: Sendable {
   private(set) var horizon: LSN = .max
   /// Whether the driver performs the jobs; otherwise the node performs each of them synchronously.
   private var isHandedOut: Bool = false
+  /// Whether the scrubber's jobs bypass all caches.
+  var scrubsDevice: Bool = false
   private var waiting: [WaitingRead] = []
   /// The jobs that the driver has not taken yet.
   private var jobs: [ReadJob] = []
@@ -49,7 +51,11 @@ struct ReadQueue: Sendable {
   init(limits: StorageNodeLimits) { (fetchedBytes, waitingReadsMax) = (limits.fetchedBytes, limits.waitingReadsMax) }
 
   var hasJobs: Bool { !jobs.isEmpty }
-  var isFull: Bool { waiting.count >= waitingReadsMax }
+  /// Whether too many requests are waiting; the node's own operations do not count, because they can wait indefinitely.
+  var isFull: Bool {
+    waiting.count >= waitingReadsMax
+      && waiting.count { if case .answer = $0.purpose { true } else { false } } >= waitingReadsMax
+  }
   /// Returns whether a job for this operation is in progress.
   func isReading(for purpose: ReadJob.Purpose) -> Bool { waiting.contains { $0.job != nil && $0.purpose == purpose } }
 
@@ -92,6 +98,7 @@ struct ReadQueue: Sendable {
       return false
     }
     var job = makeJob(for: &read, queries, store)
+    job.readsDevice = scrubsDevice && read.purpose == .scrub
     if isHandedOut {
       if !queries.isEmpty, case .answer = read.purpose { indexJob = job.id }
       read.job = job.id
@@ -118,6 +125,15 @@ struct ReadQueue: Sendable {
       store.configuration)
   }
 
+  /// Returns the job for a step of a `FilePass`, which is already done unless the driver performs the jobs.
+  mutating func inspect(_ inspection: FileInspection, _ store: borrowing NodeStore) -> ReadJob {
+    lastJob += 1
+    var job = ReadJob(id: lastJob, purpose: .scrub, places: [], store.configuration.limits)
+    (job.inspection, job.readsDevice) = (inspection, true)
+    if isHandedOut { jobs.append(job) } else { job.read(from: store.log.backend) }
+    return job
+  }
+
   /// Ends the wait of the next operation that depends on a completed job, and returns it; nil if none is left.
   ///
   /// The operation that created the job is returned first, because it has waited longest.
@@ -133,6 +149,9 @@ struct ReadQueue: Sendable {
   mutating func discardResults(for purpose: ReadJob.Purpose) {
     waiting.removeAll { $0.job == nil && $0.purpose == purpose }
   }
+
+  /// Drops an operation, including the results of its job in progress.
+  mutating func cancel(_ purpose: ReadJob.Purpose) { waiting.removeAll { $0.purpose == purpose } }
 
   /// Makes all waiting operations repeat their index queries after the log has lost records.
   ///

@@ -2,16 +2,22 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// Reads all page slots and log records of a node in turn, so that corruption is found before a read needs them.
+/// Reads everything that a node stores, so that corruption is found before a read or a restart needs the data.
 ///
-/// A *pass* is one traversal of all page slots or of the whole log. The two kinds advance independently. They
-/// pause during a pass of `FastScrub`, which reads everything at once after damage or on request.
+/// A *pass* is one traversal of all page slots, of all log records, or of the rest (`FilePass`). The three kinds
+/// advance independently. They pause during a pass of `FastScrub`, which reads everything at once after damage or on
+/// request.
+///
+/// A small node completes its passes over the pages and the log in seconds. So that it does not keep its disk busy,
+/// only the passes that follow the start of a `FilePass` bypass the caches. On a large node, that is every pass.
 struct Scrubber: Sendable {
   /// The divisor that turns `scrubPeriod` into the time until the progress is first saved in the journal.
   ///
   /// `scrubPeriod` is the time in which all data is to be verified once. With its default of a week, the first save
   /// comes after one minute. The interval between later saves is ten times as long.
   private static let firstScrubSaveDivisor: UInt64 = 7 * 24 * 60
+  /// The number of regular `FilePass`es in one `scrubPeriod`; the first begins after ten minutes by default.
+  private static let filePassesPerPeriod: UInt64 = 7
   /// The time without progress after which damage is reported as unrepaired, in seconds.
   private static let unrepairedSecondsMin: UInt64 = 60
 
@@ -29,17 +35,29 @@ struct Scrubber: Sendable {
   private var segmentCount: Int = 0
   private var pace: ScrubPace
   private var pruneCursor: Int = 0
+  /// The regular pass over the files in progress, and the time at which the next one begins.
+  private var files: FilePass?
+  private var nextFilePass: Instant
+  /// The number of regular passes over the pages and over the log that must still end before reads may use the caches.
+  private var uncachedPasses: (pages: Int, log: Int) = (0, 0)
+  /// The end of the other passes as of the beginning of the first `FilePass`, which is reported until that is done.
+  ///
+  /// A service stops the nodes of an idle cluster as soon as they report a complete scrub.
+  private var endedBeforeFiles: UInt32?
+  private var fileRepairs: [FileDamage] = []
   private(set) var nextScrub: Instant
   private var nextScrubSave: Instant
   /// The wall-clock time in seconds since 1970, which the driver keeps up to date.
   var wallClockSeconds: UInt32 = 1
   private(set) var scrubbed: UInt64 = 0
   var isUnverified: Bool { fast.isUnverified }
+  var isRepairingFiles: Bool { !fileRepairs.isEmpty }
 
   init(configuration: StorageNodeConfiguration, durable: JournalState, opening: OpeningReport, now: Instant) {
     pace = ScrubPace(configuration.limits)
     nextScrub = now.advanced(byNanoseconds: configuration.scrubInterval)
     nextScrubSave = now.advanced(byNanoseconds: configuration.scrubPeriod / Self.firstScrubSaveDivisor)
+    nextFilePass = now.advanced(byNanoseconds: configuration.scrubPeriod / Self.firstScrubSaveDivisor * 10)
     // The journal stores the progress as the state of a segment, under a group ID that no real group has.
     let saved = durable.segment(ScrubState.group).map { ScrubState($0) } ?? ScrubState()
     scrubState = saved
@@ -56,14 +74,16 @@ struct Scrubber: Sendable {
   }
 
   /// Reacts to the damage that any read has found since the last tick.
-  mutating func tick(now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: borrowing PageReader) {
+  mutating func tick(now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
     guard state.configuration.scrubInterval > 0 else { return }
+    if isRepairingFiles { continueFileRepairs(&store, &reader) }
     // The position in the log is an index into the segments, which is invalid once they have changed.
     if segmentCount != state.segments.count, fast.pass?.isLogDone == false { fast.pass?.progress = ScrubState() }
     segmentCount = state.segments.count
     let (found, repaired) = reader.damages.counts
     let counts = FastScrub.Counts(
-      found: found + UInt64(reader.damagedVersionsRead), repaired: repaired, pending: reader.damages.count)
+      found: found + UInt64(reader.damagedVersionsRead), repaired: repaired,
+      pending: reader.damages.count + fileRepairs.count)
     let wasFast = fast.pass != nil
     fast.tick(now: now, counts)
     if !wasFast, fast.pass != nil { nextScrub = now }
@@ -96,6 +116,7 @@ struct Scrubber: Sendable {
     pace = ScrubPace(slotCount: slotCount, logBytes: store.log.usedBytes, isLate: isLate, state.configuration)
     if fast.pass != nil { pace = ScrubPace(fast: state.configuration) }
     nextScrub = now.next(multipleOf: pace.interval)
+    if state.configuration.scrubsFiles { scrubFiles(now: now, state, &store, &reader) }
     if fast.pass == nil || !fast.waitsForRepairs { verifyNext(state, &store, &reader) }
     if now >= nextScrubSave { save(now: now, state, &store) }
     guard mayPrune else { return }
@@ -110,12 +131,16 @@ struct Scrubber: Sendable {
   /// If some of their bytes have not been read from the disk yet, a read job is queued and the progress stays
   /// unchanged. The verification runs again when that job has completed.
   mutating func verifyNext(_ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
+    if let pass = fast.pass, state.configuration.scrubsFiles, pass.files?.isDone != true { return }
+    reader.reads.scrubsDevice = fast.pass != nil || uncachedPasses != (0, 0)
     reader.attempt(.scrub, &store) { store, reader in
       if let pass = fast.pass { return advance(pass, state, &store, &reader) }
       var progress = scrubState
       let (pages, log) = (scrubPages(&progress, state, &store, &reader), scrubLog(&progress, state, &store, &reader))
       guard !reader.isLacking else { return }
       scrubState = progress
+      if pages.hasEndedPass { uncachedPasses.pages = max(0, uncachedPasses.pages - 1) }
+      if log.hasEndedPass { uncachedPasses.log = max(0, uncachedPasses.log - 1) }
       note(pages)
       note(log)
     }
@@ -145,6 +170,62 @@ struct Scrubber: Sendable {
   private mutating func note(_ findings: Findings) {
     scrubbed += UInt64(findings.count)
     if findings.hasDamage { fast.noteDamage() }
+  }
+
+  /// Performs or queues the next step of the pass over the files, and begins such a pass if one is due.
+  private mutating func scrubFiles(
+    now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) {
+    if let pass = fast.pass, pass.files == nil {
+      // What was read before this pass began must not count for it.
+      reader.reads.cancel(.scrub)
+      fast.pass?.files = FilePass(store)
+    } else if fast.pass == nil, now >= nextFilePass {
+      nextFilePass = now.advanced(byNanoseconds: state.configuration.scrubPeriod / Self.filePassesPerPeriod)
+      if files == nil { endedBeforeFiles = min(scrubState.pagesEndedAt, scrubState.logEndedAt) }
+      if files?.isDone != false { files = FilePass(store) }
+      // The passes in progress have begun earlier, so the following ones are needed too.
+      uncachedPasses = (2, 2)
+    }
+    guard let inspection = currentFiles?.next(store) else {
+      if currentFiles?.isDone == true { endedBeforeFiles = nil }
+      return
+    }
+    let job: ReadJob = reader.reads.inspect(inspection, store)
+    currentFiles?.job = job.id
+    if job.isDone { take(job, state, &store, &reader) }
+  }
+  private var currentFiles: FilePass? {
+    get { fast.pass == nil ? files : fast.pass?.files }
+    set { if fast.pass == nil { files = newValue } else { fast.pass?.files = newValue } }
+  }
+
+  /// Accepts the job of a step of a `FilePass`, and begins to repair the damage that it has found.
+  mutating func take(_ job: ReadJob, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
+    guard let inspection = job.inspection else { return }
+    if case .backend(let count) = inspection.subject { reader.damages.countLocal(found: count, repaired: count) }
+    let found: [FileDamage]?
+    if files?.job == job.id {
+      found = files?.take(inspection, &store)
+    } else if fast.pass?.files?.job == job.id {
+      found = fast.pass?.files?.take(inspection, &store)
+    } else {
+      return
+    }
+    if found != [] { fast.noteDamage() }
+    for damage in found ?? [] where !fileRepairs.contains(damage) {
+      damage.beginRepair(state, &store)
+      fileRepairs.append(damage)
+      reader.damages.countLocal(found: 1)
+    }
+  }
+
+  private mutating func continueFileRepairs(_ store: inout NodeStore, _ reader: inout PageReader) {
+    store.log.continueRepairs()
+    for k in fileRepairs.indices.reversed() where fileRepairs[k].isRepaired(store) {
+      fileRepairs.remove(at: k)
+      reader.damages.countLocal(repaired: 1)
+    }
   }
 
   private func scrubPages(
@@ -182,7 +263,9 @@ struct Scrubber: Sendable {
     reader.entries.removeAll(keepingCapacity: true)
     if progress.segment < state.segments.count {
       let i = progress.segment
-      let last = min(progress.lastRecord ?? .max, state.segments[i].scl)
+      // A record above the SCL is needed as soon as the gap below it is filled.
+      let highest: LSN = state.configuration.scrubsFiles ? state.segments[i].chain.highest : state.segments[i].scl
+      let last = min(progress.lastRecord ?? .max, highest)
       let after = max(progress.record, state.segments[i].gcPoint)
       if after < last {
         do throws(StorageBackendError) {
@@ -251,7 +334,7 @@ struct Scrubber: Sendable {
         ? Double(progress.record.value - first.value) / Double(last.value - first.value) : 0
       part = (Double(progress.segment) + min(1, within)) / Double(state.segments.count)
     }
-    let ended = min(progress.pagesEndedAt, progress.logEndedAt)
+    let ended = endedBeforeFiles ?? min(progress.pagesEndedAt, progress.logEndedAt)
     var report = ScrubReport(
       percent: Int(min(0.99, part) * 100), ageSeconds: ended == 0 ? nil : UInt64(max(wallClockSeconds, ended) - ended))
     if fast.pass != nil || fast.isRequested {

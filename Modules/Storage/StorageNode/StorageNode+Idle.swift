@@ -38,6 +38,7 @@ extension StorageNode {
     coalescer.pace.appendPressure > 0 || coalescer.pace.appendedBytes > configuration.busyBytes || coalescer.isActive
       || !store.pack.bytes.isEmpty || copier.hasIncoming || store.health.backgroundFailure != nil
       || aheadWriter.hasPendingPages(store) || !reader.damages.isEmpty || !replies.isEmpty || !store.log.losses.isEmpty
+      || scrubber.isRepairingFiles
   }
 
   /// The values that are compared before and after a message to detect whether it has changed the node's state.

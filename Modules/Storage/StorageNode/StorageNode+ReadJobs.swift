@@ -18,6 +18,7 @@ extension StorageNode {
   /// Accepts a completed read job, and runs the operations that were waiting for it.
   package mutating func complete(_ job: ReadJob, now: Instant, into out: inout [Outgoing]) {
     precondition(job.isDone, "a read job comes back before it is done")
+    if job.inspection != nil { return scrubber.take(job, state, &store, &reader) }
     while let purpose = reader.reads.wakeNext(after: job, &store) { resume(purpose, now: now, into: &out) }
   }
 

@@ -20,7 +20,7 @@ import BorealisWire
 ///     membership, retention                StorageNode+Membership             P18 §4.1, protocol §8, §12
 ///     coalescing                           Coalescer, AheadVersionWriter      protocol §11
 ///     freeing space                        ChunkCleaner, SegmentReclaimer
-///     corruption                           Scrubber, FastScrub, DamageList
+///     corruption                           Scrubber, FastScrub, FilePass, DamageList
 ///
 /// `StorageNode+Invariants` lists the invariants.
 public struct StorageNode: ~Copyable, Sendable {
@@ -298,7 +298,7 @@ public struct StorageNode: ~Copyable, Sendable {
     }
     for i in state.segments.indices { repeatRequests(i, now: now, into: &out) }
     reader.damages.requestRepairs(now: now, state, &store, &reader.reads, into: &out)
-    scrubber.tick(now: now, state, &store, reader)
+    scrubber.tick(now: now, state, &store, &reader)
     if configuration.scrubInterval > 0, scrubber.nextScrub <= now { scrub(now: now) }
     if space.isDue(now) { checkSpace(now: now) }
     coalescer.tick(now: now, state, &store, &reader)

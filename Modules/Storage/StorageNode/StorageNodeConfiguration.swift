@@ -55,6 +55,10 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var scrubInterval: UInt64
   /// The time within which the scrubber verifies all data of the node.
   package var scrubPeriod: UInt64 = 7 * 86_400_000_000_000
+  /// Whether the scrubber performs a `FilePass`, and verifies the records above the SCL.
+  ///
+  /// Only simulations whose stored seeds must keep their course turn it off.
+  package var scrubsFiles: Bool = true
   /// The delay before writes are retried on a disk that was full or has failed.
   public var diskRetryInterval: UInt64
   /// The number of changes to a page after which a version above the oldest read point is stored; at least 16.

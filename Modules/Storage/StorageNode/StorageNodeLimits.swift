@@ -79,7 +79,7 @@ package struct StorageNodeLimits: Sendable, Hashable {
   ///
   /// Larger jobs go to a thread pool. The size covers a multi-page read with its records.
   package var smallJobBytes: Int = 2 << 20
-  /// The maximum number of operations that wait for read jobs; further requests are dropped, and their senders retry.
+  /// The maximum number of requests that wait for read jobs; further ones are dropped, and their senders retry.
   package var waitingReadsMax: Int = 256
   /// Up to this number of byte ranges in one file are read individually, without an attempt to merge them.
   package var recordsTogether: Int = 3

@@ -1,0 +1,41 @@
+import BorealisCore
+import BorealisStorageBackend
+
+extension StorageNode {
+  /// Starts a second node on the files of this one, and describes what it misses or finds damaged.
+  ///
+  /// The result is nil if the node is whole. The second node performs no job, so the files stay unchanged. It reads
+  /// everything synchronously, so use this only in tests.
+  package func problemAtRestart(now: Instant) -> String? {
+    var settings: StorageNodeConfiguration = configuration
+    (settings.limits, settings.plantedBug) = (StorageNodeLimits(), nil)
+    do throws(StorageBackendError) {
+      var second = try StorageNode(
+        id: id, volume: volume, backend: UnsyncedBackend(base: store.log.backend.uncached), configuration: settings,
+        now: now)
+      return second.problem(after: (store.journal.generation, store.journal.end.frames), store.log.end, now: now)
+    } catch { return "it does not start: \(error)" }
+  }
+
+  private mutating func problem(after journal: (UInt64, UInt64), _ logEnd: LogEnd, now: Instant) -> String? {
+    if let range = store.opening.damagedLog.first { return "chunk \(range.chunk) is damaged at \(range.range)" }
+    if (store.journal.generation, store.journal.end.frames) < journal { return "its journal has lost entries" }
+    if store.log.end < logEnd, store.state.lastSealed < logEnd.chunk { return "its log has lost its end" }
+    requestScrub()
+    repeat {
+      scrubber.tick(now: now, state, &store, &reader)
+      scrub(now: now)
+      if damageCounts.found > 0 || damagedVersionsRead > 0 || store.log.rebuiltIndexes > 0 || !store.log.losses.isEmpty
+      {
+        return "it finds damage"
+      }
+    } while scrubber.report(state, store)?.fastPercent != nil
+    return nil
+  }
+}
+
+/// Ignores the syncs of a start, which would make the pending writes of the running node durable.
+private struct UnsyncedBackend: WrappingStorageBackend {
+  let base: any StorageBackend
+  func sync(_ file: StorageFile) throws(StorageBackendError) {}
+}
