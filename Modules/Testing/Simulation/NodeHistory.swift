@@ -32,7 +32,9 @@ struct NodeHistory {
   /// The highest volume epoch that the node has confirmed as durable in a response.
   var reportedEpoch = VolumeEpoch.zero
   /// Whether bits in the node's files were flipped, so that its SCL may decrease.
-  var hasRot = false
+  var hasRot = false { didSet { damages += 1 } }
+  /// The number of times that its files were damaged.
+  private(set) var damages: Int = 0
   /// Whether the node's disk is permanently lost.
   var isLost = false
 

@@ -64,6 +64,12 @@ extension Simulation {
       (configuration.sustainedBytes, configuration.loadPause) = (options.chunkBytes, 50_000_000)
       configuration.indexMemory *= 2
     }
+    // The additional reads would change the course of the stored seeds.
+    configuration.scrubsFiles = options.world != nil
+    if options.world?.hasProductionSettings == false {
+      var chance: DeterministicGenerator = options.draws("node limits")
+      configuration.drawLimits(using: &chance)
+    }
     return configuration
   }
 

@@ -6,7 +6,8 @@ struct WorldFault: Sendable {
   static let losses: [String] = ["outage", "disk-loss", "operator"]
   /// Every kind; a seed enables each independently of the others.
   static let all: [WorldFault] = [
-    WorldFault("outage") { $0.beginLongOutage() }
+    WorldFault("outage") { $0.beginLongOutage() },
+    WorldFault("scrub") { $0.requestScrub() },
   ]
 
   let name: String
