@@ -222,7 +222,7 @@ PARTS = [
     Part("damaged-pages-long", LONG, 70, 1200,
          'Tests/EndToEnd/Damage/pages.py "$BOREALIS" --scenario rebuild --scenario no-backup'),
     Part("scrub", LONG, 130, 1200,
-         'Tests/EndToEnd/Damage/scrub.py "$BOREALIS" requested restarted stopped unrepaired'),
+         'Tests/EndToEnd/Damage/scrub.py "$BOREALIS" requested restarted stopped unrepaired replaced'),
     Part("lost-copies", LONG, 240, 1800,
          'Tests/EndToEnd/Damage/lost_copies.py "$BOREALIS" zone-and-one after-outage spares two-full-copies hosts',
          alone=True,

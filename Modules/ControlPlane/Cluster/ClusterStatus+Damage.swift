@@ -19,6 +19,24 @@ extension ClusterStatus.Redundancy {
   }
 }
 
+extension ClusterStatus {
+  /// Returns whether a node is known to be a member of no protection group, as a spare or a replaced node is.
+  ///
+  /// Only a writer knows the members, so the result is false without one.
+  package func isUnused(_ node: Node) -> Bool { redundancy != nil && node.segments == 0 }
+  /// The nodes that are, or may be, members of a protection group.
+  package var memberNodes: [Node] { nodes.filter { !isUnused($0) } }
+  /// Returns whether a node of this process cannot start, and all groups have their copies on other nodes.
+  ///
+  /// Such a node stays in the list for ever, whereas a storage machine can be replaced or removed.
+  package func isRetired(_ node: Node) -> Bool {
+    guard let redundancy, redundancy.availableCopies >= redundancy.requiredCopies else { return false }
+    // A node that was stopped because of lost commits needs an operator even after its replacement.
+    guard let trouble = node.trouble, !trouble.contains("commits") else { return false }
+    return isUnused(node) && !node.isRunning && node.address == nil
+  }
+}
+
 extension ClusterStatus.Node {
   /// The end of a sentence about the node, with the remedy, if it has damage that stays unrepaired; otherwise nil.
   package var unrepairedDamageProblem: String? {

@@ -113,7 +113,7 @@ extension HealthCheck {
     Rule("too-few-full-copies", .critical) { _, seen in
       seen.status.redundancy?.fullCopiesProblem.map { [(nil, $0)] } ?? []
     },
-    nodeRule("damage-unrepaired", .critical) { _, node in node.unrepairedDamageProblem },
+    nodeRule("damage-unrepaired", .critical, among: \.memberNodes) { _, node in node.unrepairedDamageProblem },
     copiesMissing,
     Rule("copies-unknown", .unknown) { _, seen in
       problem(
@@ -126,7 +126,7 @@ extension HealthCheck {
     nodeRule("storage-node-problem", .warning) { _, node in
       node.isRunning ? node.trouble.map { "has a problem: \($0)" } : nil
     },
-    nodeRule("storage-node-behind", .warning) { check, node in
+    nodeRule("storage-node-behind", .warning, among: \.memberNodes) { check, node in
       guard let lag = node.lagMilliseconds.map({ Duration.milliseconds($0) }),
         lag > check.maxLag || node.lagRecords > lagRecordsMax
       else { return nil }
@@ -220,10 +220,12 @@ extension HealthCheck {
   static func text(_ span: Duration) -> String { duration(span / .seconds(1)) }
 
   private static func nodeRule(
-    _ reason: String, _ severity: Severity, _ describe: @escaping @Sendable (HealthCheck, ClusterStatus.Node) -> String?
+    _ reason: String, _ severity: Severity,
+    among nodes: @escaping @Sendable (ClusterStatus) -> [ClusterStatus.Node] = \.nodes,
+    _ describe: @escaping @Sendable (HealthCheck, ClusterStatus.Node) -> String?
   ) -> Rule {
     Rule(reason, severity) { check, seen in
-      seen.status.nodes.compactMap { node -> Problem? in
+      nodes(seen.status).filter { !seen.status.isRetired($0) }.compactMap { node -> Problem? in
         describe(check, node).map { (node.identifier, "storage node \(node.identifier) in zone \(node.zone) \($0)") }
       }
     }

@@ -43,7 +43,8 @@ extension ClusterStatus {
       ["storage node", "zone", "state", "segments", "used", "uncoalesced", "lag"] + (areRemote ? ["machine"] : []),
       nodes.map { node in
         [
-          node.identifier, node.zone, node.isRunning ? "running" : "DOWN", "\(node.segments)",
+          node.identifier, node.zone, node.isRunning ? "running" : isRetired(node) ? "retired" : "DOWN",
+          "\(node.segments)",
           "\(ByteCount(node.diskUsedBytes ?? node.usedBytes))", node.uncoalescedBytes.map { "\(ByteCount($0))" } ?? "",
           node.lagRecords == 0 ? "" : "\(node.lagRecords) records",
         ] + (areRemote ? [node.address ?? ""] : [])
@@ -57,7 +58,7 @@ extension ClusterStatus {
     lines += copyLines.map { "  \($0)" }
     lines += ([writeQuorumProblem, recoveryProblem].compactMap(\.self) + indexMemoryProblems.map(\.message))
       .map { "  \($0)" }
-    lines += nodes.compactMap { node in node.trouble.map { "  \(node.identifier): \($0)" } }
+    lines += nodes.filter { !isRetired($0) }.compactMap { node in node.trouble.map { "  \(node.identifier): \($0)" } }
     for node in nodes {
       guard let count = node.messagesMalformed, count > 0 else { continue }
       lines.append("  \(node.identifier): malformed messages rejected: \(count); compare the releases of all processes")
@@ -95,7 +96,7 @@ extension ClusterStatus {
       let full = redundancy.availableFullCopies.map { ", \($0) of them with pages" } ?? ""
       lines.append("only \(redundancy.availableCopies) of \(redundancy.requiredCopies) copies are available\(full)")
     }
-    for node in nodes {
+    for node in memberNodes {
       lines.append(node.unrepairedDamageProblem.map { "\(node.identifier) \($0)" })
       // The progress of an unverified node is part of its problem.
       guard node.isUnverified != true, let percent = node.fastScrubPercent else { continue }
@@ -110,7 +111,7 @@ extension ClusterStatus {
   }
   /// The scrubbing progress of the storage node whose last complete pass is the oldest.
   private var scrubLine: String? {
-    let oldest = nodes.filter { $0.scrubPercent != nil }.max {
+    let oldest = memberNodes.filter { $0.scrubPercent != nil }.max {
       ($0.scrubAgeSeconds ?? .max, $1.scrubPercent ?? 0) < ($1.scrubAgeSeconds ?? .max, $0.scrubPercent ?? 0)
     }
     guard let oldest, let percent = oldest.scrubPercent else { return nil }

@@ -46,6 +46,22 @@ import Testing
     #expect(try reasons { $0.global?.areCommitsWaiting = true } == "")
     #expect(try reasons { $0.status.backup?.latest = .max } == "")
   }
+  @Test func aNodeOutsideAllGroupsCountsOnlyIfAnOperatorHasToAct() throws {
+    func reasons(forUnused change: (inout Observation) -> Void) throws -> String {
+      try self.reasons {
+        ($0.status.nodes[0].segments, $0.status.nodes[0].isRunning) = (0, false)
+        $0.status.nodes[0].trouble = "lock: No such file or directory"
+        change(&$0)
+      }
+    }
+    #expect(try reasons(forUnused: { _ in }) == "")
+    #expect(try reasons(forUnused: { $0.status.nodes[0].unrepairedSeconds = 90 }) == "")
+    #expect(try reasons(forUnused: { $0.status.nodes[0].trouble = nil }) == "storage-node-down")
+    #expect(try reasons(forUnused: { $0.status.nodes[0].trouble = "it has lost commits" }) == "storage-node-down")
+    #expect(try reasons(forUnused: { $0.status.nodes[0].address = "a:7400" }) == "storage-node-down")
+    #expect(try reasons(forUnused: { $0.status.redundancy = nil }).contains("storage-node-down"))
+    #expect(try reasons(forUnused: { $0.status.redundancy?.availableCopies = 4 }).contains("storage-node-down"))
+  }
   @Test func waitingCommitsNameThePageThatBlocksTheLog() throws {
     var seen = try healthy()
     seen.status.redundancy?.commitWaitSeconds = 5

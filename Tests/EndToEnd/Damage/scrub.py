@@ -117,8 +117,26 @@ def unrepaired(workspace: Workspace, digest: str) -> None:
     lose_other_copies(workspace, digest)
 
 
+def replaced(workspace: Workspace, digest: str) -> None:
+    """A lost node counts until a spare has replaced it, and afterward only if it is named."""
+    workspace.stop("db")
+    shutil.rmtree(Path("db", FULL_COPIES["n0"]))
+    workspace.up("db")
+    contains(workspace.tool("scrub", "db", code=1), "not known to be whole: n0")
+    workspace.stop("db")
+    workspace.tool("set", "db", "spares=3")
+    workspace.up("db")
+    wait_until("n0 is replaced", lambda: status(workspace)["nodes"][0]["segments"] == 0)
+    wait_until("all copies are whole", lambda: whole_copies(workspace) == 3)
+    contains(workspace.tool("scrub", "db"), "n0 is ignored", "n6 is whole")
+    contains(workspace.tool("scrub", "db", "n0", code=1), "n0 was not verified")
+    contains(workspace.tool("status", "db"), "retired")
+    workspace.tool("check", "db", "--ignore", "backup-disabled,disk-nearly-full")
+    expect(workspace.sql("db", DIGEST) == digest, "the rows have changed")
+
+
 def main() -> None:
-    scenarios = {one.__name__: one for one in (requested, restarted, stopped, unrepaired)}
+    scenarios = {one.__name__: one for one in (requested, restarted, stopped, unrepaired, replaced)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.realpath)
     parser.add_argument("scenarios", nargs="*", help=f"any of {', '.join(scenarios)} (default: the first two)")

@@ -12,7 +12,8 @@ struct ScrubCommand: ParsableCommand {
     discussion: """
       Each node reads its log and its pages at up to 100 MiB/s while the cluster keeps running. A node that finds \
       damage repairs it from the other copies, and then reads everything again. The command shows the progress, and \
-      exits with 0 only if every node is whole in the end. If you interrupt it, the scrub continues.
+      exits with 0 only if every node is whole in the end. A node that is a member of no protection group counts only \
+      if you name it. If you interrupt the command, the scrub continues.
 
       Examples:
         borealis scrub /srv/orders
@@ -59,9 +60,21 @@ struct ScrubCommand: ParsableCommand {
       Thread.sleep(forTimeInterval: 0.5)
       results = try client.perform(ScrubOperation.operation(starts: false, nodes: waiting))
     }
+    for node in failed.isEmpty || !nodes.isEmpty ? [] : try unusedNodes(client) where failed.contains(node) {
+      print("\(node) is ignored, because it is a member of no protection group")
+      failed.removeAll { $0 == node }
+    }
     guard failed.isEmpty else {
       throw ControlError(
         "these storage nodes are not known to be whole: \(failed.joined(separator: ", ")); see `borealis check`")
     }
+  }
+
+  private func unusedNodes(_ client: ControlClient) throws -> [String] {
+    var unused: [String] = []
+    try client.ask(ControlRequest(.status)) { reply in
+      if case .status(let status) = reply { unused = status.nodes.filter(status.isUnused).map(\.identifier) }
+    }
+    return unused
   }
 }

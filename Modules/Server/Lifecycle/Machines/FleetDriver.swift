@@ -286,7 +286,7 @@ struct FleetDriver: Sendable {
 extension FleetView.Copies {
   init(_ status: ClusterStatus) {
     let redundancy = status.redundancy
-    let ages = status.nodes.map(\.scrubAgeSeconds)
+    let ages = status.memberNodes.map(\.scrubAgeSeconds)
     self.init(
       areComplete: redundancy.map { $0.availableCopies >= $0.requiredCopies && $0.criticalMachines?.isEmpty != false }
         == true
