@@ -11,7 +11,7 @@ import select
 import subprocess
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from support.checks import expect
@@ -70,13 +70,15 @@ class HostLedger(Ledger):
 
     def resume(self) -> None:
         self.is_paused = False
-        self.threads = [
-            threading.Thread(target=self.work, args=(place, endpoint), daemon=True)
-            for place in self.places
-            for endpoint in ("cluster", "reader")
-        ]
-        for thread in self.threads:
-            thread.start()
+        self.threads = []
+        for place in self.places:
+            for endpoint in ("cluster", "reader"):
+                self.start(self.work, place, endpoint)
+
+    def start(self, client: Callable[..., None], *arguments: object) -> None:
+        """Runs a client, which must return when `is_paused` is set."""
+        self.threads.append(threading.Thread(target=client, args=arguments, daemon=True))
+        self.threads[-1].start()
 
     def pause(self) -> None:
         self.is_paused = True

@@ -60,6 +60,8 @@ class PSQLSession:
             host, port = address.split(":")
         except (OSError, KeyError, AttributeError) as error:
             raise Refusal(f"no endpoint: {error}", True)
+        if json.load(open(place.directory + "/cluster.json")).get("key"):
+            password = place.ask("secrets password").strip()  # The file is encrypted.
         self.target = f"host={host} port={port} user=postgres dbname=postgres sslmode=verify-ca sslrootcert={authority} connect_timeout=20"
         self.environment = {**os.environ, "PGPASSWORD": password, "LC_ALL": "C"}
         self.psql = subprocess.Popen(
