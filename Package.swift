@@ -460,8 +460,8 @@ let package = Package(
       name: "BorealisService",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisCrypto",
-        "BorealisDatabaseServer", "BorealisEncryption", "BorealisMachines", "BorealisMetrics", "BorealisMount",
-        "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell",
+        "BorealisDatabaseServer", "BorealisEncryption", "BorealisGlobal", "BorealisMachines", "BorealisMetrics",
+        "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell",
         "BorealisSystem", "BorealisVolume",
       ], path: "Modules/Library/Service"),
     .target(

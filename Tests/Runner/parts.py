@@ -230,6 +230,11 @@ PARTS = [
     Part("lost-copies-regions", LONG, 120, 900, 'Tests/EndToEnd/Damage/lost_copies.py "$BOREALIS" regions'),
     Part("lost-copies-service", LONG, 300, 2400, aws("service_losses.py", folder="Damage"), alone=True,
          needs=("aws", "etcd"), needs_root=True),
+    Part("salvage", PRODUCT, 10, 600, 'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" newer-backup clone'),
+    Part("salvage-long", LONG, 300, 2400,
+         'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" single-copy zone-was-down refusals interruptions machines; '
+         'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" --engine postgresql single-copy zone-was-down clone',
+         alone=True, needs=("etcd",), needs_root=True),
     Part("signals", LONG, 240, 2400, 'Tests/EndToEnd/Damage/signals.py "$BOREALIS" --seed "$SEED"', alone=True),
     Part("guarantees", LONG, 240, 1800, 'Tests/EndToEnd/Damage/guarantees.py "$BOREALIS"', alone=True),
     Part("damaged-backups", LONG, 260, 1800,

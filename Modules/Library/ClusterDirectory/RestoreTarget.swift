@@ -1,7 +1,7 @@
 import BorealisSystem
 import Foundation
 
-/// The directory into which a restore or a clone writes a new cluster.
+/// The directory into which a restore, a clone or a salvage writes a new cluster.
 ///
 /// The directory can be a mount point, which cannot be replaced by a rename. The cluster is therefore built in a
 /// subdirectory, whose entries are then moved up. `cluster.json` is moved last, so that the directory is recognized as
@@ -50,8 +50,8 @@ package final class RestoreTarget {
   package static func checkNoneIsUnfinished(in directory: String) throws(ControlError) {
     guard Files.exists("\(directory)/\(stagingName)") else { return }
     throw ControlError(
-      "\(directory) contains an unfinished restore or clone; wait for that command, or run it again if it was interrupted"
-    )
+      "\(directory) contains an unfinished restore, clone or salvage; wait for that command, or run it again if it "
+        + "was interrupted")
   }
   private static func movedNames(in directory: String) -> [String] {
     // Once `cluster.json` is there, the files belong to a complete cluster.
@@ -86,9 +86,9 @@ package final class RestoreTarget {
   deinit { Files.closeLocked(lock) }
 
   /// Creates the subdirectory, and records the name of the hold that this attempt is about to write.
-  package func begin(hold: String) throws {
+  package func begin(hold: String?) throws {
     try Files.makeDirectory(staging, mode: 0o700)
-    try Files.write(hold, to: "\(staging)/\(Self.holdName)", mode: 0o600)
+    if let hold { try Files.write(hold, to: "\(staging)/\(Self.holdName)", mode: 0o600) }
   }
   /// Moves the cluster into the directory; durable on return.
   package func commit() throws {

@@ -130,7 +130,7 @@ extension KnownPlaces {
   ///
   /// If the source backup cannot be opened, it searches `own`, the volume's own backup destination, because a clone's
   /// backup may contain a copy of its source. If that search fails too, it throws the source's error.
-  fileprivate func open(_ origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> PastVolume {
+  package func open(_ origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> PastVolume {
     do throws(BackupError) {
       return try await PastVolume(
         history(of: origin, own: own), at: origin.position, backtrackedFrom: origin.left, advice: origin.undoAdvice,

@@ -60,6 +60,7 @@ struct ProtocolState: Sendable {
       segment.isHydrating = facts.flags & SegmentFacts.hydrating != 0
       segment.isPromoted = facts.flags & SegmentFacts.promoted != 0
       segment.canAbandonCopy = facts.flags & SegmentFacts.abandonable != 0
+      segment.awaitsLogOfCopy = facts.flags & SegmentFacts.copied != 0
       if c.index(of: id) == nil, facts.flags & SegmentFacts.tail != 0 { segment.kind = .tail }
       segment.restore(facts)
       segments.append(segment)
@@ -271,9 +272,12 @@ extension SegmentFacts {
   /// Earlier releases ignore it, and may remove pages without clearing it. The replay of the journal therefore clears
   /// it wherever a page may have been removed, and this release repeats it with each page job and after a compaction.
   static let abandonable: UInt32 = 8
+  /// The flag for `Segment.awaitsLogOfCopy`; earlier releases ignore it.
+  static let copied: UInt32 = 16
 
   static func flags(of segment: Segment) -> UInt32 {
-    let copy: UInt32 = (segment.isPromoted ? promoted : 0) | (segment.canAbandonCopy ? abandonable : 0)
+    var copy: UInt32 = (segment.isPromoted ? promoted : 0) | (segment.canAbandonCopy ? abandonable : 0)
+    if segment.awaitsLogOfCopy { copy |= copied }
     return (segment.isHydrating ? hydrating : 0) | (segment.kind == .tail ? tail : 0) | copy
   }
 }

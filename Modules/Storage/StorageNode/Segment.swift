@@ -106,6 +106,10 @@ struct Segment: Sendable {
   /// That requires that the segment had all pages as of its GC point, and that the copy has removed none. The copied
   /// pages are then merely newer than the others, as if they had been coalesced further.
   var canAbandonCopy = false
+  /// Whether the SCL has not reached PGMRPL since the last page copy, which only a salvage needs to know.
+  ///
+  /// The source may have removed pages whose discard records this segment has yet to receive.
+  var awaitsLogOfCopy: Bool = false
   /// When a page copy was given up in favor of a tail member's log, or when that log last advanced the SCL.
   var prefersLogSince: Instant?
   var hydration: Hydration?

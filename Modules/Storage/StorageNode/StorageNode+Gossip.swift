@@ -179,6 +179,7 @@ extension StorageNode {
     state.segments[i].canAbandonCopy = false
     state.segments[i].prefersLogSince = nil
     state.segments[i].gcPoint = copy.baseline
+    state.segments[i].awaitsLogOfCopy = state.segments[i].kind == .full
     // If a tail segment has become a full one, its log is still valid, so its SCL can already be above the baseline.
     state.segments[i].chain.reset(to: max(copy.baseline, state.segments[i].scl))
     state.segments[i].staged = state.segments[i].chain
@@ -216,6 +217,7 @@ extension StorageNode {
   /// Answers the catch-up requests that the SCL now satisfies, and requests the remaining records.
   mutating func advanced(_ i: Int, now: Instant, into out: inout [Outgoing]) {
     let scl = state.segments[i].scl
+    if scl >= state.segments[i].minReadPoint { state.segments[i].awaitsLogOfCopy = false }
     // A flush of records above a gap leaves the SCL unchanged, and does not count as progress.
     if state.segments[i].advancedTo != scl {
       state.segments[i].advancedTo = scl

@@ -146,6 +146,22 @@ def clone(d: CommandLine, number: int) -> None:
     copy(d, "clone", number)
 
 
+@operation("history", when=lambda d: d.layout == "single" and not d.repair and not d.standby and not d.should_be_paused)
+def salvage(d: CommandLine, number: int) -> None:
+    """Salvages the disks of a cluster that was killed while clients wrote, and then starts the cluster again."""
+    source, place, began = d.source(), d.fleet.place(f"copy{next(d.writers.numbers)}"), time.time()
+    source.kill()
+    d.fleet.unmount(source.directory)
+    point = Point("the salvaged commit", d.writers.epoch, began, time.time() + PRECISION, d.version)
+    d.ask(source, "salvage", place.directory)
+    d.start(source)
+    d.start(place)
+    d.adopt(place)
+    d.check_copy(d.target_at(place), point)
+    d.stop(place)
+    remove_directory(d, place)
+
+
 @operation("history", when=lambda d: d.is_clone)
 def detach_clone(d: CommandLine, number: int) -> None:
     d.ask(d.places[0], "detach")

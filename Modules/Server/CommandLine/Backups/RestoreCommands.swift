@@ -210,24 +210,7 @@ private struct NewCluster {
   }
 
   private func describe(_ file: ClusterFile, isReplacement: Bool, _ rejection: BackupSinkError?) throws {
-    let backup = try file.backup(in: directory)
-    let place = backup.place ?? .beside(directory)
-    print(
-      !backup.isOn
-        ? "The cluster is not backed up."
-        : backup.place == nil
-          ? "The cluster is backed up to \(place.address), which would be lost with its directory; use --backup-to to "
-            + "choose another destination."
-          : "The cluster is backed up to \(place.address), in a new backup of its own.")
-    let differences =
-      definition?.differences(of: file, isReplacement: isReplacement) ?? [
-        "The backup has no cluster definition, so the instances, endpoints and parameters have their defaults."
-      ]
-    print(differences.isEmpty ? "Nothing differs from the original." : "Differences from the original:")
-    for difference in differences { print("  - \(printable(difference))") }
-    if definition?.original.engineParameters["wal_level"] == "logical" {
-      print("The original's replication slots cannot be used here, so their consumers need a new copy of the data.")
-    }
+    try NewClusterReport.print(file, in: directory, original: definition, isReplacement: isReplacement)
     if isReplacement {
       print("Do not start the original again: both clusters would act as '\(file.identifier)'.")
       print("If its files still exist, keep them until the new cluster has copied all pages.")
@@ -239,6 +222,8 @@ private struct NewCluster {
       warning: no hold could be stored in the source backup (\(rejection)). If the original is running, it may delete \
       objects that leave its retention period before they are copied, so start the new cluster soon
       """)
+    let backup = try file.backup(in: directory)
+    let place = backup.place ?? .beside(directory)
     guard backup.isOn, place.location == source.history.place.location else { return }
     printToStderr(
       """
