@@ -129,7 +129,7 @@ package struct StorageNodeLimits: Sendable, Hashable {
   package var recountRecords: Int = 16_384
   /// The maximum number of pages whose changes are counted.
   ///
-  /// When it is reached, all counts restart, which only delays the storing of additional page versions.
+  /// When it is reached, all counts restart. A page may then get its next version only after a read has needed one.
   package var countedPagesMax: Int = 4096
   /// The maximum number of pages that wait for another version; any other is queued again after further changes.
   package var busyPagesMax: Int = 256

@@ -57,8 +57,11 @@ extension StorageNodeConfiguration {
     draw(&limits.idleBytes, 0, chunkSize)
     draw(&limits.stagedBytesMax, 1, 16 * record)
     draw(&limits.recountRecords, 1, 256)
-    draw(&limits.countedPagesMax, 1, 64)
-    draw(&limits.busyPagesMax, 1, 16)
+    var (counted, busy): (Int, Int) = (limits.countedPagesMax, limits.busyPagesMax)
+    draw(&counted, 1, 64)
+    draw(&busy, 1, 16)
+    // I19 holds only while these two exceed the number of pages that need further versions, so none may need one.
+    if changesPerVersion >= 256 { (limits.countedPagesMax, limits.busyPagesMax) = (counted, busy) }
 
     // The journal and disk space
     draw(&limits.journalLimit, 0, 64 << 10)
