@@ -794,8 +794,12 @@ enum Profile: String, CaseIterable {
     // a second time.
     return ["-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2", "-no-emit-module-separately-wmo"]
       + (isException ? ["-O"] : [])
-      + (self == .coverage && path.hasPrefix("Modules/Storage/")
-        ? ["-profile-generate", "-profile-coverage-mapping"] : [])
+      + (self == .coverage ? Self.coverageFlags(forFolder: path) : [])
+  }
+  /// A function's counters are lost if it is inlined into a module that has none, so its callers get counters too.
+  private static func coverageFlags(forFolder path: String) -> [String] {
+    if path.hasPrefix("Modules/Storage/") { return ["-profile-generate", "-profile-coverage-mapping", "-disable-cmo"] }
+    return path.hasPrefix("Modules/Testing/") && path.hasSuffix("Simulation") ? ["-profile-generate"] : []
   }
 }
 let profile = Profile.allCases.first { Context.environment[$0.rawValue] == "1" }

@@ -26,9 +26,9 @@ TOLERANCE = 0.5
 FIRST_SEED = 1 << 40
 # The options of `borealis sim`, and the number of seeds.
 CAMPAIGNS = {
-    "": 60,
-    "--workload sql": 20,
-    "--backup": 40,
+    "--world": 300,
+    "": 20,
+    "--backup": 20,
     "--backup-damage": 20,
     "--large-commits": 20,
     "--machines": 10,
