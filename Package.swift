@@ -566,7 +566,7 @@ let package = Package(
       name: "AllocationTests", dependencies: ["Borealis", "BorealisStorageNode", "CBorealisAllocationCounter"],
       path: "Tests/Storage/AllocationTests"),
     .testTarget(
-      name: "ArchiveTests", dependencies: ["BorealisArchive", "BorealisCore", "BorealisWire"],
+      name: "ArchiveTests", dependencies: ["BorealisArchive", "BorealisCore", "BorealisVolume", "BorealisWire"],
       path: "Tests/Storage/ArchiveTests"),
     .testTarget(
       name: "BackupSinkTests",

@@ -25,6 +25,30 @@ import Testing
     #expect(ArchiveScrub(of: listed, since: 0x101, now: 0x200)?.remaining.count == 3)
   }
 
+  @Test("a part that an interrupted repair has deleted counts if its replacement is stored")
+  func interruptedRepair() {
+    let base = ArchiveBase(begin: LSN(10), end: LSN(10), run: 0xAB, time: 1)
+    var list = BaseList()
+    list.parts = [BaseList.Part(last: page, size: 1), BaseList.Part(last: page, size: 1)]
+    for (replacement, isComplete) in [([], false), ([ArchiveName.repairs + part], true)] {
+      var listed = map([base.name, base.partName(0)] + replacement)
+      listed.lists[base.name] = list
+      #expect(listed.withoutIncompleteBases.allBases.isEmpty)
+      #expect(listed.withFinishedRepairs.withoutIncompleteBases.allBases.isEmpty != isComplete)
+    }
+  }
+
+  @Test("a window without its damaged times has exactly the other times")
+  func windowWithoutDamagedTimes() {
+    let ranges = (0...5 as ClosedRange<UInt64>).flatMap { first in (first...5).map { first...$0 } }
+    for window in ranges {
+      for damaged in ranges.flatMap({ first in ranges.map { [first, $0] } }) {
+        let expected = window.filter { time in !damaged.contains { $0.contains(time) } }
+        #expect(Array(window.subtracting(all: damaged).joined()) == expected)
+      }
+    }
+  }
+
   @Test("a page that ends with its own checksum is taken from the volume only if it predates the base backup")
   func selfChecksummedPage() throws {
     func version(_ value: UInt8) -> [UInt8] {
