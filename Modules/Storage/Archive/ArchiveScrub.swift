@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// Plans one scrub of a history, which reads every log file and base backup and verifies its checksums.
+/// Plans one scrub of a history, which verifies the checksums of all log files and base backups, and then applies the log.
 ///
 /// The state of the scrubs is in the names of small objects in the history, so any process can continue a scrub that
 /// another has begun. Times are in nanoseconds since 1970.
@@ -13,10 +13,15 @@ package struct ArchiveScrub: Sendable {
   /// The number of characters of an object's name that fit into the name of a progress record.
   private static let cursorLength: Int = 56
 
+  /// The prefix of a cursor in the second phase, which sorts after the names of all objects.
+  private static let replayCursor: String = "redo/"
+
   /// The time at which the scrub began.
   package let begin: UInt64
   /// The objects that remain to be read, in ascending order.
   package let remaining: [String]
+  /// The end of the base backup and the page before which the log has been applied.
+  package let replayed: (base: LSN, page: PageID)
   /// The existing records, which the completion of this scrub replaces.
   package let replaced: [String]
 
@@ -32,6 +37,8 @@ package struct ArchiveScrub: Sendable {
     let parts = plantedBug == .scrubSkipsReusedParts ? map.allBases.map(\.partPrefix) : ["pages/"]
     self.begin = begin
     remaining = (["base/", "log/"] + parts).flatMap { map.names(in: $0) }.filter { $0[...] >= cursor }
+    let n: [UInt64] = (ArchiveName.numbers(String(cursor), in: Self.replayCursor) ?? []) + [0, 0, 0]
+    replayed = (LSN(n[0]), PageID(object: ObjectID(n[1]), index: n[2]))
     replaced = (map.names(in: ArchiveName.scrubs) + map.names(in: ArchiveName.verified)).filter { [begin] in
       $0 != Self.completion(at: begin)
     }
@@ -39,6 +46,10 @@ package struct ArchiveScrub: Sendable {
   /// Returns the name of the record that all objects before `name` have been read.
   package func progress(before name: String) -> String {
     ArchiveName.make(ArchiveName.scrubs, [begin]) + "/" + name.prefix(Self.cursorLength)
+  }
+  /// Returns the name of the record that all objects have been read, and that the log has been applied up to a page.
+  package func progress(replayed base: LSN, before page: PageID) -> String {
+    progress(before: ArchiveName.make(Self.replayCursor, [base.value, page.object.value, page.index]))
   }
   /// Returns the name of the record that every object has been read or written at `time` or later.
   package static func completion(at time: UInt64) -> String { ArchiveName.make(ArchiveName.verified, [time]) }

@@ -164,7 +164,7 @@ package struct LayerFooter: Sendable {
     var entries = bytes
     let frames = isCompressed ? try LayerFrame.takeTable(from: &entries, storedSize: commitRange.lowerBound) : []
     guard entries.count % LayerIndex.entrySize == 0 else { throw DecodeError(.invalidField, "layer.index") }
-    let index = LayerIndex(bytes: entries, frames: frames)
+    let index = LayerIndex(bytes: entries, frames: frames, hasCopyDeltas: hasCopyDeltas)
     for i in 0..<index.count {
       let range = index[i].range
       let end = isCompressed ? index.frame(at: range.lowerBound)?.contents.upperBound ?? -1 : commitRange.lowerBound
@@ -205,6 +205,7 @@ package struct LayerIndex: Sendable {
   let bytes: [UInt8]
   /// The compression frames, or an empty array if the layer is not compressed.
   package let frames: [LayerFrame]
+  package let hasCopyDeltas: Bool
 
   /// Returns the frame that contains an offset of the uncompressed changes, or nil if there is no such frame.
   package func frame(at position: Int) -> LayerFrame? {
@@ -315,7 +316,7 @@ package struct WholeLayer: Sendable {
   package func index(after lsn: LSN, upTo end: LSN = .max) -> LayerIndex {
     let kept = (0..<index.count).filter { changes(of: index[$0].page).contains { lsn < $0.lsn && $0.lsn <= end } }
     let entries = kept.flatMap { index.bytes[($0 * LayerIndex.entrySize)...].prefix(LayerIndex.entrySize) }
-    return LayerIndex(bytes: entries, frames: index.frames)
+    return LayerIndex(bytes: entries, frames: index.frames, hasCopyDeltas: hasCopyDeltas)
   }
   /// Merges `layers`, which must be consecutive in the log, into one encoded layer.
   package static func join(_ layers: [WholeLayer], compresses: Bool = false) -> [UInt8] {

@@ -1,115 +1,71 @@
 import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
-import BorealisWire
+import BorealisSystem
 
-// If a delta does not apply, `PastPages` records the object from which the page starts as damaged. That object's
-// checksums are correct, so only applying the log again shows whether the record may be removed.
+// Applies the archived log, because a copy delta can fail to apply although all checksums are correct.
+//
+// Either the delta or its base is wrong then. The part of a base backup is recorded as damaged if the delta applies to
+// the page from the previous base backup. Otherwise the log file with the delta is, so that the earlier commits stay
+// restorable.
 extension BackupHistory {
-  /// Returns whether the log applies to all pages that start from an object, whose checksums must be correct.
+  /// Applies each base backup's log up to the next base backup, records what is damaged, and returns whether it ended.
+  ///
+  /// Each log file and part is read once, in ranges of pages, so the memory that this needs is bounded.
+  ///
+  /// - Parameter proceeds: Called after each range with the position from which a later call can continue.
+  func replayLog(
+    from start: (base: LSN, page: PageID), proceeds: (_ base: LSN, _ page: PageID) async -> Bool
+  ) async throws(BackupError) -> Bool {
+    var next: (base: LSN, page: PageID) = start
+    return try await repeatingAfterJoins { () async throws(BackupError) -> Bool in
+      for span in LogSpan.all(in: try await inventory()) where span.base.end >= next.base {
+        let replay = try await LogReplay(self, span)
+        for pages in replay.ranges(from: span.base.end == next.base ? next.page : PageID.backedUp.lowerBound) {
+          _ = try await recordFailures(of: replay, in: pages)
+          next = (span.base.end, PageSpan(first: pages.upperBound, count: 1).end)
+          guard await proceeds(next.base, next.page) else { return false }
+        }
+      }
+      return true
+    }
+  }
+
+  /// Returns whether applying the log finds no fault in an object, whose checksums must be correct.
   func logApplies(to name: String) async throws(BackupError) -> Bool {
     guard !name.hasPrefix("base/") else { return true }
-    do throws(BackupError) {
-      return try await repeatingAfterJoins { () async throws(BackupError) -> Bool in try await replayLog(on: name) }
-    } catch {
-      guard error.code == .damaged else { throw error }
-      return false
-    }
-  }
-  private func replayLog(on name: String) async throws(BackupError) -> Bool {
-    let map = try await inventory()
-    let object = try await wholeLayer(name)
-    let pageSize = try await manifest().pageSize
-    for stretch in map.stretches(upTo: map.head) {
-      var replay = Replay(pageSize: pageSize)
-      for step in replay.start(from: object, named: name, in: stretch, lists: map.lists) {
-        do throws(BackupError) {
-          let changed = try await index(of: step.layer.name, size: step.layer.size)
-          guard (0..<changed.count).contains(where: { replay.follows(changed[$0].page) }) else { continue }
-          let layer = try await wholeLayer(step.layer.name)
-          replay.apply(layer, upTo: step.upTo, isStart: false)
-        } catch {
-          guard error.code == .damaged, error.sinkError?.code != .notFound else { throw error }
-          // A damaged log file has its own record, which covers the later commits.
-          break
-        }
-        if !replay.failed.isEmpty, step.upTo >= replay.end { break }
-      }
-      guard replay.failed.isEmpty else { return false }
-    }
-    return true
-  }
-}
-
-/// Applies log files to the pages that start from one object, until an image or a discard elsewhere replaces them.
-private struct Replay {
-  /// The pages to which a change did not apply.
-  private(set) var failed: Set<PageID> = []
-  /// For a part, the end of its base backup; no restore needs the earlier versions of a page.
-  private(set) var end: LSN = .zero
-  /// For a part, the pages that it covers, including absent ones.
-  private var range: ClosedRange<PageID>?
-  /// The contents of each page, which include the changes up to `lsn`.
-  private var pages: [PageID: (bytes: [UInt8], lsn: LSN)] = [:]
-  private var replaced: Set<PageID> = []
-  private let zeros: [UInt8]
-
-  init(pageSize: Int) { zeros = [UInt8](repeating: 0, count: pageSize) }
-
-  /// Loads the pages of a log file or a part, and returns the log files of `stretch` that continue from it.
-  mutating func start(
-    from object: WholeLayer, named name: String, in stretch: ArchiveMap.Stretch, lists: [String: BaseList]
-  ) -> [ArchiveMap.Step] {
-    if let at = stretch.steps.firstIndex(where: { $0.layer.name == name }) {
-      apply(object, upTo: stretch.steps[at].upTo, isStart: true)
-      return Array(stretch.steps[(at + 1)...])
-    }
-    // Of the base backups that share a part, the oldest one needs the most log.
-    for base in stretch.bases {
-      guard let list = lists[base.name],
-        let number = list.parts.indices.first(where: { list.name(ofPart: $0, of: base) == name })
-      else { continue }
-      range = list.first(ofPart: number)...list.parts[number].last
-      end = base.end
-      apply(object, upTo: .max, isStart: true)
-      pages = pages.mapValues { (bytes: $0.bytes, lsn: max($0.lsn, base.begin)) }
-      return stretch.steps.filter { $0.upTo > base.begin }
-    }
-    return []
-  }
-
-  func follows(_ page: PageID) -> Bool {
-    pages[page] != nil || (range?.contains(page) == true && !replaced.contains(page))
-  }
-
-  mutating func apply(_ layer: WholeLayer, upTo: LSN, isStart: Bool) {
-    for number in 0..<layer.index.count {
-      let page = layer.index[number].page
-      guard isStart || follows(page) else { continue }
-      for change in layer.changes(of: page) where change.lsn <= upTo {
-        if change.kind == .delta {
-          if follows(page), change.lsn > (pages[page]?.lsn ?? LSN.zero) { apply(change, to: page) }
-        } else if isStart {
-          apply(change, to: page)
-        } else {
-          if change.lsn <= end { failed.remove(page) }
-          pages[page] = nil
-          replaced.insert(page)
+    return try await repeatingAfterJoins { () async throws(BackupError) -> Bool in
+      for span in LogSpan.all(in: try await inventory()) {
+        let part: ClosedRange<PageID>? = span.pages(ofPart: name)
+        guard part != nil || span.steps.contains(where: { $0.layer.name == name }) else { continue }
+        let replay = try await LogReplay(self, span)
+        for pages in replay.ranges(of: part == nil ? name : nil) where part?.overlaps(pages) ?? true {
+          if try await recordFailures(of: replay, in: pages.clamped(to: part ?? pages)).contains(name) { return false }
         }
       }
+      return true
     }
   }
-  private mutating func apply(_ change: PageChange, to page: PageID) {
-    var bytes = zeros
-    if change.kind != .discard {
-      bytes = pages.removeValue(forKey: page)?.bytes ?? zeros
-      let isApplied: Bool = bytes.withUnsafeMutableBytes { target in
-        change.payload.withUnsafeBytes { payload in
-          (try? RecordPayload.apply(kind: change.kind, payload: payload, to: target)) != nil
+
+  /// Records and returns the objects because of which changes of `pages` do not apply.
+  private func recordFailures(of replay: LogReplay, in pages: ClosedRange<PageID>) async throws(BackupError) -> [String]
+  {
+    var damaged: [String] = []
+    var earlier: LogReplay?
+    for failure in try await replay.failures(in: pages).found {
+      var name: String = failure.logFile
+      if let part = failure.part, let span = replay.span.fromPreviousBase {
+        if earlier == nil { earlier = try await LogReplay(self, span) }
+        if let other = try await earlier?.failures(in: failure.page...failure.page), other.isComplete,
+          !other.found.contains(where: { $0.lsn <= failure.lsn })
+        {
+          name = part
         }
       }
-      if !isApplied { failed.insert(page) }
+      guard !damaged.contains(name) else { continue }
+      damaged.append(name)
+      await recordDamage(of: name)
     }
-    pages[page] = (bytes: bytes, lsn: change.lsn)
+    return damaged
   }
 }

@@ -10,6 +10,8 @@ extension BackupHistory {
 
   /// Ensures that every log file and base backup has been read at `start` or later, and records the damaged ones.
   ///
+  /// It also applies the log, and records the objects because of which a change does not apply.
+  ///
   /// - Parameter proceeds: Called before each object with the bytes read and their total. If it returns false, the
   ///   scrub stops, and a later call continues it.
   /// - Returns: Whether the scrub is complete.
@@ -51,6 +53,13 @@ extension BackupHistory {
       }
       done += map.bytes(of: [name])
     }
+    let isReplayed = try await replayLog(from: scrub.replayed) { base, page in
+      let next = scrub.progress(replayed: base, before: page)
+      await record(next)
+      if let old = exchange(&progress, with: next) { try? await deleteRecord(old) }
+      return await proceeds(done, total) && !Task.isCancelled
+    }
+    guard isReplayed else { return false }
     await record(ArchiveScrub.completion(at: scrub.begin))
     for old in scrub.replaced + [progress].compactMap(\.self) { try? await deleteRecord(old) }
     return true
@@ -88,7 +97,7 @@ extension BackupHistory {
       objects: found.objects + listed.damageOfSourceCopies, times: times, pins: pins + others, history: identifier)
   }
 
-  /// Reads every object that a restorable window, snapshot or hold needs, and verifies its checksums.
+  /// Reads every object that a restorable window, snapshot or hold needs, verifies its checksums, and applies the log.
   ///
   /// Unless the destination is read-only, the result is recorded in the backup. A running cluster then reports the
   /// damaged objects, and repairs them if it can.

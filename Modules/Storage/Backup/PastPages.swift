@@ -103,6 +103,20 @@ final class PastPages: Sendable {
 
   /// Returns a page, or nil if it is absent.
   func page(_ page: PageID) throws(BackupError) -> [UInt8]? {
+    // If a change does not apply, the object from which the page starts is damaged only if another plan succeeds.
+    var suspects: (start: String, logFile: String)?
+    do throws(BackupError) {
+      let contents = try build(page) { suspects = suspects ?? ($0, $1) }
+      if let name = suspects?.start { blocking { [history] in await history.recordDamage(of: name) } }
+      return contents
+    } catch {
+      if let name = suspects?.logFile { blocking { [history] in await history.recordDamage(of: name) } }
+      throw error
+    }
+  }
+  private func build(_ page: PageID, onWrongBase: (_ start: String, _ logFile: String) -> Void) throws(BackupError)
+    -> [UInt8]?
+  {
     try withRetries(for: page) { layers, name throws(BackupError) in
       var found: [PageChange] = []
       // Returns true if it finds a full image or a discard, which makes older changes irrelevant.
@@ -128,7 +142,15 @@ final class PastPages: Sendable {
           found = PageChange.needed(of: found.dropLast(), base: found.last, begin: layers.begin)
         }
       }
-      return try history.decoding(name) { () throws(DecodeError) in try PageChange.page(from: found, size: pageSize) }
+      do throws(DecodeError) { return try PageChange.page(from: found, size: pageSize) } catch {
+        let lsn: LSN = PageChange.firstFailure(of: found.reversed(), pageSize: pageSize) ?? .max
+        let logFile: String = layers.log.last { $0.upTo >= lsn }?.source.name ?? name
+        onWrongBase(name, logFile)
+        throw BackupError(
+          .damaged,
+          "\(history.place.address): backup object '\(history.identifier)/\(logFile)' has a change that does not apply to "
+            + "page \(page); only its versions before LSN \(lsn) can be read")
+      }
     }
   }
   /// Returns the first span of pages at or after `page`, in any object of the volume, that may contain data.
