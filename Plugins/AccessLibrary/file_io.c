@@ -17,6 +17,7 @@
 #include <sys/uio.h>
 
 #include "../FileSystemMounter/FUSE/C/shared_io.h"
+#include "page_checksum.h"
 
 // The descriptors that the server inherits, and the size above which a write is one FUSE request.
 enum { CONTROL_FILE = 3, FRAMES_FILE = 4, WRITE_PAGES_MAX = 16 };
@@ -74,10 +75,23 @@ static size_t size_within(const struct shared_file *file, const struct iovec *pa
   return total;
 }
 
-// Reads from the cache, or returns 0. The frames are not mapped, because each process would need page tables for them.
+// Copies a whole frame, and returns whether the copy is valid. If the frame was damaged in memory, the FUSE request that
+// follows makes the cache drop it. The frames are not mapped, because each process would need page tables for them.
+static bool copy_frame(sio_found found, void *page) {
+  return NEXT(pread)(FRAMES_FILE, page, SIO_PAGE, (off_t)(found.frame * SIO_PAGE)) == SIO_PAGE &&
+         sio_confirm(shared, found) && page_checksum(page) == found.checksum;
+}
+static bool copy_part_of_frame(sio_found found, void *bytes, size_t offset, size_t size) {
+  char page[SIO_PAGE];
+  if (!copy_frame(found, page)) return false;
+  memcpy(bytes, page + offset, size);
+  return true;
+}
+
+// Reads from the cache, or returns 0.
 static size_t read_shared(int descriptor, const struct iovec *parts, int count, off_t offset) {
   struct shared_file file;
-  if (!identify(descriptor, &file)) return 0;
+  if (!identify(descriptor, &file) || !has_crc_instruction()) return 0;
   size_t total = size_within(&file, parts, count, offset);
   if (total == 0 || fcntl(descriptor, F_GETFL) & (O_WRONLY | O_PATH)) return 0;
   uint64_t at = (uint64_t)offset;
@@ -87,9 +101,8 @@ static size_t read_shared(int descriptor, const struct iovec *parts, int count, 
       size = parts[i].iov_len - done < SIO_PAGE - within ? parts[i].iov_len - done : SIO_PAGE - within;
       sio_found found;
       if (sio_is_queued(shared, file.inode, block) || !sio_find(shared, file.object, block, &found)) return 0;
-      off_t source = (off_t)(found.frame * SIO_PAGE + within);
-      if (NEXT(pread)(FRAMES_FILE, (char *)parts[i].iov_base + done, size, source) != (ssize_t)size) return 0;
-      if (!sio_confirm(shared, found)) return 0;
+      char *target = (char *)parts[i].iov_base + done;
+      if (!(size == SIO_PAGE ? copy_frame(found, target) : copy_part_of_frame(found, target, within, size))) return 0;
     }
   }
   return total;

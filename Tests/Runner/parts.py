@@ -221,6 +221,7 @@ PARTS = [
     Part("damaged-pages", PRODUCT, 15, 600, 'Tests/EndToEnd/Damage/pages.py "$BOREALIS" --scenario query'),
     Part("damaged-pages-long", LONG, 70, 1200,
          'Tests/EndToEnd/Damage/pages.py "$BOREALIS" --scenario rebuild --scenario no-backup'),
+    Part("damaged-memory", LONG, 20, 600, 'Tests/EndToEnd/Damage/memory.py "$BOREALIS"'),
     Part("scrub", LONG, 130, 1200,
          'Tests/EndToEnd/Damage/scrub.py "$BOREALIS" requested restarted stopped unrepaired replaced'),
     Part("lost-copies", LONG, 240, 1800,

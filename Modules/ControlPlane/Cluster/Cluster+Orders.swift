@@ -117,6 +117,10 @@ extension Cluster {
       case .backupNotice(let notice):
         let name = ClusterEvent.Name(rawValue: notice.name)
         log.add(ClusterEvent(name, notice.message, level: notice.isWarning ? .warning : .info, fields: [:]))
+      case .volumeNotice(let notice):
+        guard filter.shouldReport(notice.message) else { return }
+        log.add(
+          ClusterEvent(ClusterEvent.Name(rawValue: notice.rawValue), notice.message, level: .warning, fields: [:]))
       case .volume(let event):
         switch event {
         // The writer reports these only when a problem begins or ends, so they need no deduplication.

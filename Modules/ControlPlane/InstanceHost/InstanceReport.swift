@@ -17,6 +17,8 @@ package enum InstanceNotice: Sendable {
   case event(InstanceIdentifier, String, LogLevel, String)
   /// An event of the volume's writer.
   case volume(VolumeEvent)
+  /// A warning of the volume's writer or of a reader.
+  case volumeNotice(VolumeNotice)
   /// An event of the archiver.
   case backup(BackupEvent)
   /// A finding of the archiver about the contents of the backup destination, which becomes a cluster event.

@@ -63,6 +63,7 @@ package final class LocalInstanceHost: InstanceHost {
     (self.archiving, self.features) = (archiving, features)
     var access = access
     access.findOrigins(in: archiving.places, own: archiving.place)
+    access.onNotice = { onNotice(.volumeNotice($0)) }
     storage = InstanceStorage(access: access, options: options)
     notify = onNotice
   }

@@ -60,7 +60,9 @@ package struct DurableLog: Sendable {
   /// Adds a batch from the writer, all of whose records must be durable.
   package mutating func add(_ batch: RecordBatch) {
     guard stream.bytes < waitingMax else { return }
-    // A batch that cannot be decoded leaves a gap, whose records are then pulled.
+    // The batch may have waited in memory for a long time, so its checksums are verified. One that is damaged leaves a
+    // gap, whose records are then pulled.
+    guard (try? batch.forEach(verifying: true) { _, _ in }) != nil else { return }
     try? stream.add(batch, epoch: .zero)
   }
 

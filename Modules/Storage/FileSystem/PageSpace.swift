@@ -26,6 +26,10 @@ public protocol PageSpace: AnyObject, Sendable {
 extension PageSpace {
   /// True by default, for a space whose pages have no other writer.
   public var isStill: Bool { true }
+  /// Tells the operator that a cached copy of a page was damaged in memory, if the space is a writer or a reader.
+  func reportDamagedCache() {
+    ((self as? Volume)?.access ?? (self as? VolumeReaderHost)?.access)?.onNotice?(.cacheDamaged)
+  }
 }
 
 /// A page space that can be changed by mini-transactions.

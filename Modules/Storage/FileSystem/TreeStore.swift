@@ -68,7 +68,7 @@ struct TreeStore: Sendable {
   }
   mutating func load(_ index: UInt64) throws(FileSystemError) -> TreePage {
     for edit in edits where edit.index == index { return edit.page }
-    let known = cache.find(index)
+    let known = cache.find(index) { [space] in space.reportDamagedCache() }
     if isStill, let known { return known.page }
     guard index > 0, !isStill || index < edited.pageCount else { throw damaged("tree page \(index) does not exist") }
     let (bytes, lsn) = try readBytes(index)

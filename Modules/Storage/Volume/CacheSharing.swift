@@ -12,9 +12,10 @@ package protocol FrameMemory: AnyObject, Sendable {
 ///
 /// The cache withdraws a frame before it changes or reuses it. All calls are made under the writer's lock.
 package protocol FrameDirectory: AnyObject, Sendable {
-  /// Publishes a frame if its `contents` equal `expected`.
+  /// Publishes a frame if its `contents` equal `expected`; a process that copies it must verify the CRC32C `checksum`.
   func publish(
-    _ frame: Int, as page: PageID, if contents: UnsafeRawBufferPointer, equal expected: UnsafeRawBufferPointer)
+    _ frame: Int, as page: PageID, checksum: UInt32, if contents: UnsafeRawBufferPointer,
+    equal expected: UnsafeRawBufferPointer)
   /// Invalidates the copies of a frame that are in progress, and prevents further ones.
   func withdraw(_ frame: Int)
   /// Returns whether another process has read a frame since the last call for the same purpose, which is only a hint.

@@ -20,6 +20,8 @@ public struct MiniTransaction: Sendable {
   private(set) var contents: [UInt8] = []
   /// Whether the writes may be logged as copy deltas, which apply only to the exact previous versions of their pages.
   package var allowsCopyDeltas = true
+  /// Whether the writes to cached pages are logged as images, even if they change nothing.
+  var logsImages = false
 
   /// Creates an empty mini-transaction for pages of `pageSize` bytes.
   public init(pageSize: Int) {
@@ -76,7 +78,7 @@ public struct MiniTransaction: Sendable {
   public mutating func removeAll() {
     entries.removeAll(keepingCapacity: true)
     contents.removeAll(keepingCapacity: true)
-    allowsCopyDeltas = true
+    (allowsCopyDeltas, logsImages) = (true, false)
   }
   /// Removes all changes, and keeps the allocated memory only if it does not exceed `bytes`.
   package mutating func removeAll(keepingAtMost bytes: Int) {

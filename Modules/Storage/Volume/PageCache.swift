@@ -8,6 +8,8 @@ import BorealisCore
 /// Invariant I11: A page is evicted only if its LSN is at or below the VDL, so that all its changes are durable and it
 /// can be fetched again. A page above the VDL is *dirty*; pages are never written back. If no page can be evicted, the
 /// new page is not cached. Source: P17 §4.2.3 as corrected by P18 §3.1.
+///
+/// Each frame has a checksum, which `noteChanged` sets. `PageReads.intactFrame` verifies it before a page is used.
 struct PageCache: ~Copyable, @unchecked Sendable {
   // `@unchecked Sendable` is safe because this noncopyable value is the only owner of the slabs.
 
@@ -18,6 +20,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     var isReferenced = false
     /// The number of deltas since the page was cached or logged as an image, which stops at its maximum.
     var deltas: UInt8 = 0
+    /// The CRC32C of the page as of its last change.
+    var checksum: UInt32 = 0
   }
   private var slabs: [UnsafeMutableRawPointer] = []
   /// The base-2 logarithm of the number of frames per slab.
@@ -101,7 +105,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   }
   /// Returns the memory of a frame, which is valid until its page is evicted, removed or moved.
   ///
-  /// The caller may change it, so other processes can no longer read the frame until it is published again.
+  /// The caller may change it, so other processes can no longer read the frame until it is published again. A change
+  /// must end with `noteChanged` or `noteLogged`.
   func bytes(_ frame: Int) -> UnsafeMutableRawBufferPointer {
     if withdrawsChangedFrames { directory?.withdraw(frame) }
     return UnsafeMutableRawBufferPointer(mutating: contents(frame))
@@ -115,11 +120,17 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   }
   /// LSN of the last record applied to the page.
   func lsn(_ frame: Int) -> LSN { frames[frame].lsn }
-  mutating func setLSN(_ frame: Int, _ lsn: LSN) { frames[frame].lsn = lsn }
+  /// Records that the frame now holds the page's version of `lsn`.
+  mutating func noteChanged(_ frame: Int, at lsn: LSN) {
+    frames[frame].lsn = lsn
+    frames[frame].checksum = CRC32C.checksum(contents(frame))
+  }
+  /// Returns whether the frame still has the contents of its last change.
+  func isIntact(_ frame: Int) -> Bool { CRC32C.checksum(contents(frame)) == frames[frame].checksum }
   func deltas(_ frame: Int) -> UInt8 { frames[frame].deltas }
   /// Records that the writer has logged a change of the page.
   mutating func noteLogged(_ frame: Int, at lsn: LSN, isDelta: Bool) {
-    frames[frame].lsn = lsn
+    noteChanged(frame, at: lsn)
     frames[frame].deltas = isDelta ? min(frames[frame].deltas, .max - 1) + 1 : 0
   }
 
@@ -210,7 +221,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   /// Lets other processes read a page if it is cached with the given contents.
   mutating func publish(_ page: PageID, matching expected: UnsafeRawBufferPointer) {
     guard let frame = find(page) else { return }
-    directory?.publish(frame, as: page, if: contents(frame), equal: expected)
+    directory?.publish(frame, as: page, checksum: frames[frame].checksum, if: contents(frame), equal: expected)
   }
   /// Adds the pages that other processes have read to a working set, for a bounded number of frames in each call.
   mutating func noteSharedReads(in workingSet: inout WorkingSet) {
@@ -281,6 +292,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
           preconditionFailure("a frame was free")
         }
         bytes(moved).copyMemory(from: UnsafeRawBufferPointer(bytes(last)))
+        frames[moved].checksum = frame.checksum
       } else if frame.isUsed {
         unlink(last)
       }

@@ -55,6 +55,9 @@ struct PageReads: ~Copyable, Sendable {
   private(set) var cacheHits: UInt64 = 0
   var cacheMisses: UInt64 = 0
   var pagesAhead: UInt64 = 0
+  /// The number of cached pages that were dropped because they did not match their checksums.
+  private(set) var damagedFrames: UInt64 = 0
+  private var reportedDamagedFrames: UInt64 = 0
   let limits: VolumeLimits
 
   init(
@@ -70,19 +73,33 @@ struct PageReads: ~Copyable, Sendable {
 
   // MARK: The cache
 
+  /// Returns the frame of a cached page that matches its checksum; every use of a frame's contents begins here.
+  ///
+  /// A damaged page is dropped, and is then treated like any other uncached page. Storage has all of its changes as
+  /// soon as the head has reached them, because each of them was logged before the damage or from a verified frame.
+  mutating func intactFrame(of page: PageID, head: LSN) -> Int? {
+    guard let frame = cache.find(page) else { return nil }
+    if cache.isIntact(frame) || plantedBug == .trustCachedBase { return frame }
+    if cache.lsn(frame) > head { noteBlindWrite(page, lsn: cache.lsn(frame)) }
+    cache.remove(page)
+    damagedFrames += 1
+    return nil
+  }
   /// Copies the latest version of a page into `buffer` and returns its LSN, or returns nil on a cache miss.
-  mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
+  mutating func readCached(_ page: PageID, head: LSN, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     ahead.note(page)
     workingSet.note(page)
-    guard let frame = cache.find(page) else { return nil }
+    guard let frame = intactFrame(of: page, head: head) else { return nil }
     buffer.copyMemory(from: cache.contents(frame))
     cacheHits += 1
     return cache.lsn(frame)
   }
   /// Completes a read from the cache, or returns false if no cached version is valid at the read point.
-  mutating func finishFromCache(_ id: ReadID, _ page: PageID, at readPoint: LSN?, into e: inout VolumeEffects) -> Bool {
+  mutating func finishFromCache(
+    _ id: ReadID, _ page: PageID, at readPoint: LSN?, head: LSN, into e: inout VolumeEffects
+  ) -> Bool {
     workingSet.note(page)
-    guard let frame = cache.find(page) else { return false }
+    guard let frame = intactFrame(of: page, head: head) else { return false }
     let lsn = cache.lsn(frame)
     // LSN 0 means that storage reported the page as absent, but it may have existed at an earlier read point.
     if let readPoint, lsn == .zero || lsn > readPoint { return false }
@@ -225,7 +242,7 @@ struct PageReads: ~Copyable, Sendable {
         return failForWrongBase(waiting, into: &e)
       }
       page.lsn = last
-      cache.setLSN(frame, page.lsn)
+      cache.noteChanged(frame, at: page.lsn)
       forgetBlindWrites(of: waiting.page)
       if !waiting.ids.isEmpty { page.bytes = Array(target) }
     } else if !waiting.ids.isEmpty {
@@ -241,8 +258,8 @@ struct PageReads: ~Copyable, Sendable {
   private func failForWrongBase(_ waiting: PendingPages.Page, into e: inout VolumeEffects) {
     let error = VolumeError(
       .damaged, operation: "read", page: waiting.page,
-      detail: "a storage node returned a version of the page to which the writer's next change does not apply",
-      advice: "repeat the read, which makes that node repair its copy")
+      detail: "the writer's next change does not apply to the version of the page that a storage node returned",
+      advice: "repeat the read, which makes the storage nodes repair the page")
     for id in waiting.ids { e.fail(id, with: error) }
   }
   /// Restores the trailing zeros that storage nodes omit from a page image.
@@ -252,10 +269,11 @@ struct PageReads: ~Copyable, Sendable {
 
   // MARK: Timeouts and failures
 
-  /// Retries requests whose responses are late, and returns the reads that have timed out.
+  /// Reports damaged frames, retries requests whose responses are late, and returns the reads that have timed out.
   mutating func tick<Group: ReadableGroup>(
     groups: [Group], now: Instant, into e: inout VolumeEffects
   ) -> [SegmentReads.Completion] {
+    if exchange(&reportedDamagedFrames, with: damagedFrames) < damagedFrames { e.notices.append(.cacheDamaged) }
     var completions: [SegmentReads.Completion] = []
     segments.tick(now: now, groups: groups, into: &e.sends, completions: &completions)
     return completions

@@ -46,6 +46,27 @@ struct VolumeCatalog: Sendable {
     /// A secondary Region adds an extent to its own catalog when it receives a write to it. While this flag is clear,
     /// it may not have done so, and the next write must follow an LSN gap in which it can log the entry.
     var hasRecords = false
+    /// The value of `currentChecksum` after the last change.
+    var checksum: UInt16 = 0
+
+    /// A parity of the fields that decide where a page is stored and whether it has data, which any flipped bit changes.
+    fileprivate var currentChecksum: UInt16 {
+      var x: UInt64 = object ^ extent ^ changedAt.value ^ UInt64(group) << 32 ^ UInt64(touched) ^ UInt64(state.rawValue)
+      x ^= x >> 32
+      return UInt16(truncatingIfNeeded: x ^ x >> 16)
+    }
+    /// Ends the process if the entry was damaged in memory; the next writer or reader loads the catalog from storage.
+    fileprivate func verify() {
+      guard checksum != currentChecksum else { return }
+      fatalError(
+        "Borealis stopped to protect its data, because the volume's catalog was damaged in memory. Test the memory of this machine."
+      )
+    }
+    fileprivate mutating func change(_ body: (inout Entry) -> Void) {
+      verify()
+      body(&self)
+      checksum = currentChecksum
+    }
   }
   let pageSize: Int
   private(set) var layout: ExtentLayout
@@ -94,7 +115,7 @@ struct VolumeCatalog: Sendable {
   }
   mutating func touch(_ page: PageID, entry: Int) {
     let place = UInt32(truncatingIfNeeded: place(of: page, entry))
-    if place >= entries[entry].touched { entries[entry].touched = place + 1 }
+    if place >= entries[entry].touched { entries[entry].change { $0.touched = place + 1 } }
     entries[entry].hasRecords = true
   }
   mutating func forgetRecords() { for number in entries.indices { entries[number].hasRecords = false } }
@@ -137,6 +158,7 @@ struct VolumeCatalog: Sendable {
     var at = slot(object: object, extent: extent)
     while slots[at] != 0 {
       let entry = Int(slots[at] - 1)
+      entries[entry].verify()
       if entries[entry].object == object, entries[entry].extent == extent { return entry }
       at = (at + 1) & (slots.count - 1)
     }
@@ -173,8 +195,9 @@ struct VolumeCatalog: Sendable {
       number = entries.count
       entries.append(Entry())
     }
-    entries[number] = Entry(
-      object: page.object.value, extent: extent, group: UInt32(group), state: .planned)
+    entries[number].change {
+      $0 = Entry(object: page.object.value, extent: extent, group: UInt32(group), state: .planned)
+    }
     link(number)
     return number
   }
@@ -184,15 +207,12 @@ struct VolumeCatalog: Sendable {
     release(number)
   }
   mutating func makeLive(_ number: Int, at lsn: LSN) {
-    entries[number].state = .live
-    entries[number].changedAt = lsn
+    entries[number].change { ($0.state, $0.changedAt) = (.live, lsn) }
   }
   /// Marks an entry as discarded by the record at `lsn`.
   mutating func markDying(_ number: Int, at lsn: LSN) {
     precondition(entries[number].state == .live)
-    entries[number].state = .dying
-    entries[number].changedAt = lsn
-    entries[number].hasRecords = false
+    entries[number].change { ($0.state, $0.changedAt, $0.hasRecords) = (.dying, lsn, false) }
     dying.append(UInt32(number))
   }
   /// Frees the entries that were discarded at or below `readPoint`, which must be the lowest open read point.
@@ -224,10 +244,14 @@ struct VolumeCatalog: Sendable {
   }
   private mutating func rehash() {
     slots = [UInt32](repeating: 0, count: slots.count * 2)
-    for number in entries.indices where entries[number].state != .free { place(number) }
+    for number in entries.indices {
+      entries[number].verify()
+      if entries[number].state != .free { place(number) }
+    }
   }
   private mutating func release(_ number: Int) {
     let entry = entries[number]
+    entry.verify()
     let mask = slots.count - 1
     var hole = slot(object: entry.object, extent: entry.extent)
     while slots[hole] != UInt32(number + 1) { hole = (hole + 1) & mask }
@@ -268,6 +292,7 @@ struct VolumeCatalog: Sendable {
   /// Appends the bytes of an entry.
   func encodeEntry(_ number: Int, into b: inout [UInt8]) {
     let entry = number < entries.count ? entries[number] : Entry()
+    entry.verify()
     let isMapped = entry.state == .live || entry.state == .planned
     b.appendInteger(isMapped ? entry.object : 0)
     b.appendInteger(isMapped ? entry.extent : 0)
@@ -352,10 +377,10 @@ struct VolumeCatalog: Sendable {
     if find(object: object, extent: extent) != nil { throw DecodeError(.invalidField, "catalog.entry") }
     if let at = freeEntries.lastIndex(of: UInt32(number)) { freeEntries.remove(at: at) }
     // Earlier writes to the extent are unknown, so every page counts as written.
-    entries[number] = Entry(
-      object: object, extent: extent, changedAt: lsn, group: group,
-      touched: UInt32(truncatingIfNeeded: layout.size(of: extent)),
-      state: .live)
+    let touched = UInt32(truncatingIfNeeded: layout.size(of: extent))
+    entries[number].change {
+      $0 = Entry(object: object, extent: extent, changedAt: lsn, group: group, touched: touched, state: .live)
+    }
     link(number)
   }
   /// Applies a log record of object 0, which keeps a reader's catalog in sync with the writer's.

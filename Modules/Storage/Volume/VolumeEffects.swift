@@ -84,6 +84,8 @@ public struct VolumeEffects: Sendable {
   public var timer: Instant?
   /// The events to report.
   public var events: [VolumeEvent] = []
+  /// The further events to report.
+  package var notices: [VolumeNotice] = []
 
   /// Creates an empty set of effects.
   public init() {}
@@ -98,10 +100,11 @@ public struct VolumeEffects: Sendable {
     isFenced = false
     timer = nil
     events.removeAll(keepingCapacity: true)
+    notices.removeAll(keepingCapacity: true)
   }
   /// Whether there are no effects.
   public var isEmpty: Bool {
     sends.isEmpty && durable.isEmpty && failedWaiters.isEmpty && reads.isEmpty && vdl == nil && !hasRoom
-      && !isFenced && timer == nil && events.isEmpty
+      && !isFenced && timer == nil && events.isEmpty && notices.isEmpty
   }
 }

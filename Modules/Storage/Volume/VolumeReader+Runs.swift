@@ -26,7 +26,7 @@ extension VolumeReader {
         read(page, at: readPoint, id: id, now: now, into: &e)
         continue
       }
-      if pages.finishFromCache(id, page, at: readPoint, into: &e) { continue }
+      if pages.finishFromCache(id, page, at: readPoint, head: appliedVDL, into: &e) { continue }
       if runs.last?.continues(with: page, in: group, upTo: pages.limits.runPages) == true {
         runs[runs.count - 1].reads.append((page, id))
       } else {

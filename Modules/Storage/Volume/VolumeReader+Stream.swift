@@ -283,10 +283,10 @@ extension VolumeReader {
     do throws(DecodeError) {
       if header.page.object == .catalog {
         try catalog.apply(header, payload: payload)
-      } else if let frame = pages.cache.find(header.page) {
+      } else if let frame = pages.intactFrame(of: header.page, head: appliedVDL) {
         ensure(pages.cache.lsn(frame) < header.lsn, "a reader would apply a record to a page that already contains it")
         try RecordPayload.apply(kind: header.kind, payload: payload, to: pages.cache.bytes(frame))
-        pages.cache.setLSN(frame, header.lsn)
+        pages.cache.noteChanged(frame, at: header.lsn)
         counters.recordsApplied += 1
       } else if pages.pending.contains(header.page) {
         try RecordPayload.validate(kind: header.kind, payload: payload, pageSize: configuration.pageSize)

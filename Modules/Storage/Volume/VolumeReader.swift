@@ -152,7 +152,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// Copies a cached page at the applied VDL into `buffer` and returns its LSN, or returns nil if `read` is needed.
   public mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     guard phase == .attached, buffer.count >= configuration.pageSize else { return nil }
-    return pages.readCached(page, into: buffer)
+    return pages.readCached(page, head: appliedVDL, into: buffer)
   }
 
   /// Returns the first page range of `object`, from `index` on, that may hold data now or at any open read point.
@@ -175,7 +175,7 @@ public struct VolumeReader: ~Copyable, Sendable {
     _ page: PageID, at readPoint: LSN?, id: ReadID, now: Instant, into e: inout VolumeEffects
   ) {
     if let error = refusal(page, readPoint) { return e.fail(id, with: error) }
-    if phase == .attached, pages.finishFromCache(id, page, at: readPoint, into: &e) { return }
+    if phase == .attached, pages.finishFromCache(id, page, at: readPoint, head: appliedVDL, into: &e) { return }
     pages.cacheMisses += 1
     if let readPoint {
       guard let group = group(of: page, at: readPoint) else { return e.finish(id, with: pages.zeros) }

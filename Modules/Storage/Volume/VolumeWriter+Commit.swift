@@ -238,7 +238,9 @@ extension VolumeWriter {
       } else {
         mtr.contents.withUnsafeBytes { raw in
           let bytes = UnsafeRawBufferPointer(rebasing: raw[entry.start..<(entry.start + Int(entry.count))])
-          emitWrite(entry.page, at: Int(entry.offset), bytes, entry: Int(planned[i]), &deltasMax, now: now, into: &e)
+          emitWrite(
+            entry.page, at: Int(entry.offset), bytes, entry: Int(planned[i]), asImage: wholePages || mtr.logsImages,
+            &deltasMax, now: now, into: &e)
         }
       }
     }
@@ -248,7 +250,7 @@ extension VolumeWriter {
     for i in mtr.entries.indices where planned[i] >= 0 && !mtr.entries[i].isDiscard {
       let entry = mtr.entries[i]
       // The page was cached when `emitWrite` found it unchanged, but may have been evicted since.
-      let frame = pages.cache.find(entry.page)
+      let frame = pages.intactFrame(of: entry.page, head: vdl)
       delta.set(offset: Int(entry.offset), count: 1)
       mtr.contents.withUnsafeBytes { raw in
         let bytes = UnsafeRawBufferPointer(rebasing: raw[entry.start..<(entry.start + 1)])
@@ -266,7 +268,7 @@ extension VolumeWriter {
     let start = beginRecord(page, group: group, kind: .discard, previous: previous, now: now, into: &e)
     if let frame, pages.cache.memory == nil {
       pages.cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0)
-      pages.cache.setLSN(frame, lastRecord)
+      pages.cache.noteChanged(frame, at: lastRecord)
     } else {
       // A shared cache may grow into free memory, which the pages of deleted files must not fill.
       if frame != nil { pages.cache.remove(page) }
@@ -278,17 +280,19 @@ extension VolumeWriter {
   mutating func cacheZeros(for page: PageID) -> Int? {
     guard !pages.pending.contains(page), let frame = pages.insert(page, lsn: .zero, head: vdl) else { return nil }
     pages.cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0)
+    pages.cache.noteChanged(frame, at: .zero)
     return frame
   }
 
   /// Logs a write, as an image if the page has had `deltasMax` deltas, which is then set to 0 for no limit.
   private mutating func emitWrite(
-    _ page: PageID, at offset: Int, _ bytes: UnsafeRawBufferPointer, entry: Int, _ deltasMax: inout UInt8, now: Instant,
-    into e: inout VolumeEffects
+    _ page: PageID, at offset: Int, _ bytes: UnsafeRawBufferPointer, entry: Int, asImage: Bool,
+    _ deltasMax: inout UInt8, now: Instant, into e: inout VolumeEffects
   ) {
     let isWhole = bytes.count == configuration.pageSize
-    guard let frame = pages.cache.find(page) ?? (catalog.isUntouched(page, entry: entry) ? cacheZeros(for: page) : nil)
-    else {
+    // The records for an uncached page do not depend on its previous version, so they also serve for a damaged frame.
+    let cached = pages.intactFrame(of: page, head: vdl)
+    guard let frame = cached ?? (catalog.isUntouched(page, entry: entry) ? cacheZeros(for: page) : nil) else {
       if isWhole {
         if !wholePages { pages.ahead.noteOverwrite(page, .uncached) }
         emitImage(page, bytes, entry: entry, frame: nil, now: now, into: &e)
@@ -299,7 +303,7 @@ extension VolumeWriter {
       return
     }
     guard let old = pages.cache.bytes(frame).baseAddress, let new = bytes.baseAddress else { return }
-    if wholePages || (deltasMax > 0 && pages.cache.deltas(frame) >= deltasMax) {
+    if asImage || (deltasMax > 0 && pages.cache.deltas(frame) >= deltasMax) {
       deltasMax = 0
       if configuration.plantedBug != .periodicImageOmitsChange {
         (old + offset).copyMemory(from: new, byteCount: bytes.count)

@@ -65,12 +65,12 @@ extension VolumeWriter {
     let start = beginRecord(record.page, group: group, kind: kind, previous: .zero, now: now, into: &e)
     groups[group].open.append(contentsOf: payload)
     catalog.touch(record.page, entry: entry)
-    guard let frame = pages.cache.find(record.page) else {
+    guard let frame = pages.intactFrame(of: record.page, head: vdl) else {
       return noteBlind(record.page, group: group, kind: kind, start: start)
     }
     // This fails only for a malformed payload, and `PageChanges.forEach` has validated those from the primary.
     try? RecordPayload.apply(kind: kind, payload: payload, to: pages.cache.bytes(frame))
-    pages.cache.setLSN(frame, record.lsn)
+    pages.cache.noteChanged(frame, at: record.lsn)
   }
 
   /// Issues a local mini-transaction in an LSN gap of the mirrored log.

@@ -8,7 +8,7 @@ extension VolumeWriter {
   /// immediately.
   public mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     guard isOpen, buffer.count >= configuration.pageSize else { return nil }
-    if let lsn = pages.readCached(page, into: buffer) {
+    if let lsn = pages.readCached(page, head: vdl, into: buffer) {
       ensure(lsn < nextLSN || configuration.plantedBug != nil, "the cache has a page with an LSN that was never issued")
       return lsn
     }
@@ -41,7 +41,7 @@ extension VolumeWriter {
     } catch {
       return e.fail(id, with: error)
     }
-    if pages.finishFromCache(id, page, at: readPoint, into: &e) { return }
+    if pages.finishFromCache(id, page, at: readPoint, head: vdl, into: &e) { return }
     guard let group = catalog.group(of: page), !catalog.isKnownZero(page) else {
       return e.finish(id, with: pages.zeros)
     }

@@ -36,6 +36,8 @@ public struct VolumeAccess: Sendable {
   package var zonesAreMachines: @Sendable () -> Bool = { false }
   /// Returns the machines between which the writer balances segments, without waiting.
   package var machines: @Sendable () -> [StorageMachine] = { [] }
+  /// Receives the warnings of the writers and readers on one of their threads, and must not block.
+  package var onNotice: (@Sendable (VolumeNotice) -> Void)?
   /// The transport for messages between the writer, the readers and the nodes.
   public let transport: any Transport
   /// The store that holds the volume's metadata.

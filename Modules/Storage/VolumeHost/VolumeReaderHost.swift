@@ -16,7 +16,7 @@ public final class VolumeReaderHost: MessageReceiver {
   /// The page size, in bytes.
   public let pageSize: Int
   private let reader: Mutex<VolumeReader>
-  private let access: VolumeAccess
+  package let access: VolumeAccess
   private let instance: PeerID
   private let writer: PeerID
   private let inheritedSlot = InheritedReaderSlot()
@@ -382,6 +382,7 @@ public final class VolumeReaderHost: MessageReceiver {
     }
     if !effects.sends.isEmpty { access.transport.send(effects.sends) }
     if !effects.reads.isEmpty { reads.complete(effects.reads) }
+    for notice in effects.notices { access.onNotice?(notice) }
     if advanced { changed.raise() }
     if needsTicks { ticker.resume() }
   }

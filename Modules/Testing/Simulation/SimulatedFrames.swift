@@ -22,6 +22,9 @@ final class SimulatedFrameDirectory: FrameDirectory, @unchecked Sendable {
     let page: PageID
     /// The contents with which the frame was published.
     let contents: [UInt8]
+    let checksum: UInt32
+    /// Whether a fault of memory has changed the frame since then.
+    var isFlipped: Bool = false
     /// Whether the server has read the frame since the cache last considered it for eviction.
     var wasRead: Bool = false
   }
@@ -33,25 +36,32 @@ final class SimulatedFrameDirectory: FrameDirectory, @unchecked Sendable {
 
   init(_ memory: SimulatedFrameMemory) { self.memory = memory }
 
-  /// Returns all published frames as the server would read them now.
-  func readAll() -> [Entry] {
+  func noteFlip(in page: PageID) {
+    for i in entries.indices where entries[i].page == page { entries[i].isFlipped = true }
+  }
+  /// Returns the published frames that match their checksums, as the server would read them now.
+  func readAll() -> [(page: PageID, contents: [UInt8])] {
     for i in entries.indices {
       check(entries[i])
       entries[i].wasRead = true
     }
-    return entries
+    return entries.compactMap { entry in
+      let contents: [UInt8] = Array(memory.bytes[(entry.frame * entry.contents.count)...].prefix(entry.contents.count))
+      return CRC32C.checksum(contents) == entry.checksum ? (entry.page, contents) : nil
+    }
   }
   private func check(_ entry: Entry) {
     let size: Int = entry.contents.count
-    if !memory.bytes[(entry.frame * size)...].starts(with: entry.contents) { tornPage = entry.page }
+    if !entry.isFlipped, !memory.bytes[(entry.frame * size)...].starts(with: entry.contents) { tornPage = entry.page }
   }
 
   func publish(
-    _ frame: Int, as page: PageID, if contents: UnsafeRawBufferPointer, equal expected: UnsafeRawBufferPointer
+    _ frame: Int, as page: PageID, checksum: UInt32, if contents: UnsafeRawBufferPointer,
+    equal expected: UnsafeRawBufferPointer
   ) {
     guard !isClosed, contents.elementsEqual(expected) else { return }
     withdraw(frame)
-    entries.append(Entry(frame: frame, page: page, contents: Array(contents)))
+    entries.append(Entry(frame: frame, page: page, contents: Array(contents), checksum: checksum))
   }
   func withdraw(_ frame: Int) {
     if let i = entries.firstIndex(where: { $0.frame == frame }) { check(entries.remove(at: i)) }

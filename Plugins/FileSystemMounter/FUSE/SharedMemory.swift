@@ -54,15 +54,16 @@ final class SharedControl: FrameDirectory {
   }
 
   func publish(
-    _ frame: Int, as page: PageID, if contents: UnsafeRawBufferPointer, equal expected: UnsafeRawBufferPointer
+    _ frame: Int, as page: PageID, checksum: UInt32, if contents: UnsafeRawBufferPointer,
+    equal expected: UnsafeRawBufferPointer
   ) {
     guard let one = contents.baseAddress, let other = expected.baseAddress, memcmp(one, other, contents.count) == 0
     else { return }
-    sio_publish(map, UInt64(frame), page.object.value, page.index)
+    sio_publish(map, UInt64(frame), page.object.value, page.index, checksum)
   }
   func withdraw(_ frame: Int) { sio_withdraw(map, UInt64(frame)) }
   func takeReference(_ frame: Int, for purpose: FrameReference) -> Bool {
-    sio_take_reference(map, UInt64(frame), UInt64(purpose.rawValue))
+    sio_take_reference(map, UInt64(frame), UInt32(purpose.rawValue))
   }
   func close() { sio_close(map) }
 }

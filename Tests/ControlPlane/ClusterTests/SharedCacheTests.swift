@@ -11,7 +11,9 @@ import Testing
     deinit { bytes.deallocate() }
 
     func release(from offset: Int) {}
-    func publish(_ frame: Int, as page: PageID, if: UnsafeRawBufferPointer, equal: UnsafeRawBufferPointer) {}
+    func publish(
+      _ frame: Int, as page: PageID, checksum: UInt32, if: UnsafeRawBufferPointer, equal: UnsafeRawBufferPointer
+    ) {}
     func withdraw(_ frame: Int) {}
     func takeReference(_ frame: Int, for purpose: FrameReference) -> Bool { false }
     func close() {}

@@ -34,6 +34,15 @@ import Testing
     #expect(try commits(&archiver) == [12, 13])
   }
 
+  @Test func aBatchThatWasDamagedInMemoryIsPulledAgain() throws {
+    var archiver = archiver()
+    let intact = batch([(11, 10)])
+    archiver.add(RecordBatch(intact.bytes.dropLast() + [3]))
+    #expect(try commits(&archiver) == [])
+    archiver.receive(Message.records(vdl: .zero, intact).encoded(envelope), vdl: LSN(11))
+    #expect(try commits(&archiver) == [11])
+  }
+
   @Test("I23: a node's void records, and those above VDL, are left out")
   func voidRecords() throws {
     var archiver = archiver(void: [LSNRange(after: LSN(11), through: LSN(99))])

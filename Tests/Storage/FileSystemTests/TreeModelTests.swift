@@ -5,6 +5,21 @@ import Testing
 
 @Suite("The tree against a sorted dictionary")
 struct TreeModelTests {
+  @Test func aPageThatWasDamagedInTheCacheIsNotWrittenAgain() throws {
+    let space = InMemoryPageSpace(pageSize: 2048)
+    var tree = TreeStore(space, superblock: Superblock(formatted: 2048, at: 0), cachePages: 16)
+    tree.put(TreePage(.leaf, level: 0, index: 1, pageSize: 2048))
+    try tree.insert(Self.key(1), [10])
+    _ = try tree.commit(space)
+    let cached: TreePage = try tree.load(1)
+    // The copy shares its memory with the cache.
+    cached.bytes.withUnsafeBytes { UnsafeMutableRawBufferPointer(mutating: $0)[cached.valueRange(0).lowerBound] ^= 1 }
+    try tree.insert(Self.key(2), [20])
+    _ = try tree.commit(space)
+    var reopened = TreeStore(space, superblock: tree.superblock, cachePages: 16)
+    #expect(try reopened.value(of: Self.key(1)).map { Array($0) } == [10])
+  }
+
   @Test("growing and shrinking through many levels", arguments: 1...6)
   func randomItems(seed: UInt64) throws {
     var g = DeterministicGenerator(seed: seed)

@@ -15,7 +15,8 @@ struct CacheSharingTests {
 
     func release(from offset: Int) { bytes[offset...].initializeMemory(as: UInt8.self, repeating: 0) }
     func publish(
-      _ frame: Int, as page: PageID, if contents: UnsafeRawBufferPointer, equal expected: UnsafeRawBufferPointer
+      _ frame: Int, as page: PageID, checksum: UInt32, if contents: UnsafeRawBufferPointer,
+      equal expected: UnsafeRawBufferPointer
     ) {
       published[frame] = page
     }
@@ -47,7 +48,7 @@ struct CacheSharingTests {
         let bytes = cache.bytes(frame)
         if observer.published[frame] != nil { wrong += 1 }
         bytes.initializeMemory(as: UInt8.self, repeating: value)
-        cache.setLSN(frame, LSN(step))
+        cache.noteChanged(frame, at: LSN(step))
       }
       wrong += observer.published.count { observer.bytes[$0.key * 512] != values[$0.value] }
     }

@@ -22,7 +22,7 @@ struct CacheSizeTests {
       default:
         next += 1
         guard let frame = cache.find(id) ?? cache.insert(id, lsn: LSN(next), vdl: vdl, plantedBug: nil) else { break }
-        cache.setLSN(frame, LSN(next))
+        cache.noteChanged(frame, at: LSN(next))
         cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: UInt8(truncatingIfNeeded: next))
         lsns[id] = LSN(next)
       }

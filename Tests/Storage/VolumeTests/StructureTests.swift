@@ -35,7 +35,7 @@ struct StructureTests {
           }
         }
         guard let frame else { break }
-        cache.setLSN(frame, LSN(next))
+        cache.noteChanged(frame, at: LSN(next))
         cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: UInt8(truncatingIfNeeded: next))
         lsns[id] = LSN(next)
       }

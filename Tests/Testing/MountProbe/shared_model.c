@@ -61,7 +61,7 @@ static void cache(int block) {
   sio_withdraw(world.map, frame);
   world.frame_blocks[frame] = block;
   copy(world.frames[frame], page, SIO_PAGE);
-  sio_publish(world.map, frame, OBJECT, (uint64_t)block);
+  sio_publish(world.map, frame, OBJECT, (uint64_t)block, page[0]);
 }
 static void apply(int block, const void *bytes) {
   uint8_t page[SIO_PAGE];
@@ -92,6 +92,7 @@ static void read_block(int block) {
     copy(page, world.frames[found.frame], SIO_PAGE);
     if (sio_confirm(world.map, found)) {
       hits++;
+      expect(found.checksum == page[0], "the checksum of another version");
       expect(version_of(page, block) >= least, "a stale read from memory");
       return;
     }

@@ -23,7 +23,7 @@ enum { SIO_PAGE = 8192, SIO_SLOTS = 256, SIO_MARKS = 1 << 14, SIO_FILES = 1 << 1
 #endif
 
 // The version changes with the layout or the protocol. A library of another version leaves all calls to FUSE.
-enum { SIO_VERSION = 1, SIO_WAYS = 8, SIO_BATCH = 32, SIO_OBJECT_BITS = 40, SIO_ALL_REFERENCES = 3 };
+enum { SIO_VERSION = 2, SIO_WAYS = 8, SIO_BATCH = 32, SIO_OBJECT_BITS = 40, SIO_ALL_REFERENCES = 3 };
 // The phases of a slot. Its state is four times its ticket plus its phase.
 enum { SIO_FREE, SIO_FILLING, SIO_READY, SIO_CANCELLED };
 // The results of `sio_take`.
@@ -34,8 +34,8 @@ enum { SIO_SKIP, SIO_APPLY, SIO_DAMAGED };
 #define SIO_SWAP(place, old, value) \
   (SIO_STEP(), __atomic_compare_exchange_n(&(place), &(old), value, false, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST))
 
-// A frame of the cache is published while its sequence number is odd.
-typedef struct { uint64_t sequence, object, block, references; } sio_frame;
+// A frame of the cache is published while its sequence number is odd. Its checksum is the page's CRC32C.
+typedef struct { uint64_t sequence, object, block; uint32_t references, checksum; } sio_frame;
 typedef struct { uint64_t state, inode, block, padding[5]; uint8_t bytes[SIO_PAGE]; } sio_slot;
 typedef struct {
   uint64_t version, frame_count, device, is_closed, bucket_count, padding[3];
@@ -54,7 +54,7 @@ typedef struct {
 // A process's private description of the memory.
 typedef struct { void *start; uint64_t frame_count; } sio_map;
 typedef struct { uint64_t inode, block; const void *bytes; } sio_write;
-typedef struct { uint64_t frame, sequence; } sio_found;
+typedef struct { uint64_t frame, sequence; uint32_t checksum; } sio_found;
 
 #define SIO_HEADER(map) ((sio_header *)(map).start)
 #define SIO_SLOT(map, ticket) (&SIO_HEADER(map)->slots[(ticket) % SIO_SLOTS])
@@ -98,7 +98,8 @@ static inline uint64_t sio_object(sio_map map, uint64_t inode) {
   uint64_t entry = SIO_LOAD(SIO_HEADER(map)->files[inode % SIO_FILES]);
   return entry >> SIO_OBJECT_BITS == inode / SIO_FILES ? entry & ((1ull << SIO_OBJECT_BITS) - 1) : 0;
 }
-// Looks for the published frame of a page. A copy of the frame is valid only if `sio_confirm` then returns true.
+// Looks for the published frame of a page. A copy of the frame is valid only if `sio_confirm` then returns true, and if
+// it has the checksum.
 static inline bool sio_find(sio_map map, uint64_t object, uint64_t block, sio_found *found) {
   uint32_t *bucket = sio_bucket(map, object, block);
   for (int way = 0; way < SIO_WAYS; way++) {
@@ -106,7 +107,9 @@ static inline bool sio_find(sio_map map, uint64_t object, uint64_t block, sio_fo
     if (found->frame >= map.frame_count) return false;
     sio_frame *frame = &sio_frames(map)[found->frame];
     found->sequence = SIO_LOAD(frame->sequence);
-    if (found->sequence % 2 == 1 && SIO_LOAD(frame->object) == object && SIO_LOAD(frame->block) == block) return true;
+    if (found->sequence % 2 == 0 || SIO_LOAD(frame->object) != object || SIO_LOAD(frame->block) != block) continue;
+    found->checksum = SIO_LOAD(frame->checksum);
+    return true;
   }
   return false;
 }
@@ -176,12 +179,13 @@ static inline void sio_withdraw(sio_map map, uint64_t number) {
   SIO_STORE(frame->sequence, SIO_HAS_BUG(REUSE_SEQUENCE) ? 0 : sequence + 1);
   __atomic_thread_fence(__ATOMIC_RELEASE);
 }
-static inline void sio_publish(sio_map map, uint64_t number, uint64_t object, uint64_t block) {
+static inline void sio_publish(sio_map map, uint64_t number, uint64_t object, uint64_t block, uint32_t checksum) {
   sio_frame *frames = sio_frames(map);
   uint64_t sequence = SIO_LOAD(frames[number].sequence);
   if (sequence % 2 == 0) {
     SIO_STORE(frames[number].object, object);
     SIO_STORE(frames[number].block, block);
+    SIO_STORE(frames[number].checksum, checksum);
     SIO_STORE(frames[number].sequence, sequence + 1);
   }
   // The buckets grow with the cache. A page whose bucket has changed is published again by its next read.
@@ -199,8 +203,8 @@ static inline void sio_publish(sio_map map, uint64_t number, uint64_t object, ui
   }
   SIO_STORE(bucket[way < SIO_WAYS ? way : number % SIO_WAYS], (uint32_t)number + 1);
 }
-static inline bool sio_take_reference(sio_map map, uint64_t number, uint64_t bit) {
-  uint64_t *place = &sio_frames(map)[number].references, references = SIO_LOAD(*place);
+static inline bool sio_take_reference(sio_map map, uint64_t number, uint32_t bit) {
+  uint32_t *place = &sio_frames(map)[number].references, references = SIO_LOAD(*place);
   if (references & bit) __atomic_store_n(place, references & ~bit, __ATOMIC_RELAXED);
   return references & bit;
 }
