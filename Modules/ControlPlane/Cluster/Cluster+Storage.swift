@@ -33,12 +33,15 @@ extension Cluster {
   func problem(of node: NodeID, _ statistics: StorageNodeStatistics?) -> String? {
     // Check this before `statistics`, because a node whose files were lost may still be running.
     if let reason = openFailure(node) { return reason }
+    if let problem = statistics?.scrub?.unappliedProblem { return "it \(problem)" }
     if let page = statistics?.scrub?.blockingPage { return ScrubReport.problem(blockedBy: page) }
     if let alert = nodeMonitor.alerts.first(where: { $0.node == node.value }) { return alert.message }
     guard let statistics else { return nil }
     if statistics.isFull { return "its disk is full" }
     if let scrub = statistics.scrub, scrub.isUnverified == true {
-      return "damage was found on its disk, so its copies are unverified and are not counted; \(scrub.activity)"
+      let isLog = statistics.damageFound == 0 && scrub.unappliedRecords ?? 0 > 0
+      let cause = isLog ? "a log record could not be applied" : "damage was found on its disk"
+      return "\(cause), so its copies are unverified and are not counted; \(scrub.activity)"
     }
     guard statistics.damageFound > 0 else { return nil }
     return

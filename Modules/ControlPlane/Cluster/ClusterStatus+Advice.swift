@@ -35,7 +35,9 @@ extension ClusterStatus {
       (down.isEmpty ? [] : ["bring back \(names(down))"])
       + (copying.isEmpty ? [] : ["wait until \(names(copying)) have caught up"])
     let blocked = candidates.filter { $0.blockingPage != nil }
-    let damage = blocked.first?.blockingPage.map { "on \(names(blocked)), \(ScrubReport.problem(blockedBy: $0))" }
+    let damage =
+      blocked.first?.unappliedProblem.map { "each of \(names(blocked)) \($0)" }
+      ?? blocked.first?.blockingPage.map { "on \(names(blocked)), \(ScrubReport.problem(blockedBy: $0))" }
     guard !steps.isEmpty else { return damage ?? "check the disks and the network of the storage nodes" }
     // A writer needs a write quorum to add members, so spares and former members cannot take over by themselves.
     let silent = nodes.filter { !$0.isRunning }.map(\.identifier).joined(separator: " ")

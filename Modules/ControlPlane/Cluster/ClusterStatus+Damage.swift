@@ -38,9 +38,11 @@ extension ClusterStatus {
 }
 
 extension ClusterStatus.Node {
+  var unappliedProblem: String? { ScrubReport.problem(unapplied: unappliedPage, at: unappliedLSN) }
   /// The end of a sentence about the node, with the remedy, if it has damage that stays unrepaired; otherwise nil.
   package var unrepairedDamageProblem: String? {
-    unrepairedSeconds.map { "has damage that has stayed unrepaired for \($0) s; \(ScrubReport.remedy)" }
+    unappliedProblem
+      ?? unrepairedSeconds.map { "has damage that has stayed unrepaired for \($0) s; \(ScrubReport.remedy)" }
   }
 }
 
@@ -49,6 +51,16 @@ extension ScrubReport {
   package static let remedy: String =
     "bring back the storage nodes that are down, and check this node's disk; if no copy can read a page, create a "
     + "new cluster from the backup with `borealis restore`"
+
+  /// The end of a sentence about the node, with the remedy, if it has an `unappliedPage`; otherwise nil.
+  package var unappliedProblem: String? { Self.problem(unapplied: unappliedPage, at: unappliedLSN) }
+  fileprivate static func problem(unapplied page: String?, at lsn: UInt64?) -> String? {
+    guard let page, let lsn else { return nil }
+    return "cannot rebuild page \(page), because the log record \(lsn) does not apply to it; this is not a fault "
+      + "of its disk, and neither its peers nor the writer's cache have the page; bring back any storage nodes that "
+      + "are down, or else drop the table whose queries fail with an I/O error, before the log is full and commits "
+      + "stop; `borealis clone` with `--to lsn:\(max(1, lsn) - 1)` shows that table as it was before the record"
+  }
 
   /// Describes the effect of a `blockingPage`, with the remedy.
   static func problem(blockedBy page: String) -> String {

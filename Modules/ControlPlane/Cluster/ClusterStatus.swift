@@ -151,6 +151,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var unrepairedSeconds: UInt64?
     /// A damaged page whose later changes keep the node from freeing its log; nil if there is none.
     public var blockingPage: String?
+    /// A page that the node cannot rebuild, because one of its log records does not apply; nil if there is none.
+    public var unappliedPage: String?
+    /// The LSN of that record.
+    public var unappliedLSN: UInt64?
     /// The sector size of the node's disk; above 512 bytes, the log is written through the page cache, which is slower.
     public var sectorBytes: UInt64?
   }
@@ -374,6 +378,7 @@ extension Cluster {
         indexBytes: statistics?.indexBytes, memoryLimitBytes: statistics?.memoryLimitBytes,
         isUnverified: statistics?.scrub?.isUnverified, fastScrubPercent: statistics?.scrub?.fastPercent,
         unrepairedSeconds: statistics?.scrub?.unrepairedSeconds, blockingPage: statistics?.scrub?.blockingPage,
+        unappliedPage: statistics?.scrub?.unappliedPage, unappliedLSN: statistics?.scrub?.unappliedLSN,
         sectorBytes: disk?.sector)
     }
   }

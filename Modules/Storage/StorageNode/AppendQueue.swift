@@ -179,7 +179,11 @@ struct AppendQueue: Sendable {
         }
         store.log.insert(found.header, position: found.position)
         bytesFlushed += UInt64(found.header.encodedSize)
-        if !reader.damages.isEmpty { reader.damages.repaired(record: found.header.lsn, group: found.header.group) }
+        if !reader.damages.isEmpty {
+          let entry = RecordEntry(found.header, position: found.position)
+          reader.damages.repaired(record: entry.lsn, group: entry.group)
+          if reader.replacesPage(entry) { reader.damages.noteReplacement(entry) }
+        }
         if state.segments[at].extendsChain {
           state.segments[at].chain.insert(found.header.lsn, previous: found.header.previousInGroup)
         }

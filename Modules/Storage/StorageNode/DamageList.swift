@@ -33,6 +33,15 @@ struct Damage: Sendable, Equatable {
   var requestsStoredVersion = false
   /// Whether a coalescing pass has failed at this item's page.
   var blocksCoalescing = false
+  /// Whether this item of the kind `page` stands for a copy delta at `lsn` that does not apply to the page.
+  ///
+  /// All checksums are correct then, and the writer may have sent the same record to every member. The item is
+  /// therefore no evidence against the node's disk. Any version from `lsn` on repairs it.
+  var isWrongBase = false
+  /// For such an item, the LSN of a later record that replaces the whole page, after which the page can be read again.
+  var replacedAt: LSN?
+  /// The time at which such an item is next reported to the writer.
+  var reportDeadline = Instant.zero
 
   static func == (a: Damage, b: Damage) -> Bool {
     a.kind == b.kind && a.group == b.group && a.page == b.page && a.lsn == b.lsn
@@ -56,6 +65,8 @@ struct DamageList: Sendable {
   private var overdueUntil: [ProtectionGroupID: Instant] = [:]
   /// The numbers of corrupt items found and repaired since the node started.
   private(set) var counts: (found: UInt64, repaired: UInt64) = (0, 0)
+  /// The number of copy deltas that were listed because they did not apply; `counts` omits them.
+  private(set) var wrongBases: UInt64 = 0
   private var nextRequest: UInt64
 
   /// The maximum number of items.
@@ -68,11 +79,13 @@ struct DamageList: Sendable {
   }
 
   var isEmpty: Bool { all.isEmpty }
-  var count: Int { all.count }
+  /// The number of items that await repair, without those that only old read points still need.
+  var count: Int { all.count { $0.replacedAt == nil } }
   /// Whether a page from a peer has not been installed yet.
   var hasFetched: Bool { all.contains { $0.fetched != nil } }
 
-  func contains(_ group: ProtectionGroupID) -> Bool { all.contains { $0.group == group } }
+  /// Returns whether the node's own copy of a group is damaged, so that another node would be a better place for it.
+  func contains(_ group: ProtectionGroupID) -> Bool { all.contains { $0.group == group && !$0.isWrongBase } }
   func contains(record lsn: LSN, group: ProtectionGroupID) -> Bool {
     all.contains { $0.kind == .record && $0.lsn == lsn && $0.group == group }
   }
@@ -88,6 +101,10 @@ struct DamageList: Sendable {
   /// Its records are never dropped instead, because a node that returns or the backup may have an earlier version,
   /// from which only these records produce the current one.
   var blockingPage: PageID? { all.first { $0.blocksCoalescing && $0.isOverdue }?.page }
+  /// The oldest copy delta that does not apply, and whose page neither the peers nor the writer have supplied.
+  var unappliedRecord: Damage? {
+    all.filter { $0.isWrongBase && $0.isOverdue && $0.replacedAt == nil }.min { $0.lsn < $1.lsn }
+  }
   func blocksCoalescing(of record: RecordEntry) -> Bool {
     all.contains { $0.blocksCoalescing && $0.isOverdue && $0.page == record.page && $0.group == record.group }
   }
@@ -104,7 +121,7 @@ struct DamageList: Sendable {
   private mutating func add(_ damage: Damage) {
     guard !all.contains(damage) else { return }
     if all.count < capacity {
-      counts.found += 1
+      if damage.isWrongBase { wrongBases += 1 } else { counts.found += 1 }
     } else {
       guard let k = all.firstIndex(where: { $0.isEvictable && $0.fetched == nil }) else { return }
       all.remove(at: k)
@@ -114,13 +131,19 @@ struct DamageList: Sendable {
 
   /// Removes the matching items and counts them as repaired.
   mutating func repaired(where isRepaired: (Damage) -> Bool) {
-    let before = all.count
+    counts.repaired += UInt64(all.count { !$0.isWrongBase && isRepaired($0) })
     all.removeAll(where: isRepaired)
-    counts.repaired += UInt64(before - all.count)
   }
   /// Removes the item for a record that has been written to the log again.
   mutating func repaired(record lsn: LSN, group: ProtectionGroupID) {
     repaired { $0.kind == .record && $0.lsn == lsn && $0.group == group }
+  }
+
+  /// Notes a record that replaces the whole page, and so ends the effect of the earlier records that do not apply.
+  mutating func noteReplacement(_ record: RecordEntry) {
+    for k in all.indices where all[k].isWrongBase && all[k].page == record.page && all[k].group == record.group {
+      if all[k].lsn < record.lsn { all[k].replacedAt = all[k].replacedAt ?? record.lsn }
+    }
   }
 
   /// Cancels a group's page requests when a page copy begins, because their replies could restore pages that the copy
@@ -164,6 +187,10 @@ struct DamageList: Sendable {
     found(Damage(kind: .page, group: group, page: page, lsn: lsn), store)
   }
 
+  mutating func foundWrongBase(of entry: RecordEntry) {
+    add(Damage(kind: .page, group: entry.group, page: entry.page, lsn: entry.lsn, isWrongBase: true))
+  }
+
   private mutating func found(_ damage: Damage, _ store: borrowing NodeStore) {
     // If the whole disk has failed, a failed read is no evidence that this particular data is corrupt.
     if !store.health.hasFailedDisk { add(damage) }
@@ -188,10 +215,10 @@ struct DamageList: Sendable {
   ) {
     guard !isEmpty, store.health.logFailure == nil else { return }
     for k in all.indices.reversed() where isSuperseded(all[k], state, store) {
-      all.remove(at: k)
-      counts.repaired += 1
+      if !all.remove(at: k).isWrongBase { counts.repaired += 1 }
     }
     markOverdue(now: now, state)
+    reportWrongBases(now: now, state, into: &out)
     requestFromBackup(now: now, state, &store, &reads, into: &out)
     var asked = 0
     for k in all.indices where asked < state.configuration.limits.repairsPerTick {
@@ -245,6 +272,10 @@ struct DamageList: Sendable {
   /// A corrupt record is superseded once it is void, because no peer would supply it.
   private func isSuperseded(_ damage: Damage, _ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
     if damage.kind == .record, state.truncation.isVoid(damage.lsn) { return true }
+    if damage.isWrongBase {
+      return store.pages.version(damage.group, damage.page) ?? .zero >= damage.lsn
+        || state.truncation.isVoid(damage.lsn)
+    }
     guard damage.kind == .page, let newest = store.pages.version(damage.group, damage.page), newest > damage.lsn else {
       return false
     }
@@ -254,7 +285,7 @@ struct DamageList: Sendable {
     state.retention.pins.first { $0 >= lsn && $0 < newest }
   }
 
-  /// Returns the read point at which to request a corrupt version, or nil while a chunk's index is being read.
+  /// Returns the read point at which to request a corrupt version, or nil if it cannot be requested yet.
   ///
   /// For the newest version, this is the LSN of the last record that this segment may coalesce, which is looked up in
   /// the log's index. The read point is that high because the peer may have coalesced that far and could then serve no
@@ -267,6 +298,8 @@ struct DamageList: Sendable {
       return pin(seeing: damage.lsn, below: newest, state)
     }
     let point = min(state.knownVDL, state.segments[i].scl, state.segments[i].minReadPoint)
+    // An earlier version would not help, and one above PGMRPL must not be stored (I10).
+    if damage.isWrongBase, damage.lsn > max(point, state.segments[i].gcPoint) { return nil }
     var last: RecordEntry?
     // If the lookup fails, the read point falls back to the GC point or the corrupt version's LSN, which may be lower
     // but is still valid. A peer that has coalesced beyond it rejects the request, and the next attempt repeats the
@@ -318,7 +351,7 @@ struct DamageList: Sendable {
       guard let i = state.index(of: all[k].group), !state.segments[i].isHydrating else { continue }
       let since = all[k].since ?? now
       let (age, isPage) = (now.nanoseconds(since: since), all[k].kind == .page)
-      if age >= Self.peerTimeout, isPage {
+      if age >= Self.peerTimeout, isPage, !all[k].isWrongBase {
         overdueUntil[all[k].group] = now.advanced(byNanoseconds: Self.repairTimeout)
       }
       all[k].since = since
@@ -327,15 +360,32 @@ struct DamageList: Sendable {
     }
   }
 
-  /// Sends the writer a `readPage` for each overdue item, which the writer's archiver answers from the backup.
+  /// Tells the writer about the copy deltas that do not apply, so that it logs an image while it has the page cached.
+  ///
+  /// The report is a `readPage` with the request ID 0, to which no reply is accepted.
+  private mutating func reportWrongBases(now: Instant, _ state: ProtocolState, into out: inout [Outgoing]) {
+    for k in all.indices where all[k].isWrongBase {
+      if let lsn = all[k].replacedAt, state.truncation.isVoid(lsn) { all[k].replacedAt = nil }
+      guard all[k].replacedAt == nil, all[k].reportDeadline <= now,
+        let writer = state.segments.first(where: { $0.writer != nil })?.writer
+      else { continue }
+      all[k].reportDeadline = now.advanced(byNanoseconds: Self.peerTimeout)
+      let report = Message.readPage(request: 0, page: all[k].page, readPoint: all[k].lsn, requiredSCL: all[k].lsn)
+      state.send(report, to: writer, group: all[k].group, into: &out)
+    }
+  }
+
+  /// Sends the writer a `readPage` for each overdue item, which it answers from its cache or from the backup.
   ///
   /// The request states that the page was changed at `requiredSCL`, and not again up to `readPoint`. A writer of an
   /// earlier release ignores it.
   private mutating func requestFromBackup(
     now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reads: inout ReadQueue, into out: inout [Outgoing]
   ) {
-    let due = all.indices.filter { all[$0].isOverdue && all[$0].fetched == nil && all[$0].backupDeadline <= now }
-      .sorted { (all[$0].backupDeadline, $0) < (all[$1].backupDeadline, $1) }
+    let due = all.indices.filter {
+      all[$0].isOverdue && all[$0].replacedAt == nil && all[$0].fetched == nil && all[$0].backupDeadline <= now
+    }
+    .sorted { (all[$0].backupDeadline, $0) < (all[$1].backupDeadline, $1) }
     // An idle segment may not know the writer yet, so any segment's writer is used.
     guard !due.isEmpty, let writer = state.segments.first(where: { $0.writer != nil })?.writer else { return }
     for k in due.prefix(state.configuration.limits.repairsPerTick) {

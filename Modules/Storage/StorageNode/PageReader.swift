@@ -24,6 +24,7 @@ enum PageState: Sendable, Equatable {
 struct PageReader: Sendable {
   var reads: ReadQueue
   var damages: DamageList
+  var checkedPages: CheckedPages = CheckedPages()
   /// The result of the last lookup in the log's index.
   var entries: [RecordEntry] = []
   /// The page that is being built.
@@ -258,9 +259,9 @@ struct PageReader: Sendable {
 
   /// Handles a copy delta that does not apply to `page`, whose contents must then be neither served nor stored.
   ///
-  /// Normally the stored version is wrong, and it is then repaired like a corrupt one. However, a discarded page is
-  /// removed before its last records leave the log, and a page copy passes that state on. Those records have no base,
-  /// and coalescing passes them with a tombstone once PGMRPL has reached the discard.
+  /// Normally the stored version or the record is wrong, and a later version from a peer or the writer repairs the page.
+  /// However, a discarded page is removed before its last records leave the log, and a page copy passes that state on.
+  /// Those records have no base, and coalescing passes them with a tombstone once PGMRPL has reached the discard.
   private mutating func handleWrongBase(of entry: RecordEntry, _ state: ProtocolState, _ store: inout NodeStore) {
     guard let segment = state.index(of: entry.group).map({ state.segments[$0] }) else { return }
     var later: [RecordEntry] = []
@@ -283,8 +284,10 @@ struct PageReader: Sendable {
     // A segment that is catching up may have yet to receive the discard.
     if stored == nil, segment.peers.contains(where: { $0.scl > segment.scl }) { return }
     store.pages.stageAheadDrop(PageStore.Key(group: entry.group, page: entry.page), .zero...LSN.max)
-    // A missing version is listed with the lowest LSN that a version can have.
-    damages.foundDamage(page: entry.page, lsn: stored ?? LSN(1), group: entry.group, store)
+    damages.foundWrongBase(of: entry)
+    if let image = later.first(where: { replacesPage($0) && state.isVisibleToReads($0) }) {
+      damages.noteReplacement(image)
+    }
   }
 
   /// Frees the lookup buffer if an unusually large result has grown it.

@@ -133,7 +133,7 @@ struct Scrubber: Sendable {
   mutating func verifyNext(_ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
     if let pass = fast.pass, state.configuration.scrubsFiles, pass.files?.isDone != true { return }
     reader.reads.scrubsDevice = fast.pass != nil || uncachedPasses != (0, 0)
-    reader.attempt(.scrub, &store) { store, reader in
+    reader.attempt(.scrub, horizon: state.settledVDL, &store) { store, reader in
       if let pass = fast.pass { return advance(pass, state, &store, &reader) }
       var progress = scrubState
       let (pages, log) = (scrubPages(&progress, state, &store, &reader), scrubLog(&progress, state, &store, &reader))
@@ -267,6 +267,7 @@ struct Scrubber: Sendable {
       let highest: LSN = state.configuration.scrubsFiles ? state.segments[i].chain.highest : state.segments[i].scl
       let last = min(progress.lastRecord ?? .max, highest)
       let after = max(progress.record, state.segments[i].gcPoint)
+      if progress.record == .zero { reader.checkedPages.removeAll() }
       if after < last {
         do throws(StorageBackendError) {
           try store.log.records(
@@ -289,7 +290,9 @@ struct Scrubber: Sendable {
           if !reader.damages.contains(record: entry.lsn, group: entry.group) { progress.hasSkippedRecords = true }
           // The step ends early, so that a fast scrub can wait for the repairs before the list overflows.
           if reader.damages.count == state.configuration.limits.damagesMax - 1 { break }
+          continue
         }
+        bytes += reader.checkCopyDelta(entry, encoded: buffer, i, state, &store)
       }
       reader.entries.removeLast(reader.entries.count - findings.count)
       (progress.record, progress.lastRecord) = (reader.entries.last?.lsn ?? .zero, reader.entries.isEmpty ? nil : last)

@@ -354,6 +354,9 @@ public struct StorageNode: ~Copyable, Sendable {
     s.indexesRead = store.log.indexesRead
     s.scrub = scrubber.report(state, store)
     s.scrub?.blockingPage = reader.damages.blockingPage.map { "\($0)" }
+    s.scrub?.unappliedPage = reader.damages.unappliedRecord.map { "\($0.page)" }
+    s.scrub?.unappliedLSN = reader.damages.unappliedRecord?.lsn.value
+    s.scrub?.unappliedRecords = reader.damages.wrongBases
     for segment in state.segments { s.pageBytes += store.pages.bytes(of: segment.group) }
     return s
   }

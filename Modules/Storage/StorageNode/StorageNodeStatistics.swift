@@ -101,4 +101,10 @@ package struct ScrubReport: Sendable, Hashable, Codable {
   package var unrepairedSeconds: UInt64?
   /// A damaged page whose later changes keep the node from freeing its log.
   package var blockingPage: String?
+  /// A page that cannot be rebuilt, because one of its records does not apply although all checksums are correct.
+  package var unappliedPage: String?
+  /// The LSN of that record.
+  package var unappliedLSN: UInt64?
+  /// The number of such records that the node has found since it started, which do not count as damage of its disk.
+  package var unappliedRecords: UInt64?
 }

@@ -26,7 +26,9 @@ extension VolumeWriter {
   /// Removes and returns the storage nodes' requests for pages from the backup.
   package mutating func takeBackupPageRequests() -> [BackupPageRequest] { exchange(&backupPageRequests, with: []) }
 
-  /// Queues a node's request for the backup, or answers it if it concerns the catalog.
+  /// Answers a node's request from the catalog or the cache if possible, and otherwise queues it for the backup.
+  ///
+  /// A request with the number 0 wants no reply. It only reports that the record `version` cannot be applied.
   mutating func receiveBackupPageRequest(
     _ header: MessageHeader, request: UInt64, _ page: PageID, version: LSN, currentThrough: LSN,
     into e: inout VolumeEffects
@@ -37,12 +39,18 @@ extension VolumeWriter {
     else { return }
     // The last record of an idle group can be older than every base backup. Only the writer knows that none follows.
     let end = groups[number].tail.required(at: vdl) <= currentThrough ? vdl : currentThrough
+    func reply(_ image: [UInt8], _ envelope: MessageHeader) {
+      let message = Message.pageImage(request: request, lsn: version, image: image)
+      e.sends.append(Outgoing(to: header.sender, bytes: message.encoded(envelope)))
+    }
     guard page.object != .catalog else {
       // The catalog is not archived. The one in memory has the requested version if it has not changed since `end`.
       guard max(loader.readPoint, lastCatalogRecord) <= end else { return }
-      let reply = Message.pageImage(request: request, lsn: version, image: catalog.image(ofPage: page.index))
-      return e.sends.append(Outgoing(to: header.sender, bytes: reply.encoded(envelope(number))))
+      return reply(catalog.image(ofPage: page.index), envelope(number))
     }
+    requestRewrite(of: page, lost: version)
+    guard request != 0 else { return }
+    if let image = cachedImage(of: page, version: version) { return reply(image, envelope(number)) }
     backupPageRequests.removeAll { $0.number == request && $0.node == header.sender && $0.version == version }
     guard backupPageRequests.count < BackupPageRequest.queuedMax else { return }
     backupPageRequests.append(

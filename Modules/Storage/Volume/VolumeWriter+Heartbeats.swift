@@ -25,7 +25,8 @@ extension VolumeWriter {
   package var restsUntil: Instant? {
     guard !fenced else { return Instant(nanoseconds: .max) }
     guard loader.phase == .done, outstanding.isEmpty, !isBlocked, !pages.isReading, growth.phase == .idle,
-      rotation.withheld.isEmpty, !activeGroups.contains(where: { hasPendingWork($0) || hasUnsentPositions($0) })
+      rotation.withheld.isEmpty, rewrites.isEmpty,
+      !activeGroups.contains(where: { hasPendingWork($0) || hasUnsentPositions($0) })
     else { return nil }
     return repair.map { min(nextRound, $0.nextTick) } ?? nextRound
   }

@@ -141,6 +141,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var tap = LogTaps()
   /// The nodes' requests for pages from the backup, until the archiver takes them.
   var backupPageRequests: [BackupPageRequest] = []
+  var rewrites = PageRewrites()
   /// The LSN below which read points have expired, because more than `readPointBytesMax` of log has followed them.
   var expiredBelow = LSN.zero
 

@@ -234,6 +234,7 @@ final class WriterDriver: MessageReceiver {
     if !effects.events.isEmpty, let handler = eventHandler.current {
       for event in effects.events { handler(event) }
     }
+    for notice in effects.notices { access.onNotice?(notice) }
     if ticker.isResting, writer.withLock({ $0.restsUntil == nil }) { ticker.resume() }
   }
 
@@ -247,6 +248,7 @@ final class WriterDriver: MessageReceiver {
       if let topology { writer.setTopology(topology, now: SystemClock.now) }
       writer.keepLostZones(zonesAreMachines)
       writer.tick(now: SystemClock.now, into: &effects)
+      while writer.rewriteNextPage(timestamp: timestamp, now: SystemClock.now, into: &effects) != nil {}
     }
     // The VDL of a fenced writer never advances, so `.max` is reported to release all observers that wait for it.
     let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }

@@ -69,6 +69,15 @@ import Testing
     let message = try #require(HealthCheck().findings(in: seen).first).message
     #expect(message.contains("damaged page 1:7") && message.contains("borealis restore"))
   }
+  @Test(arguments: [false, true]) func aRecordThatDoesNotApplyIsNotBlamedOnTheDisk(commitsWait: Bool) throws {
+    var seen = try healthy()
+    seen.status.redundancy?.commitWaitSeconds = commitsWait ? 5 : nil
+    (seen.status.nodes[0].blockingPage, seen.status.nodes[0].unappliedPage) = ("1:7", "1:7")
+    seen.status.nodes[0].unappliedLSN = 100
+    let messages = HealthCheck().findings(in: seen).map(\.message)
+    #expect(messages.count == (commitsWait ? 2 : 1))
+    #expect(messages.allSatisfy { $0.contains("--to lsn:99") && $0.contains("not a fault of its disk") })
+  }
   @Test func eachFaultHasItsReason() throws {
     let host = ProcessStatus(kind: "host", name: "a", release: "", highestFormatLevel: 1, droppedMessages: 0)
     let endpoint = #"{"name": "reports", "kind": "reader", "members": [], "staticMembers": ["writer"]}"#

@@ -31,6 +31,27 @@ import Testing
     c.check()
   }
 
+  @Test(arguments: [true, false]) func aScrubFindsARecordThatNoNodeCanApply(isWrong: Bool) throws {
+    let c = try TestCluster(2)
+    c.create()
+    var log = log(firstImage: isWrong ? [1] : Self.base)
+    for node in 0..<2 { send(log, to: node, minReadPoint: LSN(2), c) }
+    c.nodes[0].machine.requestScrub()
+    c.pass(milliseconds: 1500)
+    let found = c.nodes[0].machine.statistics
+    #expect(found.scrub?.unappliedPage == (isWrong ? "\(testPage(0))" : nil) && found.scrub?.isUnverified == isWrong)
+    #expect(found.damageFound == 0 && c.status(0)?.isDamaged == false)
+
+    log.append(0, .image, Self.moved)
+    for node in 0..<2 { send(log, to: node, minReadPoint: log.last, c) }
+    c.nodes[0].machine.requestScrub()
+    c.pass(milliseconds: 500)
+    let repaired = c.nodes[0].machine.statistics.scrub
+    #expect(repaired?.unappliedPage == nil && repaired?.isUnverified == false)
+    #expect(c.read(0, testPage(0), at: LSN(3), requiredSCL: LSN(3)) == .page(LSN(3), Self.moved))
+    c.check()
+  }
+
   @Test(arguments: [UInt64(2), 3]) func aMissingBaseBeforeADiscardIsNoDamage(minReadPoint: UInt64) throws {
     let c = try TestCluster(1)
     c.create()

@@ -41,6 +41,8 @@ import Testing
     volume.receive(message.encoded(header))
   }
   private func ranges(_ id: PageID, version: LSN) -> [ClosedRange<LSN>] {
+    // The backup is not asked for a version that the writer has in its cache.
+    volume.writer.pages.cache.remove(id)
     receive(.readPage(request: 1, page: id, readPoint: volume.writer.vdl, requiredSCL: version))
     return volume.writer.takeBackupPageRequests().flatMap(\.ranges)
   }

@@ -47,7 +47,8 @@ struct ScrubCommand: ParsableCommand {
           if report.fastPercent == nil, report.isUnverified != true {
             print("\(node) is whole" + (total > before ? "; damaged blocks repaired: \(total - before)" : ""))
           } else if report.fastPercent == nil, report.unrepairedSeconds != nil {
-            print("\(node) has damage that could not be repaired; \(ScrubReport.remedy)")
+            let problem = report.unappliedProblem ?? "has damage that could not be repaired; \(ScrubReport.remedy)"
+            print("\(node) \(problem)")
             failed.append(node)
           } else {
             if showsProgress { print("\(node): \(report.activity)") }
