@@ -56,7 +56,7 @@ public enum PlantedBugCampaign {
     case .restoreStalePage: [.i9]
     case .reportUnacknowledgedTail: [.machine]
     case .scrubOmitsJournal: [.machine]
-    case .scrubOmitsCopyDeltas: [.machine]
+    case .scrubOmitsCopyDeltas: [.liveness]
     case .coalesceAroundLostRecord: [.i9]
     case .forgetPagesAfterCompaction: [.i9]
     case .indexAtWrongPositions: [.machine]
@@ -74,7 +74,7 @@ public enum PlantedBugCampaign {
     case .copyDeltaKeepsOldBase: [.i11, .i9, .i8, .machine]
     case .periodicImageOmitsChange: [.i11, .i9, .i8, .i10]
     case .changePublishedFrame, .publishEvictedPageAsZeros: [.i11]
-    case .trustCachedBase: [.i11]
+    case .trustCachedBase: [.i11, .i8, .i9, .i10, .prefix]
     case .readerAppliesAboveVDL: [.i8]
     case .partialMiniTransactionVisible: [.i8]
     case .dropPendingMissRecords: [.i8]
@@ -115,7 +115,7 @@ public enum PlantedBugCampaign {
   }
 
   /// The bugs that are searched for with the unchanged options of `borealis sim --world`.
-  package static let foundInWorld: [PlantedBug] = []
+  package static let foundInWorld: [PlantedBug] = [.trustCachedBase, .scrubOmitsCopyDeltas]
 
   /// Returns the seed's options, adjusted to the faults, workload and policy that expose the bug.
   package static func options(_ bug: PlantedBug, seed: UInt64) -> SimulationOptions {

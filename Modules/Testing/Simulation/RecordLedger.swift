@@ -12,6 +12,8 @@ final class RecordLedger {
     var isConsistencyPoint: Bool
     var isIssued: Bool
     var page: PageID
+    /// Whether the record is an image or a discard.
+    var replacesPage: Bool = false
     static let none = Entry(
       checksum: 0, epoch: .zero, group: ProtectionGroupID(0), isConsistencyPoint: false, isIssued: false,
       page: PageID(object: .catalog, index: 0))
@@ -50,7 +52,7 @@ final class RecordLedger {
     if entries[index].isIssued { return entries[index] }
     entries[index] = Entry(
       checksum: checksum, epoch: header.epoch, group: header.group, isConsistencyPoint: header.isConsistencyPoint,
-      isIssued: true, page: header.page)
+      isIssued: true, page: header.page, replacesPage: header.kind != .delta || header.isCompressed)
     highest = max(highest, header.lsn)
     if let i = groups.firstIndex(where: { $0.page == header.page }) {
       if groups[i].lsn < header.lsn { groups[i] = (header.page, header.group, header.lsn) }

@@ -106,7 +106,7 @@ extension Simulation {
         if liveness.isMinimal { beginCommitting() } else { enter(.repairing) }
       }
     case .repairing:
-      if isRepaired() { beginCommitting() }
+      if isRepaired(), hasNoWrongBase() { beginCommitting() }
     case .committing:
       if commitLast() {
         enter(.waiting)

@@ -16,8 +16,9 @@ extension Simulation {
   func send(_ bytes: [UInt8], from: PeerID, to: PeerID) {
     let envelope = Envelope(bytes)
     if let node = from.node {
-      // Only `PageDamageSimulation` answers a node's request for a page from the backup.
-      guard envelope.kind != MessageKind.readPage else { return }
+      // In the world, the writer answers a node's request for a page from its cache. Only `PageDamageSimulation` answers
+      // it from the backup.
+      guard envelope.kind != MessageKind.readPage || options.world != nil else { return }
       inspect(bytes, envelope, fromNode: node, to: to)
     } else {
       inspect(bytes, envelope, fromInstance: from, to: to)

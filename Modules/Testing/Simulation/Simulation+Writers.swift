@@ -130,6 +130,7 @@ extension Simulation {
           _ = machine.trimCache()
           if now >= machine.restsUntil ?? now { machine.tick(now: now, into: &effects) }
         }
+        rewritePages(on: writer)
       } else if hasRecoveryTimedOut(writer) {
         story.note(now, "\(peer) abandons recovery, which has timed out without the nodes that were added since")
         return end(writer)

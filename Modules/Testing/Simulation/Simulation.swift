@@ -84,6 +84,7 @@ public final class Simulation {
   /// The database model, if the workload is `SimulationOptions.Workload.sql`.
   var database: DatabaseWorkload?
   var travel = TimeTravel()
+  var memory: MemoryFaults = MemoryFaults()
   var mtr: MiniTransaction
   var nextRead: ReadID = 1
   var nextInstance: UInt32 = 1

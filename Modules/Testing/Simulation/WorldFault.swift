@@ -8,6 +8,8 @@ struct WorldFault: Sendable {
   static let all: [WorldFault] = [
     WorldFault("outage") { $0.beginLongOutage() },
     WorldFault("scrub") { $0.requestScrub() },
+    WorldFault("cache-bit-flip") { $0.flipCachedBits() },
+    WorldFault("wrong-base") { $0.logWrongBase() },
   ]
 
   let name: String

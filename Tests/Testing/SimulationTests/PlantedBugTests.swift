@@ -10,12 +10,10 @@ import Testing
   /// Bugs that have a name, but that no state machine has yet.
   static let unplanted: [PlantedBug] = [
     .scrubOmitsJournal,
-    .scrubOmitsCopyDeltas,
     .coalesceAroundLostRecord,
     .forgetPagesAfterCompaction,
     .indexAtWrongPositions,
     .exportStopsAtDamagedLog,
-    .trustCachedBase,
     .rebuildOnlyWithoutZone,
     .declarationOnlyOnSurvivors,
     .writeAtEndOfCopyUndoesChanges,
