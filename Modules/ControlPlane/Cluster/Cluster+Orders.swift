@@ -119,8 +119,10 @@ extension Cluster {
         log.add(ClusterEvent(name, notice.message, level: notice.isWarning ? .warning : .info, fields: [:]))
       case .volumeNotice(let notice):
         guard filter.shouldReport(notice.message) else { return }
-        log.add(
-          ClusterEvent(ClusterEvent.Name(rawValue: notice.rawValue), notice.message, level: .warning, fields: [:]))
+        switch notice {
+        case .cacheDamaged: log.add(ClusterEvent("cacheDamaged", notice.message, level: .warning, fields: [:]))
+        case .pageRewritten: log.add(ClusterEvent("pageRewritten", notice.message, level: .warning, fields: [:]))
+        }
       case .volume(let event):
         switch event {
         // The writer reports these only when a problem begins or ends, so they need no deduplication.

@@ -1,5 +1,5 @@
-/// A warning for operators from a writer or a reader, whose raw value is the name of the cluster event.
-package enum VolumeNotice: String, Sendable {
+/// A warning for operators from a writer or a reader.
+package enum VolumeNotice: Hashable, Sendable {
   /// A cached page did not match its checksum, and was dropped.
   case cacheDamaged
   /// The writer has logged an image of a cached page that a storage node could not produce.
