@@ -306,6 +306,8 @@ struct JournalHeader: Hashable, Sendable {
   var chunkSize: UInt32
   /// The random disk identifier chosen at formatting, or 0 if the files predate disk identifiers.
   var incarnation: UInt64 = 0
+  /// The number of frames in which a compaction has stored the state, or 0 if that is unknown or there was none.
+  var compactedFrames: UInt64 = 0
 
   /// Returns two sectors, each with a copy of the header.
   func encoded() -> [UInt8] {
@@ -319,6 +321,7 @@ struct JournalHeader: Hashable, Sendable {
     b.appendInteger(identity.volume.value)
     b.appendInteger(chunkSize)
     b.appendInteger(incarnation)
+    b.appendInteger(compactedFrames)
     b.appendZeros(60 - b.count)
     b.appendInteger(CRC32C.checksum(b))
     b.appendZeros(512 - b.count)
@@ -339,6 +342,6 @@ struct JournalHeader: Hashable, Sendable {
     let volume = VolumeID(try r.u64())
     return JournalHeader(
       generation: generation, identity: StoreIdentity(node: node, volume: volume), pageSize: pageSize,
-      chunkSize: try r.u32(), incarnation: try r.u64())
+      chunkSize: try r.u32(), incarnation: try r.u64(), compactedFrames: try r.u64())
   }
 }

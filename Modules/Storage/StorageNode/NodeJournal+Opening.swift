@@ -99,6 +99,9 @@ extension NodeJournal {
       if number == 0, generation > 1 { state.forgetAbandonableCopies() }
       position = position.advanced(past: buffer)
     }
+    guard number >= compactedFrames else {
+      throw Self.damaged(live, "frame \(number) at byte \(at) is invalid, but a compaction has written it")
+    }
     resume(at: position)
     table.finishReplay()
     // A frame is written only after the previous frame is durable. A valid frame with a higher number therefore proves

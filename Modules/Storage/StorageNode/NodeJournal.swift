@@ -43,6 +43,8 @@ struct NodeJournal: Sendable {
     var slot: Int?
     /// Whether all of the page table was copied.
     var isComplete = false
+    /// The value for the new header.
+    var compactedFrames: UInt64 = 0
   }
 
   let identity: StoreIdentity
@@ -53,6 +55,8 @@ struct NodeJournal: Sendable {
   var state = JournalState()
   private(set) var live: StorageFile
   private(set) var generation: UInt64
+  /// See `JournalHeader.compactedFrames`.
+  private(set) var compactedFrames: UInt64
   /// The end of the durable frames in the live file.
   private(set) var end: JournalPosition = JournalPosition()
   /// Whether the scrubber has found damage, which the next compaction repairs.
@@ -84,14 +88,15 @@ struct NodeJournal: Sendable {
     pageSize = header.pageSize
     chunkSize = header.chunkSize
     incarnation = header.incarnation
-    generation = header.generation
+    (generation, compactedFrames) = (header.generation, header.compactedFrames)
     self.live = live
     self.hasOldFile = hasOldFile
   }
 
   var header: JournalHeader {
     JournalHeader(
-      generation: generation, identity: identity, pageSize: pageSize, chunkSize: chunkSize, incarnation: incarnation)
+      generation: generation, identity: identity, pageSize: pageSize, chunkSize: chunkSize, incarnation: incarnation,
+      compactedFrames: compactedFrames)
   }
   /// Sets the position of the next frame after replay.
   mutating func resume(at position: JournalPosition) { end = position }
@@ -132,7 +137,9 @@ struct NodeJournal: Sendable {
   /// Returns the operations of the next compaction step.
   ///
   /// The steps write the state, the page table in parts, and the header, and finally truncate the old file.
-  mutating func beginCompactionStep(_ table: borrowing PageTable, pagesPerStep: Int) -> [StorageOperation] {
+  mutating func beginCompactionStep(_ table: borrowing PageTable, pagesPerStep: Int, bug: PlantedBug?)
+    -> [StorageOperation]
+  {
     ensure(!isFrameInDoubt && !isHeaderInDoubt, "the journal would be compacted before a failed write is repaired")
     if hasOldFile, compaction == nil { return [.truncate(other, to: 0), .sync(other)] }
     var copy = compaction ?? Compaction()
@@ -141,13 +148,17 @@ struct NodeJournal: Sendable {
       isFinishing = true
       var new = header
       new.generation += 1
-      // Replay takes a corrupt last frame for a torn write, so that frame must not be a part of the page table.
-      var last: [UInt8] = JournalFrame.begin()
-      JournalFrame.seal(&last, count: 0, generation: generation + 1, number: copy.end.frames)
-      operations = [
-        .write(other, at: copy.end.offset, last), .sync(other), .write(other, at: 0, new.encoded()), .sync(other),
-      ]
-      copy.end = copy.end.advanced(past: last)
+      if bug != .forgetPagesAfterCompaction {
+        // Replay takes corrupt frames at the end for a torn write, so the header says how many must be intact. Release
+        // 0.5.0 ignores that number, and detects the loss of one frame by the empty one that follows.
+        copy.compactedFrames = copy.end.frames
+        var last: [UInt8] = JournalFrame.begin()
+        JournalFrame.seal(&last, count: 0, generation: generation + 1, number: copy.end.frames)
+        operations.append(.write(other, at: copy.end.offset, last))
+        copy.end = copy.end.advanced(past: last)
+      }
+      new.compactedFrames = copy.compactedFrames
+      operations += [.sync(other), .write(other, at: 0, new.encoded()), .sync(other)]
     } else {
       var frame = JournalFrame.begin()
       var count = 0
@@ -203,7 +214,7 @@ struct NodeJournal: Sendable {
       compaction = nil
     } else if isFinishing {
       live = other
-      generation += 1
+      (generation, compactedFrames) = (generation + 1, copy.compactedFrames)
       (end, isDamaged) = (copy.end, false)
       compaction = nil
       hasOldFile = true

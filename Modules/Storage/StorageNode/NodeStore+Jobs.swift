@@ -82,7 +82,8 @@ extension NodeStore {
       let after = new.retired.map { JournalEntry.chunkRetired($0) } + factsWithPages.map { JournalEntry.fact($0) }
       operations = writes + journal.beginAppend(entries + after)
     case .compaction:
-      operations = journal.beginCompactionStep(pages.table, pagesPerStep: configuration.limits.pagesPerStep)
+      operations = journal.beginCompactionStep(
+        pages.table, pagesPerStep: configuration.limits.pagesPerStep, bug: configuration.plantedBug)
     case .release:
       // Both *emptying* and *hollowing* release the disk space of unused log slots. Emptying applies to the slots that
       // are kept for reuse, when the disk is nearly full. Hollowing applies to the other unused slots.

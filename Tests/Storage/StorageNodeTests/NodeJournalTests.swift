@@ -85,7 +85,7 @@ import Testing
   }
 
   /// Damage at the end of a compacted journal must not pass as a torn write, which would drop the page table.
-  @Test func damageAfterACompactionIsDetected() throws {
+  @Test(arguments: [4, 1024]) func damageAfterACompactionIsDetected(bytes: Int) throws {
     let disk = Disk(InMemoryStorageBackend())
     var store = try open(disk)
     let (group, page) = (ProtectionGroupID(1), PageID(object: ObjectID(1), index: 1))
@@ -101,7 +101,7 @@ import Testing
     }
     #expect(store.journal.generation == 2)
     #expect(try open(disk).pages.version(group, page) == LSN(1))
-    try disk.perform(.write(.journalB, at: JournalHeader.framesStart + 512, [0, 0, 0, 0]))
+    try disk.perform(.write(.journalB, at: JournalHeader.framesStart + 512, [UInt8](repeating: 0, count: bytes)))
     #expect(throws: (any Error).self) { _ = try open(disk) }
   }
 
