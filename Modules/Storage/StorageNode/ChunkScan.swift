@@ -37,16 +37,22 @@ struct ChunkScan {
   private let window: Int
   private var buffer: [UInt8] = []
   private var bufferStart = 0
+  /// The number of failed sectors after which a failed window is lost as a whole, or nil if failures are thrown.
+  private var badSectorsLeft: Int?
+  /// Limits the duration of a scan, because a device can take seconds to report each bad sector.
+  private static let badSectorsMax: Int = 1024
 
   /// Scans `size` bytes at `base`, and calls `visit` with each record and its position in the log file.
   ///
   /// Only blocks with the given `sequence` are accepted. If `sequence` is nil, the scan adopts the first sequence
-  /// number above `floor` that it finds in a header.
+  /// number above `floor` that it finds in a header. With `skipsBadSectors`, unreadable sectors count as corrupt.
   static func run(
     _ backend: any StorageBackend, base: UInt64, size: Int, sequence: UInt64?, above floor: UInt64 = 0,
-    identity: StoreIdentity, window: Int, bug: PlantedBug?, visit: (RecordHeader, UInt64) -> Void
+    identity: StoreIdentity, window: Int, skipsBadSectors: Bool = false, bug: PlantedBug?,
+    visit: (RecordHeader, UInt64) -> Void
   ) throws(StorageBackendError) -> Result {
     var scan = ChunkScan(backend: backend, base: base, size: size, identity: identity, window: window)
+    scan.badSectorsLeft = skipsBadSectors ? Self.badSectorsMax : nil
     return try scan.run(sequence, above: floor, bug: bug, visit)
   }
 
@@ -66,11 +72,29 @@ struct ChunkScan {
     if offset < bufferStart || end > bufferStart + buffer.count {
       bufferStart = offset
       buffer.removeAll(keepingCapacity: true)
-      try backend.append(
-        .log, at: base + UInt64(offset), count: min(size - offset, max(count, window)), to: &buffer)
+      try fill(count: min(size - offset, max(count, window)))
     }
     let range: Range<Int> = (offset - bufferStart)..<(end - bufferStart)
     return buffer.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
+  }
+  /// Reads `count` bytes at `bufferStart`, with zeros in place of the bad sectors that may be skipped.
+  private mutating func fill(count: Int) throws(StorageBackendError) {
+    let start: UInt64 = base + UInt64(bufferStart)
+    do throws(StorageBackendError) { return try backend.append(.log, at: start, count: count, to: &buffer) } catch {
+      guard error.code == .inputOutput, badSectorsLeft != nil else { throw error }
+    }
+    while buffer.count < count, badSectorsLeft != 0 {
+      let at: UInt64 = start + UInt64(buffer.count)
+      let length: Int = min(count - buffer.count, 512 - Int(at % 512))
+      do throws(StorageBackendError) { try backend.append(.log, at: at, count: length, to: &buffer) } catch {
+        guard error.code == .inputOutput else { throw error }
+        buffer.appendZeros(length)
+        badSectorsLeft? -= 1
+      }
+    }
+    buffer.appendZeros(count - buffer.count)
+    // This throws if the whole device is failing, which proves nothing about its sectors.
+    _ = try NodeJournal.headers(backend)
   }
   private mutating func withRecords<Value>(
     _ offset: Int, _ block: FlushBlock, _ body: (UnsafeRawBufferPointer) -> Value

@@ -40,6 +40,7 @@ struct IndexRead: Sendable {
   private let records: Int
   private let position: UInt64
   private let scanWindow: Int
+  private let skipsBadSectors: Bool
 
   private(set) var filter: PageFilter?
   /// The index, from the time that `perform` has read it successfully until `dropIndex` releases it.
@@ -64,7 +65,7 @@ struct IndexRead: Sendable {
     filter = chunk.filter
     self.position = position
     self.identity = identity
-    self.scanWindow = scanWindow
+    (self.scanWindow, skipsBadSectors) = (scanWindow, chunk.hasBadSectors)
     self.queries = queries
   }
 
@@ -140,7 +141,7 @@ struct IndexRead: Sendable {
     var rebuilt = OpenIndex()
     let scan = try ChunkScan.run(
       backend, base: blocks.lowerBound, size: blocks.count, sequence: sequence, identity: identity, window: scanWindow,
-      bug: nil
+      skipsBadSectors: skipsBadSectors, bug: nil
     ) { rebuilt.insert(RecordEntry($0, position: $1)) }
     let isWhole = scan.damaged.isEmpty && !scan.isTorn && scan.flushes >= flushes
     let entries = rebuilt.sorted()

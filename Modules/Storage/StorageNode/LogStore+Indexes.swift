@@ -83,6 +83,7 @@ extension LogStore {
     case nil:
       guard let index = read.index else { break }
       chunks[i].loaded = index
+      (chunks[i].unreadableSince, chunks[i].hasBadSectors) = (nil, false)
       touch(i)
       evict(keeping: i)
     }
@@ -103,6 +104,20 @@ extension LogStore {
       return chunks[i].groups.map(\.group)
     }
     return nil
+  }
+
+  /// Whether `giveUpBadSectors` has a chunk to wait for.
+  var mayHaveBadSectors: Bool { chunks.contains { $0.isUnreadable && !$0.hasBadSectors } }
+
+  /// Lets the next read of a chunk skip its bad sectors, once the chunk has been unreadable for `delay` nanoseconds.
+  ///
+  /// The chunk would otherwise block lookups, recoveries and coalescing forever.
+  mutating func giveUpBadSectors(after delay: UInt64, now: Instant) {
+    for i in chunks.indices where chunks[i].isUnreadable && !chunks[i].hasBadSectors {
+      let since: Instant = chunks[i].unreadableSince ?? now
+      chunks[i].unreadableSince = since
+      if now.nanoseconds(since: since) >= delay { (chunks[i].hasBadSectors, chunks[i].isUnreadable) = (true, false) }
+    }
   }
 
   /// Allows unreadable chunks to be read again, because I/O errors can be transient.

@@ -66,6 +66,10 @@ package struct LogStore: ~Copyable, Sendable {
     ///
     /// Lookups in this chunk then fail immediately, because each retry would read the whole chunk.
     var isUnreadable = false
+    /// When the node first noticed `isUnreadable`, until a read succeeds.
+    var unreadableSince: Instant?
+    /// Whether the I/O errors have lasted so long that the sectors that cannot be read count as corrupt.
+    var hasBadSectors: Bool = false
     /// Whether the index is to be written again from `loaded`, which must therefore stay cached.
     var isIndexDamaged = false
     /// A counter that increases when the replacement of a damaged index begins or ends, which outdates earlier reads.

@@ -38,6 +38,7 @@ extension StorageNode {
     coalescer.pace.appendPressure > 0 || coalescer.pace.appendedBytes > configuration.busyBytes || coalescer.isActive
       || !store.pack.bytes.isEmpty || copier.hasIncoming || store.health.backgroundFailure != nil
       || aheadWriter.hasPendingPages(store) || !reader.damages.isEmpty || !replies.isEmpty || !store.log.losses.isEmpty
+      || store.log.mayHaveBadSectors
       || scrubber.isRepairingFiles
   }
 

@@ -287,6 +287,7 @@ public struct StorageNode: ~Copyable, Sendable {
     coalescer.pace.tick(now: now, state, store)
     if activity.appends > 0 { (activity.appends, activity.needsTick) = (0, true) }
     if store.health.expireFailures(now: now) { store.retryBackground() }
+    if !store.health.hasFailedDisk { store.log.giveUpBadSectors(after: 10 * configuration.diskRetryInterval, now: now) }
     handleLosses()
     lastTick = now
     copier.tick(now: now, &state)

@@ -5,6 +5,21 @@ import Testing
 
 @testable import BorealisStorageNode
 
+/// A backend on which reads of the log fail if they touch one of `ranges`.
+private struct BadSectors: WrappingStorageBackend {
+  let base: any StorageBackend
+  let ranges: [Range<UInt64>]
+
+  func read(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer)
+    throws(StorageBackendError)
+  {
+    guard file != .log || !ranges.contains(where: (offset..<(offset + UInt64(buffer.count))).overlaps) else {
+      throw StorageBackendError(.inputOutput, operation: "read", file: file)
+    }
+    try base.read(file, at: offset, into: buffer)
+  }
+}
+
 // What a device cannot read is lost like what has rotted; a device that is gone is not.
 extension RepairNodeTests {
   private func failReads(_ c: TestCluster, _ node: Int, _ file: StorageFile, times: Int? = 1) {
@@ -87,6 +102,36 @@ extension RepairNodeTests {
       try expectAll(c, log, 0, pages: 150)
     }
     try c.checkChains()
+  }
+
+  @Test("a chunk with bad sectors in its index and its records gets those records from a peer")
+  func badSectorsInAChunk() throws {
+    let (c, log) = try withSealedChunk()
+    let node = c.nodes[0]
+    let device = BadSectors(base: node.backend, ranges: [(4 << 10)..<(8 << 10), (60 << 10)..<(64 << 10)])
+    node.machine = try StorageNode(
+      id: node.id, volume: testVolume, backend: device, configuration: node.configuration, now: c.now)
+    for _ in 0..<4 {
+      for page in UInt64(0)..<150 { _ = c.read(0, testPage(page), at: log.last, requiredSCL: log.last) }
+      c.pass(milliseconds: 1500)
+    }
+    #expect(node.machine.statistics.recordsPulled > 0)
+    try expectAll(c, log, 0, pages: 150)
+    try c.checkChains()
+  }
+
+  @Test("a chunk loses no records while its whole device is unreadable")
+  func aLongOutageIsNoBadSector() throws {
+    let (c, log) = try withSealedChunk()
+    for k in c.nodes[0].machine.store.log.chunks.indices { c.nodes[0].machine.store.log.chunks[k].loaded = nil }
+    for file in StorageFile.allCases { failReads(c, 0, file, times: nil) }
+    for _ in 0..<4 {
+      #expect(c.read(0, testPage(0), at: log.last, requiredSCL: log.last) == .refused(.damaged))
+      c.pass(milliseconds: 1500)
+    }
+    let chunks: [LogStore.Chunk] = c.nodes[0].machine.store.log.chunks
+    #expect(chunks[0].hasBadSectors && c.nodes[0].machine.statistics.damageFound == 0)
+    #expect(c.scl(0) == log.last.value)
   }
 
   @Test("a coalescing pass does not skip the records that its chunk loses", arguments: 1...9, [false, true])
