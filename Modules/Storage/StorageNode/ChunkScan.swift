@@ -14,6 +14,8 @@ struct ChunkScan {
     var used = 0
     /// The number of blocks before `used`, including corrupt ones.
     var flushes: UInt32 = 0
+    /// The number of those blocks that are intact.
+    var intactBlocks: Int = 0
     /// The number of records in those blocks, according to their headers.
     var written = 0
     /// The byte ranges of the chunk that are corrupt, excluding a torn last block.
@@ -179,6 +181,7 @@ struct ChunkScan {
   private func accept(_ block: FlushBlock, _ offset: Int, _ result: inout Result) {
     result.used = min(size, offset + block.size)
     result.flushes = block.number + 1
+    result.intactBlocks += 1
     result.written += Int(block.recordCount)
     result.knownVDL = max(result.knownVDL, block.knownVDL)
   }

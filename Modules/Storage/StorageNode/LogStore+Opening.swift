@@ -30,22 +30,25 @@ extension LogStore {
     for slot in 0..<UInt32(kept.slotCount) where kept.bytes(in: slot) > 0 && slotSequence[Int(slot)] == 0 {
       if configuration.plantedBug != .forgetKeptChunks { keep(slot) }
     }
-    var (found, blank) = try findUnsealed(above: state.lastSealed)
-    found.sort { $0.sequence < $1.sequence }
     // The log was durable up to the end that the journal records. A block that is missing before that end is therefore
     // reported as corruption, and not treated as a write that a crash has torn.
     let stated = state.segments.map(\.logEnd).max() ?? LogEnd()
-    let newest = max(found.last?.sequence ?? 0, stated.chunk, state.lastSealed)
-    for sequence in (state.lastSealed + 1)..<(newest + 1) where !found.contains(where: { $0.sequence == sequence }) {
-      // No block of this chunk was found.
-      report.damagedLog.append(DamagedRange(chunk: sequence, range: 0..<0))
+    let search: ChunkSearch = try ChunkSearch(self, above: state.lastSealed, expecting: stated.chunk)
+    var previous: UInt64 = state.lastSealed
+    func reportMissing(below next: UInt64) {
+      for sequence in (previous + 1)..<max(previous + 1, next) {
+        report.damagedLog.append(DamagedRange(chunk: sequence, range: 0..<0))
+      }
     }
-    for (n, candidate) in found.enumerated() {
+    while let candidate = search.chunk(after: previous) {
+      reportMissing(below: candidate.sequence)
+      previous = candidate.sequence
       slotSequence[Int(candidate.slot)] = candidate.sequence
       var scanned = try scan(candidate.slot, candidate.sequence, into: &report)
-      let isLast = n + 1 == found.count
+      let next: ChunkSearch.Found? = search.chunk(after: previous)
+      let isLast = next == nil
       // The headers of the next chunk record how many blocks this one had.
-      var blocks = isLast ? 0 : try peek(found[n + 1])
+      var blocks: UInt32 = next?.sequence == previous + 1 ? next?.previousFlushes ?? 0 : 0
       if stated.chunk == candidate.sequence { blocks = max(blocks, stated.blocks) }
       let isCut = blocks > scanned.flushes
       if isCut {
@@ -64,8 +67,9 @@ extension LogStore {
       let isWhole = isLast && !isCut && candidate.sequence >= stated.chunk
       if !isWhole || scanned.used + IndexBlock.size(max(scanned.written, index.count)) > chunkSize { closeActive() }
     }
-    nextSequence = newest + 1
-    sortUnused(blank: blank)
+    nextSequence = max(previous, stated.chunk) + 1
+    reportMissing(below: nextSequence)
+    sortUnused(blank: search.blank)
     recountAfterOpening()
   }
 
@@ -114,58 +118,5 @@ extension LogStore {
         DamagedRange(chunk: sequence, range: fileRange(slot, range.lowerBound, range.upperBound)))
     }
     return result
-  }
-
-  /// Returns the previous chunk's block count from a chunk's first header, or 0 if that header is corrupt.
-  private func peek(_ chunk: (sequence: UInt64, slot: UInt32)) throws(StorageBackendError) -> UInt32 {
-    let sector = try firstSector(chunk.slot)
-    let identity = identity
-    let header = sector.withUnsafeBytes { try? FlushBlock.decode($0, identity: identity) }
-    guard let header, header.0.sequence == chunk.sequence else { return 0 }
-    return header.0.previousFlushes
-  }
-  private func firstSector(_ slot: UInt32) throws(StorageBackendError) -> [UInt8] {
-    var sector: [UInt8] = []
-    try backend.append(.log, at: UInt64(slot) * UInt64(chunkSize), count: 512, to: &sector)
-    return sector
-  }
-
-  /// Returns the slots that hold an unsealed chunk, and those that begin with zeros.
-  private func findUnsealed(above floor: UInt64) throws(StorageBackendError) -> (
-    found: [(sequence: UInt64, slot: UInt32)], blank: [UInt32]
-  ) {
-    var found: [(sequence: UInt64, slot: UInt32)] = []
-    var blank: [UInt32] = []
-    var suspicious: [UInt32] = []
-    for slot in 0..<UInt32(slotCount) where slotSequence[Int(slot)] == 0 {
-      let sector = try firstSector(slot)
-      let identity = identity
-      let header = sector.withUnsafeBytes { try? FlushBlock.decode($0, identity: identity) }
-      if let (block, _) = header, block.offset == 0 {
-        if block.sequence > floor { found.append((block.sequence, slot)) }
-      } else if sector.allSatisfy({ $0 == 0 }) {
-        blank.append(slot)
-      } else {
-        suspicious.append(slot)
-      }
-    }
-    // A first sector that is neither a header nor zeros may be a corrupt header, so its slot is searched for later
-    // blocks. Chunks are numbered consecutively, and if the numbers found still have a gap, the slots that begin with
-    // zeros are searched too.
-    func search(_ slots: [UInt32]) throws(StorageBackendError) {
-      for slot in slots {
-        let result = try ChunkScan.run(
-          backend, base: UInt64(slot) * UInt64(chunkSize), size: chunkSize, sequence: nil, above: floor,
-          identity: identity, window: configuration.limits.scanWindowBytes, bug: nil
-        ) { _, _ in }
-        if result.isFound, !found.contains(where: { $0.sequence == result.sequence }) {
-          found.append((result.sequence, slot))
-        }
-      }
-    }
-    try search(suspicious)
-    let highest = found.map(\.sequence).max() ?? floor
-    if highest - floor != UInt64(found.count) { try search(blank) }
-    return (found, blank)
   }
 }

@@ -176,6 +176,21 @@ private final class LogWorld {
     #expect(world.store.opening.damagedLog.first?.range.lowerBound == 0)
   }
 
+  /// The write of a chunk's first block is lost, or reaches the next slot, and the journal does not know the chunk.
+  @Test(arguments: [false, true]) func aChunkWithoutItsFirstBlockIsFound(isMisdirected: Bool) throws {
+    let world = try LogWorld(seed: 3)
+    guard case .write(.log, 0, let first)? = try world.write(4).first else { throw CancellationError() }
+    for _ in 0..<3 { try world.write(4) }
+    try world.disk.perform(.write(.log, at: 0, [UInt8](repeating: 0, count: first.count)))
+    if isMisdirected { try world.disk.perform(.write(.log, at: 16384, first)) }
+    for _ in 0..<2 {
+      try world.reopen()
+      #expect(try world.readable() == (5...16).map { LSN($0) })
+      #expect(world.store.opening.damagedLog.map(\.chunk) == [1])
+      #expect(world.store.checkInvariants().isEmpty)
+    }
+  }
+
   /// The last block of a chunk that is full and not sealed is damaged: the chunk after it tells.
   @Test func rotAtEndOfFullChunk() throws {
     let world = try LogWorld(seed: 4)
