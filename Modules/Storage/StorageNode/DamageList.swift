@@ -68,6 +68,10 @@ struct DamageList: Sendable {
   /// The number of copy deltas that were listed because they did not apply; `counts` omits them.
   private(set) var wrongBases: UInt64 = 0
   private var nextRequest: UInt64
+  /// The groups in which damage was found since the node was last whole.
+  private var suspects: [ProtectionGroupID] = []
+  /// Whether several passes of the fast scrub in a row have found damage.
+  private var isRecurring: Bool = false
 
   /// The maximum number of items.
   let capacity: Int
@@ -86,6 +90,13 @@ struct DamageList: Sendable {
 
   /// Returns whether the node's own copy of a group is damaged, so that another node would be a better place for it.
   func contains(_ group: ProtectionGroupID) -> Bool { all.contains { $0.group == group && !$0.isWrongBase } }
+  /// Returns whether a segment has damage, or keeps getting damage that is repaired too quickly for a status to show.
+  func isDamaged(_ group: ProtectionGroupID) -> Bool { contains(group) || isRecurring && suspects.contains(group) }
+  /// Takes the state of the fast scrub.
+  mutating func noteScrub(isUnverified: Bool, keepsFailing: Bool) {
+    if !isUnverified { suspects.removeAll() }
+    isRecurring = keepsFailing
+  }
   func contains(record lsn: LSN, group: ProtectionGroupID) -> Bool {
     all.contains { $0.kind == .record && $0.lsn == lsn && $0.group == group }
   }
@@ -119,6 +130,7 @@ struct DamageList: Sendable {
   /// If the list is full, an item is dropped, and the scrubber finds it again later. An evictable item is dropped in
   /// preference to the new one, so that pages without any intact copy cannot prevent the repair of others.
   private mutating func add(_ damage: Damage) {
+    if !damage.isWrongBase, !suspects.contains(damage.group) { suspects.append(damage.group) }
     guard !all.contains(damage) else { return }
     if all.count < capacity {
       if damage.isWrongBase { wrongBases += 1 } else { counts.found += 1 }
@@ -205,7 +217,10 @@ struct DamageList: Sendable {
     counts = (counts.found + UInt64(found), counts.repaired + UInt64(repaired))
   }
   /// Forgets the items of a segment that has been removed.
-  mutating func removeAll(of group: ProtectionGroupID) { all.removeAll { $0.group == group } }
+  mutating func removeAll(of group: ProtectionGroupID) {
+    all.removeAll { $0.group == group }
+    suspects.removeAll { $0 == group }
+  }
 
   // MARK: Requests to peers
 

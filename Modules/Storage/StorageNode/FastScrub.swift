@@ -54,6 +54,9 @@ struct FastScrub: Sendable {
     (pause, damagesMax) = (configuration.scrubInterval, configuration.limits.damagesMax)
   }
 
+  /// Whether damage is not repaired, or returns after each repair.
+  var keepsFailing: Bool { failedPasses >= Self.failedPassesMax }
+
   /// Whether the pass must wait, because it would find damage faster than that is repaired and overflow `DamageList`.
   var waitsForRepairs: Bool {
     counts.pending > damagesMax / 2 && now.nanoseconds(since: countsChangedAt) < pause
@@ -80,7 +83,7 @@ struct FastScrub: Sendable {
       lastFailure = isUnverified ? (ended, now) : nil
     }
     if pass == nil, isRequested || isUnverified && isPauseOver { pass = Pass(began: now, countsAtStart: counts) }
-    let isStalled = failedPasses >= Self.failedPassesMax || counts.pending > 0 && !hasRepaired
+    let isStalled = keepsFailing || counts.pending > 0 && !hasRepaired
     unrepairedSince = isStalled ? unrepairedSince ?? now : nil
   }
 

@@ -223,7 +223,7 @@ struct ProtocolState: Sendable {
       scl: segment.scl, gcPoint: segment.gcPoint, knownVDL: knownVDL, minReadPoint: segment.minReadPoint,
       truncationEpoch: truncation.epoch,
       usedBytes: store.log.bytes(of: segment.group) + store.pages.bytes(of: segment.group),
-      isDamaged: damages.contains(segment.group))
+      isDamaged: damages.isDamaged(segment.group))
   }
 
   // MARK: Journal

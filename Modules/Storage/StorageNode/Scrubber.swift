@@ -51,6 +51,7 @@ struct Scrubber: Sendable {
   var wallClockSeconds: UInt32 = 1
   private(set) var scrubbed: UInt64 = 0
   var isUnverified: Bool { fast.isUnverified }
+  var keepsFailing: Bool { fast.keepsFailing }
   var isRepairingFiles: Bool { !fileRepairs.isEmpty }
 
   init(configuration: StorageNodeConfiguration, durable: JournalState, opening: OpeningReport, now: Instant) {

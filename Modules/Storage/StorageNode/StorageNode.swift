@@ -300,6 +300,7 @@ public struct StorageNode: ~Copyable, Sendable {
     for i in state.segments.indices { repeatRequests(i, now: now, into: &out) }
     reader.damages.requestRepairs(now: now, state, &store, &reader.reads, into: &out)
     scrubber.tick(now: now, state, &store, &reader)
+    reader.damages.noteScrub(isUnverified: scrubber.isUnverified, keepsFailing: scrubber.keepsFailing)
     if configuration.scrubInterval > 0, scrubber.nextScrub <= now { scrub(now: now) }
     if space.isDue(now) { checkSpace(now: now) }
     coalescer.tick(now: now, state, &store, &reader)
