@@ -45,6 +45,8 @@ struct PageCopier: Sendable {
     into out: inout [Outgoing]
   ) {
     guard state.segments[i].hydration == nil else { return noteAlternative(i, source, &state) }
+    // The SCL is too low while an index has yet to be read, and a copy would discard what the segment has acknowledged.
+    guard !state.segments[i].needsRebuild || state.segments[i].isHydrating else { return }
     if let since = state.segments[i].prefersLogSince, state.segments[i].mayCatchUpFromTail,
       now.nanoseconds(since: since) < state.configuration.limits.tailLogWait
     {
