@@ -58,7 +58,7 @@ package struct ArchiveCollection: Sendable {
   ///     from an archive storage class of S3.
   package init(
     of listed: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], inProgress: [String],
-    number: UInt64, unusable: Set<String> = []
+    number: UInt64, unusable: Set<String> = [], plantedBug: DamageBug? = nil
   ) {
     // A delayed write of a fenced writer's archiver can store the list of a base backup after its parts were deleted.
     // Such a base backup must not be kept in place of a complete one.
@@ -77,7 +77,8 @@ package struct ArchiveCollection: Sendable {
     // A damaged base backup still provides most pages, so it is given up for space only if an intact one restores
     // the same commits. The base backup of an old snapshot does not, because the log after it has been deleted.
     let newestEnd: ArchivePosition? = withUnusable?.endOfNewestBase(upTo: head)
-    let hasUsableBase: Bool = newestEnd.flatMap(all.plan(to:)) != nil
+    let hasUsableBase: Bool =
+      newestEnd.flatMap(all.plan(to:)) != nil || plantedBug == .fullDestinationDeletesDamagedBase
     switch kept {
     case .window(let start, let budget):
       obsolete.subtract(all.needed(upTo: head, since: start, budget: budget))

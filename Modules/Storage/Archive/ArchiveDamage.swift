@@ -10,6 +10,8 @@ package enum DamageBug: CaseIterable, Sendable {
   case damageOnlyInMemory
   /// A repair takes pages from the volume even if they have changed.
   case repairsWithChangedPages
+  /// A full destination deletes a damaged base backup, although no other one restores its commits.
+  case fullDestinationDeletesDamagedBase
 }
 
 /// The damaged objects of a history, and the restore points that depend on them.

@@ -7,6 +7,7 @@ package struct DamageReport: Sendable, Equatable {
     case fullBase = "full base backups"
     case incrementalBase = "incremental base backups"
     case deletion = "expired objects"
+    case fullDestination = "plans for a full destination"
     case damage = "damaged objects"
     case scrub = "scrubs"
     case repair = "repaired parts"

@@ -68,6 +68,7 @@ final class ModelArchiver {
     }
     for name in suspects.sorted() { try await repair(name) }
     if !suspects.isEmpty { (listed, found) = try await verify() }
+    if found.plan == nil { try planForFullDestination(listed, unusable: found.unusable) }
     if found.plan == nil || found.isBaseExpired || wantsBase {
       try await writeBase(after: found.plan?.base)
       (listed, found) = try await verify()
@@ -130,6 +131,23 @@ final class ModelArchiver {
     }
     verifier.willDelete(collection.obsolete)
     report.counts[.deletion, default: 0] += collection.obsolete.count
+  }
+  /// Checks what a destination without space for a new base backup would delete while no intact one restores the head.
+  ///
+  /// The newest base backup must stay if only its parts are damaged, because it is the last source of most pages.
+  private func planForFullDestination(_ listed: ArchiveMap, unusable: Set<String>) throws {
+    let state: DamagedSink.State = sink.state.withLock { $0 }
+    guard let base = bases.last, state.damagedAt[base.name] == nil,
+      logFiles.allSatisfy({ $0.through.lsn < base.begin || state.damagedAt[$0.name] == nil })
+    else { return }
+    for kept in [.window(since: now - retention, budget: 0), .newestBase] as [ArchiveCollection.Kept] {
+      let collection: ArchiveCollection = ArchiveCollection(
+        of: listed, upTo: archived, keeping: kept, runs: Array(1...run), inProgress: [], number: now,
+        unusable: unusable, plantedBug: bug)
+      guard let name = ([base.name] + base.parts).first(where: collection.obsolete.contains) else { continue }
+      throw DamageViolation("a full destination would delete \(name), although no other base backup replaces it")
+    }
+    report.counts[.fullDestination, default: 0] += 1
   }
 
   // MARK: Scrubs and repairs
