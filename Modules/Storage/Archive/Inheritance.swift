@@ -123,7 +123,7 @@ package struct Inheritance: Sendable {
   ///
   /// - Parameter end: The LSN at which the inheritance ended, or nil if it has not ended.
   package func isActive(at readPoint: LSN?, end: LSN?) -> Bool {
-    guard let end else { return true }
+    guard let end, readPoint != nil || plantedBug != .writeAtEndOfCopyUndoesChanges else { return true }
     return plantedBug != .hydratedForOldReadPoint && readPoint.map { $0 < end } ?? false
   }
   /// Reads a page into a new array.

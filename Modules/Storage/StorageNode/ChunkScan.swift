@@ -134,6 +134,7 @@ struct ChunkScan {
         offset += block.size
         continue
       }
+      let windowStart: Int = bufferStart
       if let start = invalidFrom {
         result.damaged.append(start..<offset)
         for suspect in suspects {
@@ -143,7 +144,7 @@ struct ChunkScan {
         suspects.removeAll()
         invalidFrom = nil
       }
-      try forEachRecord(offset, block, visit)
+      try forEachRecord(offset, block, shift: bug == .indexAtWrongPositions ? bufferStart - windowStart : 0, visit)
       accept(block, offset, &result)
       offset += block.size
     }
@@ -186,12 +187,12 @@ struct ChunkScan {
     result.knownVDL = max(result.knownVDL, block.knownVDL)
   }
 
-  /// Visits the records of a block without verifying their checksums.
+  /// Visits the records of a block without verifying their checksums; only a planted bug passes a `shift`.
   private mutating func forEachRecord(
-    _ offset: Int, _ block: FlushBlock, _ visit: (RecordHeader, UInt64) -> Void
+    _ offset: Int, _ block: FlushBlock, shift: Int = 0, _ visit: (RecordHeader, UInt64) -> Void
   ) throws(StorageBackendError) {
     let start: UInt64 = base + UInt64(offset + FlushBlock.headerSize)
-    try withRecords(offset, block) { part in
+    try withRecords(offset + shift, block) { part in
       var at = 0
       while at < part.count, let header = try? RecordHeader.decode(part, at: at, verifying: false) {
         visit(header, start + UInt64(at))

@@ -67,6 +67,9 @@ struct Coalescer: Sendable {
   /// Whether the retirement of a chunk is staged or being written, so that the pass can no longer be abandoned.
   var isRetiringChunk: Bool { pass?.isRetiring == true }
 
+  /// The sequence number of the chunk whose pages are being staged.
+  var currentChunk: UInt64? { hasMoreToStage ? pass?.sequence : nil }
+
   func passIncludes(_ group: ProtectionGroupID) -> Bool { pass?.points.contains { $0.group == group } ?? false }
   mutating func abandonPass() { pass = nil }
 

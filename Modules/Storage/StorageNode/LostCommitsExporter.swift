@@ -46,13 +46,14 @@ struct LostCommitsExporter: Sendable {
     let durable =
       state.configuration.plantedBug == .reportUnacknowledgedTail
       ? state.segments.map(\.scl).max() ?? .zero : state.knownVDL
+    let ignoresIndex: Bool = state.configuration.plantedBug == .exportStopsAtDamagedLog
     // A VDL that came from a recovery does not prove that commits were acknowledged, because a concurrent recovery may
     // choose a lower VDL. The node's last truncation range starts right above the VDL that the last known recovery
     // chose. Only a VDL above that one is considered, because it must have come from a writer.
     guard keepsLostCommits, durable > state.truncation.ranges.last?.after ?? .zero,
       let range = list.ranges.first(where: { $0.contains(durable) }),
       // Damage can have lowered an SCL below records that the node still has.
-      state.segments.contains(where: { max($0.scl, log.highestLSN(of: $0.group)) > range.after })
+      state.segments.contains(where: { max($0.scl, ignoresIndex ? .zero : log.highestLSN(of: $0.group)) > range.after })
     else { return false }
     let header = LostCommits(
       volume: state.volume, node: state.id, after: range.after, acknowledged: state.knownVDL,

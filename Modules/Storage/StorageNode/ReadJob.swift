@@ -7,6 +7,10 @@ package struct DiskRange: Hashable, Comparable, Sendable {
   package var offset: UInt64
   package var length: Int
 
+  package init(file: StorageFile, offset: UInt64, length: Int) {
+    (self.file, self.offset, self.length) = (file, offset, length)
+  }
+
   var end: UInt64 { offset + UInt64(length) }
 
   package static func < (a: DiskRange, b: DiskRange) -> Bool {

@@ -197,7 +197,7 @@ extension StorageNode {
     guard !coalescer.isRetiringChunk else { return }
     while let groups = store.log.takeLoss() {
       // The pass would otherwise continue to its planned LSNs, and store pages that lack the lost changes.
-      coalescer.abandonPass()
+      if configuration.plantedBug != .coalesceAroundLostRecord { coalescer.abandonPass() }
       reader.reads.forgetIndexResults()
       for group in groups {
         guard let i = state.index(of: group) else { continue }

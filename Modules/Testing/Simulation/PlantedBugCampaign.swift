@@ -57,8 +57,8 @@ public enum PlantedBugCampaign {
     case .reportUnacknowledgedTail: [.machine]
     case .scrubOmitsJournal: [.machine]
     case .scrubOmitsCopyDeltas: [.liveness]
-    case .coalesceAroundLostRecord: [.i9]
-    case .forgetPagesAfterCompaction: [.i9]
+    // If the wrong page belongs to the catalog, which the oracle does not track, an instance notices it first.
+    case .coalesceAroundLostRecord, .forgetPagesAfterCompaction: [.i9, .i8, .i10, .i11, .machine]
     case .indexAtWrongPositions: [.machine]
     case .exportStopsAtDamagedLog: [.machine]
     case .quorumThreeOfSix, .countWithheldBatch: [.i1]
@@ -110,12 +110,16 @@ public enum PlantedBugCampaign {
     case .deltaOnInheritedPage, .discardFallsThrough, .hydrateOverNewer, .hydratedForOldReadPoint, .ghostShows:
       [.i21, .i13]
     case .rewindKeepsMaps: [.i14]
-    case .writeAtEndOfCopyUndoesChanges: [.i21]
+    case .writeAtEndOfCopyUndoesChanges: [.i21, .i13]
     }
   }
 
   /// The bugs that are searched for with the unchanged options of `borealis sim --world`.
-  package static let foundInWorld: [PlantedBug] = [.trustCachedBase, .scrubOmitsCopyDeltas]
+  package static let foundInWorld: [PlantedBug] = [
+    .trustCachedBase, .scrubOmitsCopyDeltas, .scrubOmitsJournal, .coalesceAroundLostRecord, .forgetPagesAfterCompaction,
+    .indexAtWrongPositions, .exportStopsAtDamagedLog,
+    .writeAtEndOfCopyUndoesChanges,
+  ]
 
   /// Returns the seed's options, adjusted to the faults, workload and policy that expose the bug.
   package static func options(_ bug: PlantedBug, seed: UInt64) -> SimulationOptions {

@@ -4,14 +4,20 @@ import BorealisStorageBackend
 /// A node's disk, which survives process crashes and can lose unsynced sectors, fill up or suffer bit rot.
 final class SimulatedDisk {
   let backend: FaultyStorageBackend<InMemoryStorageBackend>
+  /// The files as the node's process sees them.
+  let device: SimulatedDevice
   private var chance: DeterministicGenerator
 
   init(seed: UInt64) {
     chance = DeterministicGenerator(seed: seed)
     backend = FaultyStorageBackend(InMemoryStorageBackend(), seed: seed)
     backend.close()
+    device = SimulatedDevice(backend)
   }
-  func open() throws(StorageBackendError) { try backend.reopen() }
+  func open() throws(StorageBackendError) {
+    device.dropCache(using: &chance)
+    try backend.reopen()
+  }
   func close() { backend.close() }
 
   /// Simulates a process crash or a power loss, and returns the number of unsynced sectors that were lost.
@@ -31,8 +37,11 @@ final class SimulatedDisk {
   /// earlier writes. The others take effect at completion, so a crash before then leaves everything unsynced.
   func beginSync(_ file: StorageFile) -> Bool {
     guard file == .log, chance.chance(1, in: 4) else { return false }
-    // If this sync fails, returning false makes the caller sync again at completion, and pass any error to the node.
-    do throws(StorageBackendError) { try backend.sync(file) } catch { return false }
+    do throws(StorageBackendError) { try device.sync(file) } catch {
+      // The caller syncs again at completion, and then receives the error.
+      device.pendingLogFailure = error
+      return false
+    }
     return true
   }
 

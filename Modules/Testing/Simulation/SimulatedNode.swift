@@ -43,6 +43,15 @@ final class SimulatedNode {
   var mayHavePlaceholders = false
   /// The number of failed starts.
   var startFailures = 0
+  /// The number of further starts during which reads fail.
+  var failingStarts: Int = 0
+  var hadStartErrors: Bool = false
+  /// Whether a start has found only one copy of a journal's header, because its write was interrupted.
+  var hadTornHeader: Bool = false
+  /// The process whose disk has failed, and which will therefore be restarted.
+  var restartScheduledIn: UInt32?
+  /// Whether the node has ever started with a journal that may have lacked its newest entries.
+  var hasForgotten: Bool = false
 
   init(id: NodeID, zone: ZoneID, disk: SimulatedDisk) {
     self.id = id
@@ -50,5 +59,6 @@ final class SimulatedNode {
     self.disk = disk
   }
   var isUp: Bool { process != nil }
+  var isIdle: Bool { lanes.allSatisfy { $0.job == nil } }
   var peer: PeerID { .node(id) }
 }

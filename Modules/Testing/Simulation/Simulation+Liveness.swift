@@ -140,7 +140,7 @@ extension Simulation {
         guard let process = node.process else { continue }
         verdicts.report(machine: node.id.description, process.machine.checkInvariants())
       }
-      phase = .ended
+      if verdicts.isEmpty, advanceRollback() { phase = .ended }
     }
   }
 
@@ -186,7 +186,7 @@ extension Simulation {
   private func isRepaired() -> Bool {
     guard let writer = newestWriter else { return false }
     repair()
-    if options.world != nil, !isRedundant(writer) { return false }
+    if options.world != nil, !isRedundant(writer) || awaitsReplacement() { return false }
     for group in configurations(of: writer) {
       if group.pending != nil {
         liveness.waitingFor = "the transition of \(group.group) at membership epoch \(group.epoch) does not finish"
@@ -302,6 +302,12 @@ extension Simulation {
   private func probesDone() -> Bool {
     guard liveness.probeIndex < liveness.probes.count else { return true }
     let probe = liveness.probes[liveness.probeIndex]
+    // The repair planner may have replaced a member that was damaged or lagging until a moment ago.
+    if latestConfigurations.contains(where: { $0.group == probe.group && $0.index(of: probe.node) == nil }) {
+      liveness.probeIndex += 1
+      while answered.remove(liveness.probeIndex) != nil { liveness.probeIndex += 1 }
+      return probesDone()
+    }
     liveness.waitingFor = "\(probe.node) does not serve page \(oracle.page(probe.page)) at \(liveness.probePoint)"
     // This sends the first probes and retries unanswered ones. `probeAnswered` sends more as responses arrive.
     if now.nanoseconds(since: liveness.probeSentAt) >= 20_000_000 { sendProbes() }

@@ -27,6 +27,7 @@ extension Simulation {
     let id = NodeID(UInt32(nodes.count + 1))
     nodes.append(SimulatedNode(id: id, zone: zone, disk: SimulatedDisk(seed: diskChance.next())))
     fleet.add()
+    prepareForDiskFaults(nodes[nodes.count - 1])
     return id
   }
 
@@ -78,15 +79,18 @@ extension Simulation {
     let node = nodes[i]
     guard !node.isUp, !node.isLost, !node.isHeldDown, !node.isKeptDown else { return }
     node.incarnation += 1
+    let failures: Int = node.disk.device.transientFailures
     do throws(StorageBackendError) {
       try node.disk.open()
-      var machine = try StorageNode(
-        id: node.id, volume: volume, backend: node.disk.backend, configuration: nodeConfiguration(), now: now)
+      var machine = try withStartErrors(of: node) { () throws(StorageBackendError) in
+        try StorageNode(
+          id: node.id, volume: volume, backend: node.disk.device, configuration: nodeConfiguration(), now: now)
+      }
       machine.handOutReads()
       // With `keepsLostCommits`, a node reports acknowledged commits that a recovery has voided, which fails the run. A
       // planted bug must be detected by its intended checker instead, so the report is disabled unless the bug is in
       // the report itself.
-      machine.keepsLostCommits = options.plantedBug == nil || options.plantedBug == .reportUnacknowledgedTail
+      machine.keepsLostCommits = [nil, .reportUnacknowledgedTail, .exportStopsAtDamagedLog].contains(options.plantedBug)
       // In a quarter of the runs, half of the node processes behave as if they ran at an older format level, at which a
       // page copy transfers all pages instead of only those that differ.
       machine.comparesPages = options.seed % 4 != 3 || (i + Int(node.incarnation / 2)) % 2 == 0
@@ -96,6 +100,7 @@ extension Simulation {
       node.disk.close()
       node.startFailures += 1
       story.note(now, "\(node.id) does not start: \(error)")
+      if node.disk.device.transientFailures == failures { damagePreventsStart(i, error) }
       queue.push(.nodeStart(i), at: now.advanced(byMilliseconds: 100))
       return
     }
@@ -105,9 +110,10 @@ extension Simulation {
     }
     digest.event(now.nanoseconds, 100, UInt64(i), UInt64(node.incarnation))
     story.note(now, "\(node.id) in zone \(node.zone) is up, start \(node.incarnation)")
+    checkDamagedStart(of: node)
     for group in fleet[node.id].segments.indices {
       let id = ProtectionGroupID(UInt32(group))
-      guard let status = node.process?.machine.status(of: id) else { continue }
+      guard let status = node.process?.machine.status(of: id), !awaitsIndex(node, id, status) else { continue }
       monotony.restarted(node.id, id, status, fleet: fleet, &verdicts)
     }
     checkSegments(node)
@@ -143,7 +149,7 @@ extension Simulation {
     process.machine.wallClockSeconds = UInt32(1 + now.nanoseconds / 1_000_000_000)
     // Like the production driver, skip the ticks of an idle state machine.
     if now >= process.machine.restsUntil ?? now { process.machine.tick(now: now, into: &outgoing) }
-    if let lost = process.machine.unsavedLostCommits {
+    if let lost = process.machine.unsavedLostCommits, diskFaults.rollback?.witness != i {
       verdicts.report(.machine, "\(node.id) reports lost commits after LSN \(lost.after), but no disk was rolled back")
     }
     checkSegments(node)
@@ -209,7 +215,7 @@ extension Simulation {
       if diskChance.chance(1, in: 8) { time += diskChance.within(1_000_000...80_000_000) }
       if diskChance.chance(1, in: 64) { job.fail(with: StorageBackendError(.injected, operation: "read", file: nil)) }
     }
-    if diskChance.chance(1, in: 2) { job.read(from: node.disk.backend) }
+    if diskChance.chance(1, in: 2) { job.read(from: node.disk.device) }
     queue.push(.read(i, incarnation: node.incarnation, job), at: now.advanced(byNanoseconds: time))
   }
 
@@ -218,7 +224,7 @@ extension Simulation {
     guard let process = node.process, node.incarnation == incarnation else { return }
     digest.event(now.nanoseconds, 104, UInt64(i), due.id)
     var job = due
-    job.read(from: node.disk.backend)
+    job.read(from: node.disk.device)
     let complete = { [self] in process.machine.complete(job, now: now, into: &outgoing) }
     if case .answer(let question) = job.purpose {
       watchingWork(of: node, for: Envelope(question), complete)
@@ -227,7 +233,8 @@ extension Simulation {
     }
     // A slow read may return old bytes from a disk location that has been reused. The node must not call that damage.
     verdicts.require(
-      process.machine.damageCounts.found == 0 || fleet[node.id].hasRot || node.mayHavePlaceholders, .machine,
+      process.machine.damageCounts.found == 0 || fleet[node.id].hasRot || node.hadTornHeader
+        || node.mayHavePlaceholders, .machine,
       "\(node.id) finds damage on a disk that has none")
     // The job may have loaded a chunk's index that the node needed to process received records, so an SCL may have
     // advanced.
@@ -269,7 +276,7 @@ extension Simulation {
       let isDone = node.lanes[l].isSynced
       node.lanes[l] = SimulatedNode.Lane(job: job, next: node.lanes[l].next + 1)
       if isDone { continue }
-      do throws(StorageBackendError) { try node.disk.backend.perform(operation) } catch { failure = error }
+      do throws(StorageBackendError) { try node.disk.device.perform(operation) } catch { failure = error }
     }
     node.lanes[l].job = nil
     guard let process = node.process else { return }
@@ -280,6 +287,9 @@ extension Simulation {
     checkSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)
+    if failure?.code == .inputOutput { restartAfterDiskFailure(i) }
+    if failure == nil { damageAfterCompaction(i, job) }
+    if lane == .background { damageWhileCoalescing(i) }
     pump(i)
   }
 
@@ -290,6 +300,7 @@ extension Simulation {
       let id = ProtectionGroupID(group)
       let wasReleased = { [self] in quorums.hasReleased(node.id, from: id) }
       if let status = process.machine.status(of: id) {
+        if awaitsIndex(node, id, status) { continue }
         monotony.segment(node.id, id, status, fleet: fleet, wasReleased: wasReleased, &verdicts)
         let needsPageSource = process.machine.needsPageSource(id)
         fleet.update(node.id, id) { $0.needsPageSource = needsPageSource }

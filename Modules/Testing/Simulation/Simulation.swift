@@ -36,6 +36,7 @@ public final class Simulation {
   /// Generates the faults of `WorldFault.all`.
   var worldChance: DeterministicGenerator
 
+  var diskFaults: DiskFaultState = DiskFaultState()
   var network: SimulatedNetwork
   var metadata = MetadataService()
   let sink: SimulatedSink

@@ -10,6 +10,18 @@ struct WorldFault: Sendable {
     WorldFault("scrub") { $0.requestScrub() },
     WorldFault("cache-bit-flip") { $0.flipCachedBits() },
     WorldFault("wrong-base") { $0.logWrongBase() },
+    WorldFault("failed-write", end: { $0.endDiskErrors() }, inject: { $0.failWrites() }),
+    WorldFault("failed-sync", end: { $0.endDiskErrors() }, inject: { $0.failSyncs() }),
+    WorldFault("start-read-error", end: { $0.endDiskErrors() }, inject: { $0.failStart() }),
+    WorldFault("bad-sector") { $0.makeSectorsUnreadable() },
+    WorldFault("block-damage") { $0.damageBlocks() },
+    WorldFault("journal-damage") { $0.damageJournal() },
+    WorldFault("lost-write") { $0.loseWrite() },
+    WorldFault("misdirected-write") { $0.misdirectWrite() },
+    WorldFault("two-logs") { $0.damageTwoLogs() },
+    WorldFault("recurring-damage") { $0.beginRecurringDamage() },
+    // `advanceRollback` injects this fault at the end of the run.
+    WorldFault("rollback") { _ in false },
   ]
 
   let name: String

@@ -9,14 +9,8 @@ import Testing
   static let rare: [PlantedBug] = [.recoverWithTwoAnswers, .tornTailAccepted]
   /// Bugs that have a name, but that no state machine has yet.
   static let unplanted: [PlantedBug] = [
-    .scrubOmitsJournal,
-    .coalesceAroundLostRecord,
-    .forgetPagesAfterCompaction,
-    .indexAtWrongPositions,
-    .exportStopsAtDamagedLog,
     .rebuildOnlyWithoutZone,
     .declarationOnlyOnSurvivors,
-    .writeAtEndOfCopyUndoesChanges,
   ]
 
   @Test(
