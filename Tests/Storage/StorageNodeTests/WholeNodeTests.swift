@@ -99,7 +99,7 @@ struct WholeNodeTests {
     for _ in 0..<12 { append { for _ in 0..<10 { $0.random(pages: 12, using: &chance) } } }
     // This read point keeps the following records in the log.
     let point: LSN = log.last
-    for _ in 0..<11 { append(readPoint: point) { for _ in 0..<10 { $0.random(pages: 12, using: &chance) } } }
+    for _ in 0..<10 { append(readPoint: point) { for _ in 0..<10 { $0.random(pages: 12, using: &chance) } } }
     self.log = log
     expected = try (0..<Self.pages).map { [log] in
       let (lsn, bytes) = try log.page($0, at: log.last)
