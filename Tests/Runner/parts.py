@@ -223,7 +223,7 @@ PARTS = [
          'Tests/EndToEnd/Damage/pages.py "$BOREALIS" --scenario rebuild --scenario no-backup'),
     Part("damaged-memory", LONG, 20, 600, 'Tests/EndToEnd/Damage/memory.py "$BOREALIS"'),
     Part("scrub", LONG, 130, 1200,
-         'Tests/EndToEnd/Damage/scrub.py "$BOREALIS" requested restarted stopped unrepaired replaced'),
+         'Tests/EndToEnd/Damage/scrub.py "$BOREALIS" requested restarted stopped unrepaired replaced journals'),
     Part("lost-copies", LONG, 240, 1800,
          'Tests/EndToEnd/Damage/lost_copies.py "$BOREALIS" zone-and-one after-outage spares two-full-copies hosts',
          alone=True,

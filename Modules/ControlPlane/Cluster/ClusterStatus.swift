@@ -113,7 +113,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var lagRecords: UInt64
     /// The number of corruptions that reads and scrubbing have found on its disk; nil if the node is not running.
     public var damageFound: UInt64?
-    /// The number of corruptions that were repaired from other nodes; nil if the node is not running.
+    /// The number of corruptions that were repaired; nil if the node is not running.
     public var damageRepaired: UInt64?
     /// A description of the node's problem, such as why it is down; nil if none is known.
     public var trouble: String?

@@ -47,5 +47,26 @@ extension FleetIdentity {
     }
     return events
   }
+
+  /// Returns `volume.id` and `volume.meta` as files that a scrub verifies; blocks.
+  static func requiredFiles(_ volume: VolumeID, _ metadataStore: FileMetadataStore, in directory: String)
+    -> [RequiredFile]
+  {
+    let metadata = RequiredFile(directory + "/volume.meta") {
+      _ = try metadataStore.load()
+    } restore: {
+      try metadataStore.restoreIfDamaged()
+    }
+    let path: String = directory + "/volume.id"
+    let identity = RequiredFile(path) {
+      guard try read(path) == volume else { throw SystemError(.file, path, "it does not name this volume") }
+    } restore: {
+      // If the directory now belongs to another volume, its files must stay as they are.
+      guard try FileMetadataStore(directory: directory).load()?.volume == volume else { return }
+      try Files.write(text(of: volume.value), to: path, mode: 0o644)
+    }
+    return [metadata, identity]
+  }
+
   private static func isMissing(_ path: String) -> Bool { access(path, F_OK) != 0 && errno == ENOENT }
 }

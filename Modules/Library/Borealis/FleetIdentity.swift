@@ -26,8 +26,9 @@ enum FleetIdentity {
   }
   /// Writes the identity durably, unless the file already exists.
   static func write(_ value: UInt64, to path: String) throws(StorageBackendError) {
-    try NodeFiles.writeOnce(hexadecimal(value, digits: 16) + "\n", to: path, mode: 0o644)
+    try NodeFiles.writeOnce(text(of: value), to: path, mode: 0o644)
   }
+  static func text(of value: UInt64) -> String { hexadecimal(value, digits: 16) + "\n" }
 
   /// Returns whether a storage node's data directory has ever been created.
   ///
@@ -48,7 +49,7 @@ enum FleetIdentity {
     try NodeFiles.syncDirectory(of: directory + "/nodes")
   }
 
-  private static func read(_ path: String) throws(StorageBackendError) -> VolumeID? {
+  static func read(_ path: String) throws(StorageBackendError) -> VolumeID? {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     if descriptor < 0, errno == ENOENT { return nil }
     guard descriptor >= 0 else { throw failure("open \(path)") }

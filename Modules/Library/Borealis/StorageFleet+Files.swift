@@ -60,6 +60,7 @@ extension StorageFleet {
       openBackend: openBackend)
     fleet.saveLostCommits(in: directory)
     let place = FleetIdentity.absolutePath(directory)
+    fleet.require(FleetIdentity.requiredFiles(identity, metadataStore, in: place))
     // The nodes that have run at any time since this call, including those that are now down.
     let known = Guarded<[NodeID]>([])
     fleet.keepFiles { [weak fleet] in

@@ -27,7 +27,19 @@ final class ClusterFileWriter: Sendable {
     self.directory = directory
   }
   /// Recreates the file if it is deleted, because the next start would otherwise create a new cluster.
+  ///
+  /// Scrubs verify it together with the other settings that a start reads. Invalid contents are only reported, because
+  /// they may be a user's edit.
   func keepFile(of cluster: Cluster) {
+    let settings = RequiredFile(ClusterFile.path(in: directory)) { [directory] in
+      do throws(ControlError) { _ = try ClusterFile.existing(in: directory) } catch {
+        throw ControlError("\(error); correct the file, or delete it so that the running cluster writes it again")
+      }
+    }
+    let others: [RequiredFile] = ["definition", "program", "network", "blue-green", "stored"].map { name in
+      RequiredFile(json: "\(directory)/\(name).json")
+    }
+    cluster.fleet.require([settings] + others)
     cluster.fleet.keepFiles { [weak self] in
       defer { self?.keepCopy() }
       return self?.restore() ?? []
@@ -148,6 +160,18 @@ final class ClusterFileWriter: Sendable {
       file.update(from: status, cluster.customEndpoints)
       for (i, instance) in file.instances.enumerated() {
         file.instances[i].size = (kept.first { $0.identifier == instance.identifier } ?? instance).size
+      }
+    }
+  }
+}
+
+extension RequiredFile {
+  /// Creates an optional file that must contain JSON.
+  fileprivate convenience init(json path: String) {
+    self.init(path) {
+      guard let text = try Files.textIfPresent(of: path) else { return }
+      guard (try? JSONSerialization.jsonObject(with: Data(text.utf8))) != nil else {
+        throw ControlError("it is not valid JSON; correct it, or restore it from a copy")
       }
     }
   }

@@ -12,13 +12,13 @@ public enum StorageFleetEvent: Sendable, CustomStringConvertible {
   case nodeLost(NodeID, StorageBackendError, LostNodeState)
   /// The files of a node that kept running after losing them are available again.
   case nodeFound(NodeID)
-  /// Records or pages on a node's disk were corrupt or unreadable.
+  /// Records, pages or other blocks on a node's disk were corrupt or unreadable.
   ///
-  /// The counts say how many were found, and how many were repaired from other nodes, since the node's last event.
+  /// The counts say how many were found, and how many were repaired, since the node's last event.
   case damage(NodeID, found: UInt64, repaired: UInt64)
-  /// A file that the next start requires was missing and has been recreated.
+  /// A file that the next start requires was missing or damaged and has been recreated.
   case fileRestored(String)
-  /// A file that the next start requires is missing and could not be recreated.
+  /// A file that the next start requires is missing or damaged and could not be recreated.
   case fileLost(String, reason: String)
 
   /// The affected node, or nil if the event concerns a file that all nodes share.
@@ -35,10 +35,9 @@ public enum StorageFleetEvent: Sendable, CustomStringConvertible {
       "storage node \(node) has lost its files (\(error.detail)); \(state.sentence)"
     case .nodeFound(let node): "the files of storage node \(node) are available again"
     case .damage(let node, let found, let repaired):
-      "damaged records or pages on the disk of \(node): \(found) found, \(repaired) repaired from other "
-        + "nodes; replace the disk if this recurs"
-    case .fileRestored(let path): "\(path) was missing and has been recreated"
-    case .fileLost(let path, let reason): "\(path) is missing and is required for the next start: \(reason)"
+      "damaged blocks on the disk of \(node): \(found) found, \(repaired) repaired; replace the disk if this recurs"
+    case .fileRestored(let path): "\(path) was missing or damaged and has been recreated"
+    case .fileLost(let path, let reason): "\(path) is missing or damaged, and is required for the next start: \(reason)"
     }
   }
 }

@@ -10,7 +10,13 @@ final class VolumeFileMonitor: Sendable {
     var checks: [Check] = []
     /// The descriptions of the problems that have been reported and still persist.
     var reported: [String] = []
+    var files: [RequiredFile] = []
+    /// What the last scrub of `files` could not repair.
+    var damage: [StorageFleetEvent] = []
+    var nextScrub: Instant = SystemClock.now.advanced(byMilliseconds: VolumeFileMonitor.scrubMilliseconds)
   }
+  /// The time between two scrubs of the required files.
+  private static let scrubMilliseconds: UInt64 = 600_000
   /// The state, whose lock is held while the checks run, so that `waitForCheck` can wait for them.
   private let state = Guarded(State())
 
@@ -21,16 +27,29 @@ final class VolumeFileMonitor: Sendable {
       return state.checks.count == 1
     }
   }
+  func add(_ files: [RequiredFile]) { state.withLock { $0.files += files } }
   /// Runs the checks if `isWanted` returns true, and reports the events that the previous run did not find.
-  func check(isWanted: () -> Bool, emit: (StorageFleetEvent) -> Void) {
-    let events = state.withLock { state -> [StorageFleetEvent] in
-      guard isWanted() else { return [] }
-      let found = state.checks.flatMap { $0() }
+  ///
+  /// The required files are scrubbed if that is due or `scrubs` is set. The result is their unrepaired damage.
+  @discardableResult
+  func check(scrubs: Bool = false, isWanted: () -> Bool, emit: (StorageFleetEvent) -> Void) -> [StorageFleetEvent] {
+    let (events, damage) = state.withLock { state -> ([StorageFleetEvent], [StorageFleetEvent]) in
+      guard isWanted() else { return ([], []) }
+      var found: [StorageFleetEvent] = state.checks.flatMap { $0() }
+      if scrubs || SystemClock.now >= state.nextScrub {
+        state.nextScrub = SystemClock.now.advanced(byMilliseconds: Self.scrubMilliseconds)
+        state.damage = []
+        for event in state.files.compactMap({ $0.scrub() }) {
+          if case .fileLost = event { state.damage.append(event) } else { found.append(event) }
+        }
+      }
+      found += state.damage
       let sentences = found.map(\.description)
       defer { state.reported = sentences }
-      return zip(found, sentences).filter { !state.reported.contains($0.1) }.map(\.0)
+      return (zip(found, sentences).filter { !state.reported.contains($0.1) }.map(\.0), state.damage)
     }
     for event in events { emit(event) }
+    return damage
   }
   /// Waits up to five seconds for a check in progress.
   ///
@@ -42,8 +61,7 @@ final class VolumeFileMonitor: Sendable {
     _ = WorkerThread("volume files") { [weak fleet] in
       while fleet != nil {
         ThreadSignal().wait(until: SystemClock.now.next(multipleOf: 1_000_000_000))
-        guard let fleet else { return }
-        fleet.fileMonitor.check(isWanted: { fleet.isRunning }) { fleet.eventQueue.emit($0) }
+        fleet?.checkFiles()
       }
     }
   }
@@ -56,6 +74,12 @@ extension StorageFleet {
   package func keepFiles(_ check: @escaping @Sendable () -> [StorageFleetEvent]) {
     if fileMonitor.add(check) { VolumeFileMonitor.run(for: self) }
   }
+  /// Verifies and repairs `files` every ten minutes while any node is running, and in each requested scrub.
+  ///
+  /// Unless `keepFiles` has been called, which starts a thread, the caller must call `checkFiles` regularly.
+  package func require(_ files: [RequiredFile]) { fileMonitor.add(files) }
+  /// Runs the checks of `keepFiles`, and scrubs the required files if that is due; blocks.
+  package func checkFiles() { fileMonitor.check(isWanted: { isRunning }) { eventQueue.emit($0) } }
   /// Whether any node runs.
   var isRunning: Bool { remote?.isOpen ?? !running.isEmpty }
 }

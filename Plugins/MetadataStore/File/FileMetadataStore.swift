@@ -93,6 +93,18 @@ public final class FileMetadataStore: MetadataStore, UpgradableMetadataStore {
     }
   }
 
+  /// Rewrites a file that is missing, unreadable or corrupt with the metadata that this store last read or wrote.
+  ///
+  /// The caller must have the volume open, as for `restoreIfDeleted`.
+  package func restoreIfDamaged() throws(MetadataStoreError) {
+    try locked { () throws(MetadataStoreError) in
+      do throws(MetadataStoreError) { if try load() != nil { return } } catch {
+        guard error.unsupportedFormatLevel == nil else { throw error }
+      }
+      if let last = known.withLock({ $0 }) { try replace(last) }
+    }
+  }
+
   private func readFile() throws(MetadataStoreError) -> [UInt8]? {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     if descriptor < 0, errno == ENOENT { return nil }

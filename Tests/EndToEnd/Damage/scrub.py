@@ -135,8 +135,35 @@ def replaced(workspace: Workspace, digest: str) -> None:
     expect(workspace.sql("db", DIGEST) == digest, "the rows have changed")
 
 
+def flip(path: Path, offset: int) -> None:
+    with path.open("r+b") as file:
+        file.seek(offset)
+        byte = file.read(1)[0]
+        file.seek(offset)
+        file.write(bytes([byte ^ 1]))
+
+
+def journals(workspace: Workspace, digest: str) -> None:
+    """Damage that only a start would find is repaired by a scrub, and what stays damaged fails the scrub."""
+    for directory in FULL_COPIES.values():
+        flip(max(Path("db", directory).glob("journal-?"), key=lambda path: path.stat().st_size), 1068)
+    for name in ("volume.id", "volume.meta"):
+        flip(Path("db", name), 10)
+    contains(workspace.tool("scrub", "db"), *(f"{node} is whole; damaged blocks repaired: 1" for node in FULL_COPIES))
+    flip(Path("db/cluster.json"), 0)
+    contains(workspace.tool("scrub", "db", "n3", code=1), "n3 was not verified", "cluster.json", "or delete it")
+    Path("db/cluster.json").unlink()
+    contains(workspace.tool("scrub", "db", "n3"), "n3 is whole")
+    workspace.stop("db")
+    workspace.up("db")
+    contains(workspace.tool("scrub", "db"), *(f"n{number} is whole" for number in range(6)))
+    found = [node["damageFound"] for node in status(workspace)["nodes"]]
+    expect(not any(found), f"the nodes have found damage after the restart: {found}")
+    lose_other_copies(workspace, digest)
+
+
 def main() -> None:
-    scenarios = {one.__name__: one for one in (requested, restarted, stopped, unrepaired, replaced)}
+    scenarios = {one.__name__: one for one in (requested, restarted, stopped, unrepaired, replaced, journals)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.realpath)
     parser.add_argument("scenarios", nargs="*", help=f"any of {', '.join(scenarios)} (default: the first two)")

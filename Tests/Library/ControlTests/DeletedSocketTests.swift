@@ -15,7 +15,9 @@ struct DeletedSocketTests {
     let server = try ControlServer(ManagementService(cluster), directory: directory)
     try FileManager.default.removeItem(atPath: ClusterDirectory.socketPath(in: directory))
     func isMade() -> Bool {
-      cluster.recentEvents.contains { $0.description.contains("control.sock was missing and has been recreated") }
+      cluster.recentEvents.contains {
+        $0.description.contains("control.sock was missing or damaged and has been recreated")
+      }
     }
     while !isMade() { try await Task.sleep(for: .milliseconds(20)) }
     #expect(ControlClient.isRunning(directory))

@@ -45,6 +45,8 @@ public final class NodeServer: Sendable {
     package var isOneOfMany = false
     /// The time within which scrubbing verifies all data, in nanoseconds, or nil for the default.
     package var scrubPeriod: UInt64?
+    /// Further files without which the nodes would not be started again, and which scrubs therefore verify.
+    package var requiredFiles: [RequiredFile] = []
 
     /// Creates server options.
     public init(_ directory: String, listening: String, zone: String, security: TCPOptions.Security = .loopback) {
@@ -123,7 +125,10 @@ public final class NodeServer: Sendable {
     }
     rpc.serve(.machine) { [self] (request: MachineRequest) in await onThread { [self] in answer(request) } }
     _ = WorkerThread("machine report") { [self] in sendReports() }
-    every("machine roster") { [self] in mergePeerRosters() }
+    every("machine roster") { [self] in
+      mergePeerRosters()
+      state.withLock { $0.fleet }?.checkFiles()
+    }
   }
   /// Stops the nodes immediately and releases the directory.
   ///
@@ -184,6 +189,7 @@ public final class NodeServer: Sendable {
         new.roster.backend != nil ? nil : FileStorageBackend.directAlignment(of: options.directory + "/node.json")
       state.withLock { [new] in ($0.membership, $0.fleet, $0.sectorBytes) = (new, fleet, sector) }
       fleet.saveLostCommits(in: options.directory) { [options] in options.onEvent(.error, $0.message) }
+      fleet.require([membershipFile] + options.requiredFiles)
       fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
       dialMembers(of: new)
       if new.roster.keys != nil { watchKeys() }
@@ -191,6 +197,17 @@ public final class NodeServer: Sendable {
       options.onEvent(.info, "running storage nodes \(names) of cluster '\(new.roster.cluster)'")
       for place in fleet.topology {
         if let problem = problem(of: place.node, in: fleet) { options.onEvent(.warning, "\(place.node): \(problem)") }
+      }
+    }
+  }
+  /// `node.json`, which a scrub rewrites from memory if it is invalid; blocks.
+  private var membershipFile: RequiredFile {
+    RequiredFile(options.directory + "/node.json") { [directory] in
+      _ = try directory.load()
+    } restore: { [weak self] in
+      guard let self else { return }
+      try membershipLock.withLock { _ in
+        if let membership = self.membership, !self.rpc.isClosed { try self.directory.save(membership) }
       }
     }
   }
@@ -300,7 +317,11 @@ public final class NodeServer: Sendable {
         try change { roster throws(MachinesError) in try roster.grant(generation, to: machine, of: volume) }
       case .run(let number, let isRunning): try run(NodeID(number), isRunning)
       case .scrub(let number, let starts):
-        scrub = state.withLock { $0.fleet }?.host(NodeID(number))?.scrub(starts: starts)
+        let fleet: StorageFleet? = state.withLock { $0.fleet }
+        scrub = fleet?.host(NodeID(number))?.scrub(starts: starts)
+        do throws(StorageBackendError) { if starts { try fleet?.scrubRequiredFiles() } } catch {
+          throw MachinesError(.directory, error.detail, advice: error.hint)
+        }
       case .raiseFormatLevel(let level, let volume): try raiseFormatLevel(to: level, of: volume)
       }
     } catch { failure = error }

@@ -86,7 +86,7 @@
     static let damageFound = Self(
       name: "borealis_node_damage_found_total", kind: .counter, help: "The corruptions found on the node's disk.")
     static let damageRepaired = Self(
-      name: "borealis_node_damage_repaired_total", kind: .counter, help: "The corruptions repaired from other nodes.")
+      name: "borealis_node_damage_repaired_total", kind: .counter, help: "The corruptions that were repaired.")
     static let nodeUnverified = Self(
       name: "borealis_node_unverified",
       help: "Whether the node has found damage, and no scrub has found it whole since.")

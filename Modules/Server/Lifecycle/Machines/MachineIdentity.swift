@@ -1,3 +1,4 @@
+import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
 import BorealisSystem
@@ -66,6 +67,23 @@ package struct MachineDisk: Codable, Sendable {
     guard let text = try StoredJSON.text(at: path(in: directory)) else { return nil }
     return try StoredJSON.decode(text, at: path(in: directory), advice: "empty the directory") as MachineDisk
   }
+  /// Returns `disk.json` and the `machine.json` that it leads to as files that a scrub verifies; blocks.
+  ///
+  /// A deleted `disk.json` is not written again, because its absence shows that the machine has lost its data.
+  static func requiredFiles(in directory: String) -> [RequiredFile] {
+    guard let disk = try? load(from: directory) else { return [] }
+    let file = RequiredFile(path(in: directory)) {
+      guard try load(from: directory)?.id == disk.id else {
+        throw ControlError("it was deleted or has another ID, so the service will treat this disk as a new one")
+      }
+    } restore: {
+      do throws(ControlError) { _ = try load(from: directory) } catch { try disk.save(in: directory) }
+    }
+    return [file, RequiredFile(MachineIdentity.path(in: disk.folder)) { _ = try MachineIdentity(in: disk.folder) }]
+  }
+  private func save(in directory: String) throws {
+    try Files.write(StoredJSON.encode(self) + "\n", to: Self.path(in: directory), mode: 0o600)
+  }
   /// Returns the `id` of a machine's directory, and creates `disk.json` at the first use; blocks.
   static func claim(_ directory: String, for identity: MachineIdentity, folder: String) throws -> String {
     let (found, machine) = (try load(from: directory), "\(identity.own.name) of \(identity.service)")
@@ -76,7 +94,7 @@ package struct MachineDisk: Codable, Sendable {
       throw ControlError("\(directory) belongs to machine \(found?.machine ?? ""); specify a new directory")
     }
     let disk = MachineDisk(id: found?.id ?? randomName(), machine: machine, folder: folder)
-    if found?.folder != folder { try Files.write(StoredJSON.encode(disk) + "\n", to: path(in: directory), mode: 0o600) }
+    if found?.folder != folder { try disk.save(in: directory) }
     return disk.id
   }
 }

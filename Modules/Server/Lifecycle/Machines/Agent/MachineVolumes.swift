@@ -24,6 +24,7 @@
     private static let scrubPeriod: UInt64 = 30_000_000_000
 
     private let folder: String
+    private let requiredFiles: [RequiredFile]
     private let reports: MachineReports
     private let changed: any Signal
     private let log: MachineAgent.Log
@@ -32,6 +33,7 @@
 
     init(in directory: String, _ reports: MachineReports, changed: any Signal, log: @escaping MachineAgent.Log) throws {
       folder = directory + "/volumes"
+      requiredFiles = MachineDisk.requiredFiles(in: directory)
       self.reports = reports
       self.changed = changed
       self.log = log
@@ -135,6 +137,7 @@
             path, listening: listening, zone: own.zone, security: .mutualTLS(bundle: reports.bundle))
           options.keyProvider = Self.keyProvider
           options.isOneOfMany = true
+          options.requiredFiles = requiredFiles
           options.scrubPeriod = order.isScrub ? Self.scrubPeriod : nil
           options.onEvent = { [log] level, text in if level != .info { log("volume \(order.name): \(text)") } }
           open = (try platform.startNodes(options), order.isScrub)
