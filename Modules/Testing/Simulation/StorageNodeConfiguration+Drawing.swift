@@ -37,7 +37,8 @@ extension StorageNodeConfiguration {
     // Reads from the disk
     draw(&limits.fetchedBytes, 1, 16 * record)
     draw(&limits.smallJobBytes, 0, 16 * record)
-    draw(&limits.waitingReadsMax, 1, 32)
+    // With fewer, a burst of reads needs more retries than fit in the timeout of a read.
+    draw(&limits.waitingReadsMax, 8, 32)
     draw(&limits.recordsTogether, 0, 8)
     draw(&limits.bytesTogether, 1, 16 * record)
     var gap: Int = Int(limits.gapTogether)
