@@ -205,6 +205,7 @@ public struct RepairPlanner: Sendable {
         return (.replace(member.node, with: new), "\(member.node) is down")
       }
     }
+    if isWaitingForFailedMember(configuration, view) { return (.revert, "the new members are not responding") }
     guard configuration.pending == nil else { return nil }
     if target.count < policy.copies { return returnZone(group, view, load: load) ?? promotion(group, view) }
     if let promotion = promotion(group, view) { return promotion }
@@ -221,6 +222,17 @@ public struct RepairPlanner: Sendable {
       .replace(member.node, with: SegmentMember(node: spare, zone: member.zone, kind: member.kind)),
       group.members[i].isDamaged ? "\(member.node) is damaged" : "\(member.node) is \(group.members[i].lag) LSNs behind"
     )
+  }
+
+  /// Returns whether a new member is down, and the transition is removing a healthy node of the same zone.
+  ///
+  /// Without a spare, such a transition could never finish, and would keep the group's other repairs from finishing.
+  private func isWaitingForFailedMember(_ configuration: GroupConfiguration, _ view: View) -> Bool {
+    let (old, new) = (configuration.rule.members, configuration.targetMembers)
+    let leaving: [SegmentMember] = configuration.members(in: old.subtracting(new))
+    return configuration.members(in: new.subtracting(old)).contains { member in
+      !view.isUp(member.node) && leaving.contains { $0.zone == member.zone && view.isBack($0.node) }
+    }
   }
 
   /// Plans to promote a tail segment if only one of several full segments is up, preferably in another zone.

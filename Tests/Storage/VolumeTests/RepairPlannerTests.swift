@@ -59,6 +59,21 @@ struct RepairPlannerTests {
     #expect(actions.first?.plan == .replace(NodeID(0), with: expected))
   }
 
+  @Test("a transition is reverted if a new member has failed, has no spare, and keeps another repair from finishing")
+  func failedNewMember() throws {
+    var group: GroupConfiguration = configuration(0, perZone: 3)
+    for (old, new) in [(0, 2), (3, 5)] as [(UInt32, UInt32)] {
+      let member: SegmentMember = SegmentMember(node: NodeID(new), zone: ZoneID(UInt8(new / 3)))
+      group = try AuroraPolicy().replacing(NodeID(old), with: member, in: group, target: LSN(1), by: VolumeEpoch(1))
+    }
+    func plans(down: [Int]) -> [MembershipPlan] {
+      planner.plan(groups: [health(group)], nodes: nodes(perZone: 3, down: down), now: now).map(\.plan)
+    }
+    #expect(plans(down: [2, 3]) == [.revert])
+    #expect(plans(down: [3]).isEmpty)
+    #expect(plans(down: [0, 2, 3]).isEmpty)
+  }
+
   @Test("silence counts only after downAfter, and a spare only after backAfter")
   func hysteresis() {
     let groups = [health(configuration(0))]
