@@ -37,7 +37,7 @@ final class FleetBackup {
       for batch in batches { archiver?.add(batch) }
       for reply in replies { archiver?.receive(reply, vdl: vdl) }
       if let cut = archiver?.take(isDue: true) {
-        try sink.store(cut.layer.name, cut.encoded(pageSize: FleetWorld.pageSize))
+        try sink.store(cut.layer.name, cut.encoded(pageSize: FleetWorld.pageSize, compresses: true))
         head = cut.layer.through
       }
       if head.lsn < vdl { archiver?.pull(upTo: vdl, from: writer.machine.configurations, now: world.now, into: &out) }
@@ -54,7 +54,7 @@ final class FleetBackup {
   /// Stores a base backup of `pages`, which must be ascending and as of `head`, and deletes all older objects.
   func replaceBase(with pages: [(page: PageID, image: [UInt8])]) throws {
     let base = ArchiveBase(begin: head.lsn, end: head.lsn, run: head.run, time: 1)
-    var part = LayerWriter(pageSize: FleetWorld.pageSize)
+    var part = LayerWriter(pageSize: FleetWorld.pageSize, compresses: true)
     for (page, image) in pages { image.withUnsafeBytes { part.add(page, lsn: .zero, kind: .image, payload: $0) } }
     try sink.store(base.partName(0), part.finish(commits: []))
     try sink.store(base.name, [])

@@ -130,10 +130,27 @@ final class FleetWorld {
     (configuration.extentPages, configuration.groupPages) = (Self.groupPages, Self.groupPages)
     (configuration.policy, configuration.topology) = (policy, topology)
     (configuration.repair, configuration.plantedBug) = (repairs ? repairSettings : nil, plantedBug)
+    (configuration.compressesImages, configuration.logsCopyDeltas, configuration.deltasPerImage) = (true, true, 200)
     writer = WriterProcess(
       VolumeWriter(opened: opened, configuration: configuration, instance: .instance(epoch.value), now: now))
     writer?.machine.machines = machines
     stepWriter { $0.start(now: now, into: &$1) }
+  }
+  /// Returns a mini-transaction that overwrites the start of a page with `data`.
+  ///
+  /// Random bytes neither compress nor move, so a whole page is written in three steps, which the writer logs as a
+  /// compressed image, a delta and a copy delta. Together they take about as much log as one image.
+  static func transaction(writing data: [UInt8], to page: PageID) -> MiniTransaction {
+    var transaction: MiniTransaction = MiniTransaction(pageSize: pageSize)
+    guard data.count == pageSize else {
+      transaction.write(page, at: 0, data)
+      return transaction
+    }
+    let start: Int = pageSize * 3 / 4
+    transaction.write(page, at: 0, data[..<start] + [UInt8](repeating: 0xEE, count: pageSize - start))
+    transaction.write(page, at: start, Array(data[(start + 16)...] + data[start..<(start + 16)]))
+    transaction.write(page, at: start, Array(data[start...]))
+    return transaction
   }
   /// Runs one step of the writer, and performs its effects.
   func stepWriter(_ body: (inout VolumeWriter, inout VolumeEffects) throws -> Void) rethrows {

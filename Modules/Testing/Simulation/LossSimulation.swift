@@ -265,8 +265,8 @@ package final class LossSimulation {
   /// Overwrites the start of a page, and waits for the acknowledgement.
   private func commit(_ page: Int, bytes: Int, withinSeconds seconds: Int = 5) throws {
     let data = (0..<bytes / 8).flatMap { _ in withUnsafeBytes(of: chance.next()) { Array($0) } }
-    var (transaction, lsn) = (MiniTransaction(pageSize: FleetWorld.pageSize), LSN.max)
-    transaction.write(id(of: page), at: 0, data)
+    let transaction: MiniTransaction = FleetWorld.transaction(writing: data, to: id(of: page))
+    var lsn: LSN = .max
     try world.stepWriter { writer, effects in
       _ = try writer.commit(transaction, timestamp: 1, now: world.now, into: &effects)
       lsn = LSN(writer.nextLSN.value - 1)

@@ -102,8 +102,7 @@ package final class MoveSimulation {
   private func commit(_ page: Int, bytes: Int) throws {
     guard world.writer?.machine.isOpen == true else { return }
     let data = (0..<bytes).map { _ in UInt8(truncatingIfNeeded: chance.next()) }
-    var transaction = MiniTransaction(pageSize: FleetWorld.pageSize)
-    transaction.write(id(of: page), at: 0, data)
+    let transaction: MiniTransaction = FleetWorld.transaction(writing: data, to: id(of: page))
     try world.stepWriter { writer, effects in
       _ = try writer.commit(transaction, timestamp: 1, now: world.now, into: &effects)
       waiting.append((LSN(writer.nextLSN.value - 1), page, data[0]))

@@ -188,8 +188,7 @@ package final class PageDamageSimulation {
   /// Changes the first bytes of a page, and waits until the change is durable and, if possible, archived.
   private func commit(_ page: Int, bytes: Int) throws {
     let data = (0..<bytes).map { _ in UInt8(truncatingIfNeeded: chance.next()) }
-    var transaction = MiniTransaction(pageSize: FleetWorld.pageSize)
-    transaction.write(pages[page].id, at: 0, data)
+    let transaction: MiniTransaction = FleetWorld.transaction(writing: data, to: pages[page].id)
     try world.stepWriter { writer, effects in
       _ = try writer.commit(transaction, timestamp: 1, now: world.now, into: &effects)
       pages[page].lsn = LSN(writer.nextLSN.value - 1)

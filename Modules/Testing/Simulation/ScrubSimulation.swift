@@ -155,8 +155,7 @@ package final class ScrubSimulation {
   /// Overwrites the beginning of a page, and waits for the acknowledgement.
   private func commit(_ page: Int, bytes: Int) throws {
     let data: [UInt8] = (0..<bytes).map { _ in UInt8(truncatingIfNeeded: chance.next()) }
-    var transaction = MiniTransaction(pageSize: FleetWorld.pageSize)
-    transaction.write(id(of: page), at: 0, data)
+    let transaction: MiniTransaction = FleetWorld.transaction(writing: data, to: id(of: page))
     var last = LSN.max
     try world.stepWriter { writer, effects in
       _ = try writer.commit(transaction, timestamp: 1, now: world.now, into: &effects)
