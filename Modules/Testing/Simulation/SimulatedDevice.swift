@@ -31,7 +31,7 @@ final class SimulatedDevice: StorageBackend, @unchecked Sendable {
     fileprivate let damage: [Sector: Damage]
   }
 
-  private let backend: FaultyStorageBackend<InMemoryStorageBackend>
+  private let backend: FaultyStorageBackend<SimulatedMedium>
   /// The damaged sectors; nothing may depend on their order.
   private(set) var damage: [Sector: Damage] = [:]
   /// The number of calls that have failed for another reason than damage.
@@ -46,7 +46,7 @@ final class SimulatedDevice: StorageBackend, @unchecked Sendable {
   /// The failure of a sync of the log that took effect when it began, until that sync completes.
   var pendingLogFailure: StorageBackendError?
 
-  init(_ backend: FaultyStorageBackend<InMemoryStorageBackend>) { self.backend = backend }
+  init(_ backend: FaultyStorageBackend<SimulatedMedium>) { self.backend = backend }
 
   // MARK: StorageBackend
 

@@ -3,14 +3,14 @@ import BorealisStorageBackend
 
 /// A node's disk, which survives process crashes and can lose unsynced sectors, fill up or suffer bit rot.
 final class SimulatedDisk {
-  let backend: FaultyStorageBackend<InMemoryStorageBackend>
+  let backend: FaultyStorageBackend<SimulatedMedium>
   /// The files as the node's process sees them.
   let device: SimulatedDevice
   private var chance: DeterministicGenerator
 
-  init(seed: UInt64) {
+  init(seed: UInt64, medium: SimulatedMedium = SimulatedMedium()) {
     chance = DeterministicGenerator(seed: seed)
-    backend = FaultyStorageBackend(InMemoryStorageBackend(), seed: seed)
+    backend = FaultyStorageBackend(medium, seed: seed)
     backend.close()
     device = SimulatedDevice(backend)
   }

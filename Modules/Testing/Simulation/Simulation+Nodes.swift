@@ -25,7 +25,7 @@ extension Simulation {
   /// Adds a node with an empty disk.
   func addNode(in zone: ZoneID) -> NodeID {
     let id = NodeID(UInt32(nodes.count + 1))
-    nodes.append(SimulatedNode(id: id, zone: zone, disk: SimulatedDisk(seed: diskChance.next())))
+    nodes.append(SimulatedNode(id: id, zone: zone, disk: SimulatedDisk(seed: diskChance.next(), medium: makeMedium())))
     fleet.add()
     prepareForDiskFaults(nodes[nodes.count - 1])
     return id

@@ -17,6 +17,9 @@ package struct WorldSettings: Sendable {
   package var limits: VolumeLimits = VolumeLimits()
   /// The limits of the backup.
   package var archiveLimits: ArchiveLimits = ArchiveLimits()
+  /// The cipher for the seeds that encrypt their disks; without it, those runs are the same but store plain text.
+  package var encryption: DiskEncryption?
+  var isEncrypted: Bool = false
   /// The prefetch distance of writers and readers in pages, or 0 for none.
   var readAheadPages: Int = 128
   /// Whether clients read and overwrite objects sequentially.
@@ -62,6 +65,7 @@ package struct WorldSettings: Sendable {
   var summary: String {
     "format level \(formatLevel), read-ahead \(readAheadPages), further faults "
       + (faults.isEmpty ? "none" : faults.joined(separator: ","))
+      + (isEncrypted && encryption != nil ? ", encrypted disks" : "")
       + (hasProductionSettings ? ", production settings" : ", \(limits), \(archiveLimits)")
   }
 }
@@ -76,6 +80,7 @@ extension SimulationOptions {
     var world: WorldSettings = WorldSettings()
     world.hasProductionSettings = seed % 4 == 1
     drawFaults(&world)
+    world.isEncrypted = has("encryption", 1, in: 4)
     world.resizesCaches = has("resizing", 1, in: 2)
     world.suspendsWriters = has("suspension", 1, in: 4)
     world.losesBackupObjects = has("lost objects", 1, in: 4)

@@ -150,6 +150,7 @@ struct SimulateCommand: AsyncParsableCommand {
           let i = next.wrappingAdd(1, ordering: .relaxed).oldValue
           if let deadline { if ContinuousClock.now >= deadline { return } } else if i >= count { return }
           var options = world ? SimulationOptions(worldSeed: first &+ i) : SimulationOptions(seed: first &+ i)
+          options.world?.encryption = SimulatedKey.encryption
           if let policy { options.policy = policy }
           if let faults { options.faults = faults }
           if let faults, faults != .all { options.world?.faults = [] }
