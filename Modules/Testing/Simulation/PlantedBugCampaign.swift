@@ -118,7 +118,7 @@ public enum PlantedBugCampaign {
   package static let foundInWorld: [PlantedBug] = [
     .trustCachedBase, .scrubOmitsCopyDeltas, .scrubOmitsJournal, .coalesceAroundLostRecord, .forgetPagesAfterCompaction,
     .indexAtWrongPositions, .exportStopsAtDamagedLog,
-    .writeAtEndOfCopyUndoesChanges,
+    .writeAtEndOfCopyUndoesChanges, .rebuildOnlyWithoutZone, .declarationOnlyOnSurvivors,
   ]
 
   /// Returns the seed's options, adjusted to the faults, workload and policy that expose the bug.

@@ -139,6 +139,9 @@ extension Simulation {
       for node in nodes {
         guard let process = node.process else { continue }
         verdicts.report(machine: node.id.description, process.machine.checkInvariants())
+        guard options.world != nil, !fleet[node.id].hasRot else { continue }
+        let broken: [String] = (try? process.machine.checkChains()) ?? ["its indexes cannot be read"]
+        verdicts.report(machine: node.id.description, broken)
       }
       if verdicts.isEmpty, advanceRollback() { phase = .ended }
     }

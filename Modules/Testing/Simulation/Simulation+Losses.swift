@@ -89,6 +89,12 @@ extension Simulation {
     return true
   }
 
+  /// Sometimes loses disks soon after a step of a membership change, when a group may tolerate less than usual.
+  func loseDisksAfterChange() {
+    guard options.injects("disk-loss"), phase == .safety, worldChance.chance(1, in: 8) else { return }
+    after(worldChance.within(0...100_000_000)) { if $0.phase == .safety, $0.loseDisks() { $0.counts.faults += 1 } }
+  }
+
   func markLost(_ node: SimulatedNode) {
     node.isLost = true
     fleet.update(node.id) { $0.isLost = true }

@@ -114,7 +114,8 @@ extension Simulation {
   }
   /// Returns the nodes that the production code refuses to use.
   private func excludedNodes(readsMetadata: Bool) -> [NodeID] {
-    recordedLosses(readsMetadata: readsMetadata)
+    DeclaredLosses.excluded(
+      metadata: readsMetadata ? metadata.declared : [], journals: readableJournals, plantedBug: options.plantedBug)
   }
 
   /// Returns what a recovery that begins now knows about lost nodes.
@@ -125,7 +126,9 @@ extension Simulation {
     for i in nodes.indices where losses.declared.contains(nodes[i].id) && !writer.declaredBefore.contains(nodes[i].id) {
       heal(.vanished(i))
     }
-    return VolumeRecovery.Rebuild(lost: writer.declaration?.nodes ?? [], policy: options.policy)
+    return VolumeRecovery.Rebuild(
+      declaring: writer.declaration?.nodes ?? [], excluded: excludedNodes(readsMetadata: true), policy: options.policy,
+      topology: nodes.map { NodePlacement(node: $0.id, zone: $0.zone) })
   }
 
   /// Performs what the command's recovery asks for after one of its steps.
@@ -133,11 +136,19 @@ extension Simulation {
     guard let recovery = command.recovery, let declaration = command.declaration else { return }
     // Damage that was injected in the meantime relies on the nodes that are only down.
     if !mayExceedPolicy, declaration.nodes.contains(where: { !fleet[$0].isLost }) { return interrupt(command) }
-    if recovery.machine.outcome != nil { _ = record(declaration, by: command) }
-    if recovery.machine.outcome == nil {
-      command.declaration?.refusedSince = declaration.refusedSince ?? now
-      if now.nanoseconds(since: declaration.refusedSince ?? now) > 4 * Self.patience { end(command) }
+    if recovery.machine.awaitsRecording, metadata.isAvailable {
+      guard record(declaration, by: command) else { return interrupt(command) }
+      recovery.machine.declarationWasRecorded(into: &outgoing)
+      route(&outgoing, from: command.peer)
     }
+    let refusal: RebuildRefusal? = recovery.machine.refusal
+    command.declaration?.refusedSince = refusal == nil ? nil : declaration.refusedSince ?? now
+    guard let refusal, now.nanoseconds(since: declaration.refusedSince ?? now) > Self.patience / 2 else { return }
+    story.note(now, "\(command.peer) is refused: \(refusal)")
+    if case .needsNodes(_, let wanted) = refusal, !wanted.isEmpty {
+      addSpare(in: wanted[worldChance.index(wanted.count)])
+    }
+    end(command)
   }
 
   /// Stores a declaration in the metadata and then in the journals, and returns false if it is interrupted in between.
@@ -148,7 +159,8 @@ extension Simulation {
     }
     story.note(now, "\(command.peer) records the loss of \(names(declaration.nodes))")
     losses.exceedPolicy = true
-    let named: [SimulatedNode] = nodes.filter { (declaration.nodes + command.declaredBefore).contains($0.id) }
+    let recorded: [NodeID] = (command.recovery?.machine.nodesToRecord ?? []) + command.declaredBefore
+    let named: [SimulatedNode] = nodes.filter { recorded.contains($0.id) }
     for node in named {
       if !metadata.declared.contains(node.id) { metadata.declared.append(node.id) }
       if !losses.declared.contains(node.id) { losses.declared.append(node.id) }
@@ -182,7 +194,10 @@ extension Simulation {
     let obstacle: String? = ProofChecker.obstacle(
       survivors: survivors.map(\.id), stored: survivors.flatMap { $0.process?.machine.configurations ?? [] },
       vdl: durability.highest, ledger: ledger, fleet: fleet)
-    if obstacle == nil { losses.wasProven = true }
+    if obstacle == nil, !losses.wasProven {
+      losses.wasProven = true
+      salvage(survivors, isProven: true)
+    }
     if let command = writers.first(where: { $0.declaration != nil }) {
       liveness.waitingFor = "the declaration does not finish: \(command.recovery?.machine.progress ?? "no epoch")"
       losses.waitingSince = nil
@@ -194,6 +209,7 @@ extension Simulation {
     if let obstacle, !losses.wasProven, losses.attempts >= 2 {
       story.note(now, "the volume stays closed, because \(obstacle)")
       counts.closedVolumes += 1
+      salvage(survivors, isProven: false)
       phase = .ended
       return true
     }

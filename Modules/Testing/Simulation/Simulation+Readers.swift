@@ -36,7 +36,8 @@ extension Simulation {
     if let world = options.world { (c.limits, c.readAheadPages) = (world.limits, world.readAheadPages) }
     let peer = PeerID.instance(nextInstance)
     nextInstance += 1
-    let machine = VolumeReader(volume: volume, instance: peer, writer: writer.peer, configuration: c, now: now)
+    var machine = VolumeReader(volume: volume, instance: peer, writer: writer.peer, configuration: c, now: now)
+    if options.world != nil { machine.trackChanges() }
     let reader = SimulatedReader(
       peer: peer, writer: writer.peer, zone: zones[clientChance.index(zones.count)], process: ReaderProcess(machine))
     readers.append(reader)
@@ -105,6 +106,7 @@ extension Simulation {
       let held = clientChance.within(2_000_000...300_000_000)
       queue.push(.closePoint(reader.peer, point), at: now.advanced(byNanoseconds: held))
     }
+    if options.world != nil { checkChanges(of: page, after: point, on: reader) }
     // Runs are read with some of the large seeds that the campaigns use, and with none that a regression test pins.
     let readsRuns: Bool =
       options.world?.readsRuns
@@ -117,6 +119,19 @@ extension Simulation {
       nextRead += 1
     }
     stepReader(reader) { machine, effects, now in machine.read(reads, at: point, now: now, into: &effects) }
+  }
+
+  /// Checks that a reader reports a page as changed if its contents differ from those at an open read point.
+  private func checkChanges(of page: Int, after point: LSN, on reader: SimulatedReader) {
+    let id: PageID = oracle.page(page)
+    let reports: [Bool?] = [
+      reader.process.machine.pagesChanged(after: point)?.contains(id),
+      reader.process.machine.isChanged(id, after: point),
+    ]
+    guard reports.contains(false) else { return }
+    verdicts.require(
+      oracle.contents(page, at: point) == oracle.contents(page, at: reader.applied), .i8,
+      "\(reader.peer) reports no change of page \(id) between \(point) and \(reader.applied)")
   }
 
   /// Opens a read point on a reader, and records whether the writer protects it.

@@ -132,7 +132,7 @@ extension Simulation {
         }
         rewritePages(on: writer)
       } else if hasRecoveryTimedOut(writer) {
-        story.note(now, "\(peer) abandons recovery, which has timed out without the nodes that were added since")
+        story.note(now, "\(peer) abandons recovery, which has timed out")
         return end(writer)
       } else {
         writer.recovery?.machine.tick(now: now, into: &outgoing)
@@ -155,16 +155,24 @@ extension Simulation {
   /// Returns whether to abandon a slow recovery because storage nodes were added after it began.
   ///
   /// A recovery asks only the nodes that existed at its start, but the previous writer can still place a group on a
-  /// newer one. In production, `Volume.open` then times out, and the next attempt asks all nodes. No other recovery
-  /// times out here, because a second attempt could hide a protocol bug that stalls the first one.
+  /// newer one. In production, `Volume.open` then times out, and the next attempt asks all nodes. No other current
+  /// recovery times out here, because a second attempt could hide a protocol bug that stalls the first one.
   private func hasRecoveryTimedOut(_ writer: SimulatedWriter) -> Bool {
     guard writer.recovery != nil, phase == .liveness, machines == nil else { return false }
     let start = writer.recoveryStart
+    // A superseded recovery cannot learn of its successor if all nodes from which it awaits a response are lost.
+    if options.world != nil, oracle.isReplaced(writer.epoch), now.nanoseconds(since: liveness.stageSince) > 500_000_000
+    {
+      return true
+    }
     return start.nodeCount < nodes.count && now.nanoseconds(since: start.time) > options.livenessTime / 2
   }
 
   /// Handles the success or failure of a recovery or volume creation, if it has finished.
   private func settleOpening(_ writer: SimulatedWriter) {
+    if options.world != nil, let recovery = writer.recovery {
+      verdicts.report(machine: writer.peer.description, recovery.machine.checkInvariants())
+    }
     if writer.declaration != nil { continueDeclaration(by: writer) }
     let outcome = writer.recovery?.machine.outcome ?? writer.creation?.machine.outcome
     if let failure = writer.recovery?.machine.failure ?? writer.creation?.machine.failure {
@@ -314,6 +322,7 @@ extension Simulation {
     case .readerAttached, .attached, .nodeTrouble, .nodeTroubleEnded: story.detail(now, "\(peer): \(event)")
     case .configured(let c):
       proofs.decided(c)
+      loseDisksAfterChange()
       story.note(now, "\(peer): \(c.group) is at membership epoch \(c.epoch)")
     case .fenced, .grown, .growthStalled, .readerExpired, .readPointsExpired, .lostStream, .repair, .repairRefused:
       story.note(now, "\(peer): \(event)")

@@ -44,6 +44,7 @@ public enum SimulationCampaign {
       counts.groups += c.groups
       counts.declarations += c.declarations
       counts.closedVolumes += c.closedVolumes
+      counts.salvages += c.salvages
     }
     /// A one-line summary.
     public var description: String {
@@ -54,7 +55,8 @@ public enum SimulationCampaign {
           ? " \(counts.holds) holds, \(counts.clones) clones (\(counts.clonesOfClones) of clones), \(counts.backtracks)"
             + " backtracks (\(counts.backtracksForth) forward)," : "")
         + (counts.declarations + counts.closedVolumes > 0
-          ? " \(counts.declarations) declarations of lost nodes, \(counts.closedVolumes) volumes lost," : "")
+          ? " \(counts.declarations) declarations of lost nodes, \(counts.closedVolumes) volumes left closed,"
+            + " \(counts.salvages) salvaged states compared," : "")
         + " \(counts.discards) extents discarded, \(counts.reads) reads compared, \(counts.faults) faults,"
         + " \(counts.nodeCrashes) node crashes, \(counts.recoveries) of \(counts.recoveriesBegun) recoveries completed,"
         + " \(counts.membershipChanges) membership changes, \(counts.messages) messages (\(counts.messagesLost) lost),"

@@ -54,6 +54,8 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     package var declarations: Int = 0
     /// Volumes that stayed closed, because the surviving disks did not prove that they hold every commit.
     package var closedVolumes: Int = 0
+    /// States that were salvaged from the surviving disks and compared with the oracle.
+    package var salvages: Int = 0
 
     /// Adds another run's counters for the backup, clones and backtracks to these.
     mutating func addBackupCounts(of other: Counts) {

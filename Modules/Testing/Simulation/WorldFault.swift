@@ -7,6 +7,8 @@ struct WorldFault: Sendable {
   /// Every kind; a seed enables each independently of the others.
   static let all: [WorldFault] = [
     WorldFault("outage") { $0.beginLongOutage() },
+    WorldFault("disk-loss") { $0.loseDisks() },
+    WorldFault("operator") { $0.actAsOperator() },
     WorldFault("scrub") { $0.requestScrub() },
     WorldFault("cache-bit-flip") { $0.flipCachedBits() },
     WorldFault("wrong-base") { $0.logWrongBase() },

@@ -7,15 +7,10 @@ import Testing
   ///
   /// They need, respectively, two lagging nodes that answer first, and a torn write whose records look complete.
   static let rare: [PlantedBug] = [.recoverWithTwoAnswers, .tornTailAccepted]
-  /// Bugs that have a name, but that no state machine has yet.
-  static let unplanted: [PlantedBug] = [
-    .rebuildOnlyWithoutZone,
-    .declarationOnlyOnSurvivors,
-  ]
 
   @Test(
     "each planted bug is found, by a checker that should find it",
-    arguments: PlantedBug.allCases.filter { !rare.contains($0) && !unplanted.contains($0) })
+    arguments: PlantedBug.allCases.filter { !rare.contains($0) })
   func isFound(bug: PlantedBug) {
     let finding = PlantedBugCampaign.hunt(bug, seedsMax: 120)
     #expect(finding.seeds != nil, "\(bug) was not found in 120 seeds")

@@ -1,0 +1,42 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisStorageNode
+import BorealisVolume
+
+// The operator saves the newest consistent state of the surviving disks, as `borealis salvage` does.
+extension Simulation {
+  /// Checks that the salvaged state is the volume after one commit.
+  ///
+  /// - Parameter isProven: Whether the disks provably hold every acknowledged commit, so that the state must have them.
+  func salvage(_ survivors: [SimulatedNode], isProven: Bool) {
+    let acknowledged: LSN = oracle.transactions.filter(\.isAcknowledged).map(\.lsn).max() ?? .zero
+    let isIntact: Bool = memory.wrongBase == nil && !survivors.contains { fleet[$0.id].hasRot }
+    let isComplete: Bool = isProven && isIntact && acknowledged > .zero
+    // The files of a running node are what a crash of its process would leave.
+    let disks: [SurvivingDisk] = survivors.compactMap { try? SurvivingDisk($0.disk.device) }
+    guard !disks.isEmpty else { return }
+    do throws(SalvageError) {
+      let state: SalvagedState = try Salvage(disks, declaredLost: metadata.declared, readCatalog: StoredCatalog.read)
+        .newestState()
+      story.note(now, "the state after commit \(state.commit) can be salvaged")
+      counts.salvages += 1
+      verdicts.require(
+        ledger.entry(state.commit)?.isConsistencyPoint == true && !ledger.isVoid(state.commit), .i4,
+        "the salvaged state ends at \(state.commit), which is void or not a commit")
+      verdicts.require(
+        state.commit >= acknowledged || !isComplete, .i1,
+        "the salvaged state ends at \(state.commit), although the disks hold the acknowledged commit \(acknowledged)")
+      for index in oracle.indices {
+        let bytes: [UInt8] = try state.page(oracle.page(index)) ?? []
+        bytes.withUnsafeBytes { raw in
+          guard !oracle.matches(index, at: state.commit, raw) else { return }
+          verdicts.report(
+            .i9, "salvaged page \(oracle.page(index)): \(oracle.explain(index, raw, expected: state.commit))")
+        }
+      }
+    } catch {
+      story.note(now, "nothing can be salvaged: \(error)")
+      verdicts.require(!isComplete, .liveness, "the disks hold every acknowledged commit, but salvage fails: \(error)")
+    }
+  }
+}
