@@ -205,8 +205,9 @@ PARTS = [
     Part("ceph-full-pool", LONG, 40, 900, WITH_CEPH, tests=CEPH_FULL, needs=("ceph",)),
 
     # The simulator.
-    *campaign("pages", "", 1400, 130),
-    *campaign("sql", "--workload sql", 480, 130),
+    *campaign("world", "--world", 500, 130),
+    *campaign("pages", "", 700, 65),
+    *campaign("sql", "--workload sql", 240, 65),
     *campaign("moves", "--moves", 100, 60),
     *campaign("large-commits", "--large-commits", 1000, 20),
     *campaign("hosts", "--machines", 110, 30),
