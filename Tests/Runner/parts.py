@@ -234,7 +234,8 @@ PARTS = [
          needs=("aws", "etcd"), needs_root=True),
     Part("salvage", PRODUCT, 10, 600, 'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" newer-backup clone'),
     Part("salvage-long", LONG, 300, 2400,
-         'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" single-copy zone-was-down refusals interruptions machines; '
+         'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" single-copy zone-was-down refusals separate-copies '
+         'interruptions machines; '
          'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" --engine postgresql single-copy zone-was-down clone',
          alone=True, needs=("etcd",), needs_root=True),
     Part("signals", LONG, 240, 2400, 'Tests/EndToEnd/Damage/signals.py "$BOREALIS" --seed "$SEED"', alone=True),

@@ -20,6 +20,8 @@ package final class SalvageSimulation {
     package var older: Int = 0
     /// The states from disks that returned damaged data.
     package var damaged: Int = 0
+    /// The states from disks of which some had continued in another history.
+    package var diverged: Int = 0
     package var refused: Int = 0
     /// The commits that recoveries have voided.
     package var voided: Int = 0
@@ -39,6 +41,7 @@ package final class SalvageSimulation {
   private var outcomes: Outcomes
   /// The commits that have not been voided, including those that are not acknowledged yet.
   private var history: [Commit]
+  private var mayFailOver: Bool = true
   private var acknowledged: LSN = .zero
   private var epoch: VolumeEpoch = VolumeEpoch(1)
   /// The number of groups to which the workload writes, and the one that it currently leaves idle.
@@ -47,8 +50,41 @@ package final class SalvageSimulation {
   /// Runs the simulation of one seed, and adds its results to `outcomes`.
   package static func run(seed: UInt64, adding outcomes: inout Outcomes) throws {
     let simulation: SalvageSimulation = try SalvageSimulation(seed: seed, outcomes)
-    try simulation.play()
+    try simulation.begin()
+    for _ in 0..<30 {
+      try simulation.playRound()
+      for _ in 0..<3 { try simulation.salvage() }
+    }
     outcomes = simulation.outcomes
+  }
+
+  /// Salvages mixtures of the disks of two histories, each of which has to yield a state of one of them.
+  ///
+  /// The second history begins with a recovery from older copies of all disks, which a second run of the seed supplies.
+  package static func runWithRollback(seed: UInt64, adding outcomes: inout Outcomes) throws {
+    let twins: [SalvageSimulation] = try (0..<2).map { _ in try SalvageSimulation(seed: seed, outcomes) }
+    for twin in twins {
+      try twin.begin()
+      for _ in 0..<5 { try twin.playRound() }
+      for node in 0..<6 { try twin.world.startNode(node) }
+      twin.run(milliseconds: 2000)
+    }
+    twins[0].mayFailOver = false
+    twins[1].chance = DeterministicGenerator(seed: seed)
+    twins[1].world.failOver()
+    twins[1].run(milliseconds: 200)
+    for _ in 0..<10 {
+      for twin in twins { try twin.playRound() }
+      for _ in 0..<3 {
+        let disks: [SurvivingDisk] = try twins.flatMap(\.world.disks).filter { _ in twins[0].chance.chance(1, in: 5) }
+          .compactMap { try SurvivingDisk($0) }
+        let salvage: Salvage = Salvage(disks, readCatalog: StoredCatalog.read)
+        guard let state = try? salvage.newestState() else { continue }
+        let subject: String = "the state at LSN \(state.commit) from two histories"
+        if (try? twins[0].compare(state, subject)) == nil { try twins[1].compare(state, subject) }
+        if !salvage.divergedNodes.isEmpty { outcomes.diverged += 1 }
+      }
+    }
   }
 
   private init(seed: UInt64, _ outcomes: Outcomes) throws {
@@ -60,22 +96,22 @@ package final class SalvageSimulation {
     self.outcomes = outcomes
   }
 
-  private func play() throws {
+  private func begin() throws {
     world.repairSettings.downAfter = 1_000_000_000
     world.repairSettings.backAfter = 500_000_000
     world.repairSettings.zoneLostAfter = 2_000_000_000
     if chance.chance(1, in: 2) { for spare in 6..<Self.nodes { world.stopNode(spare) } }
     // An extra group that stays empty keeps the writer from adding one.
     try world.create(groups: groups + 1, nodes: 6)
-    for _ in 0..<30 {
-      try injectFault()
-      for _ in 0..<chance.index(40) {
-        try commit()
-        run(milliseconds: chance.index(4))
-      }
-      run(milliseconds: [0, 0, 3, 30, 300, 1500][chance.index(6)])
-      for _ in 0..<3 { try salvage() }
+  }
+
+  private func playRound() throws {
+    try injectFault()
+    for _ in 0..<chance.index(40) {
+      try commit()
+      run(milliseconds: chance.index(4))
     }
+    run(milliseconds: [0, 0, 3, 30, 300, 1500][chance.index(6)])
   }
 
   // MARK: The volume
@@ -101,7 +137,7 @@ package final class SalvageSimulation {
     case 3, 4, 5: for member in 0..<6 where world.nodes[member] == nil { try world.startNode(member) }
     case 6: try world.startNode(node)
     case 7: idleGroup = chance.chance(1, in: 2) ? nil : chance.index(groups)
-    default: try failOver(hiding: node % 6)
+    default: if mayFailOver { try failOver(hiding: node % 6) }
     }
   }
 

@@ -213,6 +213,21 @@ def refusals(fleet: Fleet) -> None:
     expect(not Path(new).exists(), "a failed attempt has left files")
 
 
+def separate_copies(fleet: Fleet) -> None:
+    """The disks of two copies of a cluster directory that have both been started are not mixed."""
+    place, other = start(fleet, *NO_BACKUP), fleet.place("other")
+    place.stop()
+    run("cp", "-a", place.directory, other.directory)
+    for copy, node in ((place, "n0"), (other, "n3")):
+        update(copy.up(), 2 if copy is place else 4)
+        if copy is other:
+            copy.ask("reboot", copy.status()["instances"][0]["identifier"])
+        confirm(copy)
+        crash(copy, keeping={node})
+    folder(other, "n3").rename(folder(place, "n3"))
+    contains(place.ask("salvage", f"{fleet.work}/new", fails=True), "have run separately")
+
+
 def interruptions(fleet: Fleet) -> None:
     """A full disk and a kill leave no cluster behind, and the command can then be repeated."""
     place, new = start(fleet, *NO_BACKUP), fleet.place("new")
@@ -255,7 +270,7 @@ def machines(fleet: Fleet) -> None:
 
 
 def main() -> None:
-    functions = (single_copy, zone_was_down, newer_backup, clone, refusals, interruptions, machines)
+    functions = (single_copy, zone_was_down, newer_backup, clone, refusals, separate_copies, interruptions, machines)
     scenarios = {one.__name__.replace("_", "-"): one for one in functions}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.realpath)

@@ -107,6 +107,7 @@ struct SalvageCommand: ParsableCommand {
   private func newestState(of source: SalvageSource) throws(ControlError) -> SalvagedState {
     do { return try source.newestState(allowsUnproven: allowUnproven, progress: meter("verified")) } catch {
       var remedies: [String] = ["add the directories of further storage nodes, even outdated ones"]
+      if case .separateHistories = error { remedies = ["keep only the disks of one copy in the directory"] }
       if !allowUnproven, error.page == nil, let commit = source.salvage.newestUnprovenCommit {
         remedies.append("use --allow-unproven to get LSN \(commit) without proof that it is consistent")
       }

@@ -116,6 +116,7 @@ package struct Salvage {
   }
 
   private func state(at commit: LSN, _ allowsUnproven: Bool) throws(SalvageError) -> SalvagedState {
+    if let (first, second) = log.conflict { throw .separateHistories(first, second) }
     let state: SalvagedState = SalvagedState(log, at: commit)
     state.isConfirmed = commit <= durableThrough || knownCommits.contains(commit) || survivorsSeeEveryWrite(of: 0)
     func add(_ group: ProtectionGroupID) throws(SalvageError) {

@@ -13,6 +13,8 @@ package enum SalvageError: Error, Hashable, Sendable, CustomStringConvertible {
   /// A stored version of the page is damaged, or the record with this LSN is damaged or cannot be applied.
   case unreadablePage(PageID, record: LSN?, ProtectionGroupID)
   case malformedCatalog
+  /// The disks of these nodes have different commits with the same LSNs.
+  case separateHistories(NodeID, NodeID)
 
   /// The page that is unreadable, if that is the reason.
   package var page: PageID? { if case .unreadablePage(let page, _, _) = self { page } else { nil } }
@@ -26,6 +28,8 @@ package enum SalvageError: Error, Hashable, Sendable, CustomStringConvertible {
     case .unreadablePage(let page, nil, let group): "page \(page) of \(group) is damaged on every disk that has it"
     case .unreadablePage(let page, let record?, let group):
       "the change to page \(page) of \(group) at LSN \(record) is damaged on every disk that has it"
+    case .separateHistories(let first, let second):
+      "the disks of \(first) and \(second) are from copies of the cluster that have run separately"
     case .malformedCatalog: "the volume's catalog cannot be decoded, and may be from a later version of Borealis"
     }
   }

@@ -72,6 +72,13 @@ package final class SurvivingDisk {
 
   func copy(of group: ProtectionGroupID) -> Copy? { copies.first { $0.group == group } }
 
+  /// Returns whether both disks have followed different recoveries that have succeeded with the same epoch.
+  func hasRivalWriter(of other: SurvivingDisk) -> Bool {
+    let (own, theirs): (JournalState, JournalState) = (journal, other.journal)
+    return [own, theirs].allSatisfy { $0.truncation.epoch == $0.volumeEpoch && $0.opening != .none }
+      && own.volumeEpoch == theirs.volumeEpoch && own.opening != theirs.opening
+  }
+
   // MARK: Log
 
   /// Returns the index entries of a group's records that `list` does not void, as far as they are readable.

@@ -28,6 +28,8 @@ struct SurvivingLog {
   private(set) var recordsOfGroup: [[Int]]
   /// The highest volume epoch for which `list` is known to be complete.
   private(set) var epoch: VolumeEpoch
+  /// Two nodes that have continued separately under the same truncation list, as copies of a cluster directory do.
+  private(set) var conflict: (NodeID, NodeID)?
   /// The LSNs at which the back-links between `records` are interrupted, in ascending order.
   private var runEnds: [LSN] = []
 
@@ -78,14 +80,33 @@ struct SurvivingLog {
   private mutating func addRecords(of number: Int) {
     let source: Source = sources[number]
     var added: [Record] = []
+    for other in sources[..<number] where other.disk.hasRivalWriter(of: source.disk) {
+      conflict = (other.disk.node, source.disk.node)
+    }
     for group in 0..<UInt32(configurations.count) {
+      var lastShared: (known: Record, own: RecordEntry)?
       for entry in source.disk.records(of: ProtectionGroupID(group), under: list)
-      where entry.lsn <= source.validThrough && record(at: entry.lsn) == nil {
-        added.append(Record(entry: entry, source: number))
+      where entry.lsn <= source.validThrough {
+        guard let known = record(at: entry.lsn) else {
+          added.append(Record(entry: entry, source: number))
+          continue
+        }
+        if entry.isConsistencyPoint || lastShared == nil { lastShared = (known, entry) }
       }
+      // Two histories never join again, so one commit suffices for the comparison.
+      guard let (known, own) = lastShared, let first = sources[known.source].disk.read(known.entry),
+        let second = source.disk.read(own), !Self.isSame(first, second)
+      else { continue }
+      conflict = (sources[known.source].disk.node, source.disk.node)
     }
     records += added
     records.sort { $0.entry.lsn < $1.entry.lsn }
+  }
+
+  /// Compares the pages and times of two encoded records; their epochs can differ in a secondary Region.
+  private static func isSame(_ first: [UInt8], _ second: [UInt8]) -> Bool {
+    let headers: [RecordHeader?] = [first, second].map { $0.withUnsafeBytes { try? RecordHeader.decode($0) } }
+    return headers[0]?.timestamp == headers[1]?.timestamp && headers[0]?.page == headers[1]?.page
   }
 
   // MARK: Lookups
