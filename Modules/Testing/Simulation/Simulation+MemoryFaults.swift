@@ -90,13 +90,16 @@ extension Simulation {
 
   /// Returns whether no page has a wrong base, and otherwise requests scrubs.
   ///
-  /// The first call logs one more. No client reads its page in this stage of the liveness phase, so a scrub has to find it.
+  /// The first call logs one more. No client reads its page in this stage, so a scrub has to find it.
   func hasNoWrongBase() -> Bool {
     if options.injects("wrong-base"), !exchange(&memory.hasLoggedLast, with: true) { _ = logWrongBase() }
     guard let (index, lsn) = memory.wrongBase else { return true }
     liveness.waitingFor = "no scrub makes the writer replace page \(oracle.page(index)), to which \(lsn) does not apply"
     guard now >= memory.nextScrub else { return false }
-    memory.nextScrub = now.advanced(byNanoseconds: options.livenessTime / 4)
+    // With the smallest limits, a scrub reads one record in each tick, and a further request would restart it.
+    let duration: UInt64 = ledger.highest.value * nodeTickInterval
+    if memory.nextScrub == .zero { liveness.deadline = liveness.deadline.advanced(byNanoseconds: duration) }
+    memory.nextScrub = now.advanced(byNanoseconds: duration + options.livenessTime / 4)
     for node in nodes { node.process?.machine.requestScrub() }
     return false
   }
