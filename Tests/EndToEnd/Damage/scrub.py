@@ -104,6 +104,9 @@ def stopped(workspace: Workspace, digest: str) -> None:
 
 def unrepaired(workspace: Workspace, digest: str) -> None:
     """Damage on the last full copy is critical until the others return. This takes more than a minute."""
+    # The restart empties the writer's cache, from which the pages would otherwise be repaired.
+    workspace.stop("db")
+    workspace.up("db")
     chaos(workspace, "kill-node", "n1", "n2")
     zero_pages()
     contains(workspace.tool("scrub", "db", "n0", code=1), "n0 has damage that could not be repaired")
