@@ -737,7 +737,7 @@ let package = Package(
       name: "VolumeHostTests",
       dependencies: [
         "Borealis", "BorealisCore", "BorealisMetadataStore", "BorealisSystem", "BorealisTestSupport",
-        "BorealisTransport", "BorealisWire",
+        "BorealisTransport", "BorealisVolumeHost", "BorealisWire",
       ], path: "Tests/Storage/VolumeHostTests"),
     .testTarget(
       name: "VolumeTests",

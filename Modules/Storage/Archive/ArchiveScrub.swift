@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// Plans one scrub of a history, which verifies the checksums of all log files and base backups, and then applies the log.
+/// Plans one scrub of a history, which verifies the checksums of all its objects, and then applies the log.
 ///
 /// The state of the scrubs is in the names of small objects in the history, so any process can continue a scrub that
 /// another has begun. Times are in nanoseconds since 1970.

@@ -68,7 +68,7 @@ struct LogReplay: Sendable {
     log = zip(steps, indexes.prefix { $0 != nil }.compactMap(\.self)).map { ($0, $1) }
   }
 
-  /// Returns ascending ranges that cover the pages from `first` on that may have a copy delta, in one log file or in any.
+  /// Returns ascending ranges with the pages from `first` on that may have a copy delta, in one log file or in any.
   func ranges(of logFile: String? = nil, from first: PageID = PageID.backedUp.lowerBound, bytes: Int = rangeBytes)
     -> [ClosedRange<PageID>]
   {

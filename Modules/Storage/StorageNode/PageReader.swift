@@ -259,7 +259,7 @@ struct PageReader: Sendable {
 
   /// Handles a copy delta that does not apply to `page`, whose contents must then be neither served nor stored.
   ///
-  /// Normally the stored version or the record is wrong, and a later version from a peer or the writer repairs the page.
+  /// Normally the stored version or the record is wrong, and a peer or the writer supplies a later version.
   /// However, a discarded page is removed before its last records leave the log, and a page copy passes that state on.
   /// Those records have no base, and coalescing passes them with a tombstone once PGMRPL has reached the discard.
   private mutating func handleWrongBase(of entry: RecordEntry, _ state: ProtocolState, _ store: inout NodeStore) {

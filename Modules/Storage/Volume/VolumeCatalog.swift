@@ -49,7 +49,7 @@ struct VolumeCatalog: Sendable {
     /// The value of `currentChecksum` after the last change.
     var checksum: UInt16 = 0
 
-    /// A parity of the fields that decide where a page is stored and whether it has data, which any flipped bit changes.
+    /// A parity of the fields that decide where a page is stored and whether it has data.
     fileprivate var currentChecksum: UInt16 {
       var x: UInt64 = object ^ extent ^ changedAt.value ^ UInt64(group) << 32 ^ UInt64(touched) ^ UInt64(state.rawValue)
       x ^= x >> 32

@@ -49,7 +49,7 @@ extension VolumeWriter {
       transaction.write(page, at: 0, pages.cache.contents(frame))
       transaction.logsImages = true
       guard let lsn = try? commit(transaction, timestamp: timestamp, now: now, into: &e) else {
-        // The writer is fenced or has no room now, and the nodes repeat their requests.
+        // The writer is fenced or under back-pressure, and the nodes repeat their requests.
         rewrites.due.removeAll()
         return nil
       }

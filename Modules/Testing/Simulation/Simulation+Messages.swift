@@ -16,8 +16,8 @@ extension Simulation {
   func send(_ bytes: [UInt8], from: PeerID, to: PeerID) {
     let envelope = Envelope(bytes)
     if let node = from.node {
-      // In the world, the writer answers a node's request for a page from its cache. Only `PageDamageSimulation` answers
-      // it from the backup.
+      // In the world, the writer answers a node's request for a page from its cache. Only `PageDamageSimulation`
+      // answers it from the backup.
       guard envelope.kind != MessageKind.readPage || options.world != nil else { return }
       inspect(bytes, envelope, fromNode: node, to: to)
     } else {
