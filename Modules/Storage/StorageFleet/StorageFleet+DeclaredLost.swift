@@ -48,7 +48,9 @@ extension StorageFleet {
       let copies = self.reports(on: []).compactMap { report in report.statistics?.copy.map { (report.place.node, $0) } }
       let amounts = copies.map { [$0.1.copiedBytes, $0.1.remainingBytes] }
       defer { last = amounts }
-      if !copies.isEmpty { onProgress(copies) }
+      // A node has no estimate before its first measurement.
+      let measured = copies.filter { $0.1.copiedBytes > 0 }
+      if !measured.isEmpty { onProgress(measured) }
       return amounts != last
     }
     try checkAreDown(lost)

@@ -47,6 +47,7 @@ struct PageCopier: Sendable {
     guard state.segments[i].hydration == nil else { return noteAlternative(i, source, &state) }
     // The SCL is too low while an index has yet to be read, and a copy would discard what the segment has acknowledged.
     guard !state.segments[i].needsRebuild || state.segments[i].isHydrating else { return }
+    if state.segments[i].isFormerMember(state.id), state.segments[i].wouldRiskLastPages { return }
     if let since = state.segments[i].prefersLogSince, state.segments[i].mayCatchUpFromTail,
       now.nanoseconds(since: since) < state.configuration.limits.tailLogWait
     {
@@ -207,6 +208,13 @@ struct PageCopier: Sendable {
         tryAnotherSource(i, now: now, &state, store, into: &out)
         return nil
       }
+      endHydration(i, &state)
+      return nil
+    }
+    // A source with a later membership epoch may be the first sign that this segment has been removed.
+    if state.segments[i].isFormerMember(state.id) || header.membershipEpoch > state.segments[i].configuration.epoch,
+      state.segments[i].wouldRiskLastPages
+    {
       endHydration(i, &state)
       return nil
     }

@@ -161,6 +161,12 @@ struct Segment: Sendable {
   /// Whether a tail member may still have all records above the SCL.
   var mayCatchUpFromTail: Bool { zip(peers, configuration.members).contains { $1.kind == .tail && $0.gcPoint <= scl } }
 
+  /// Whether only two zones are left of a group with a full and a tail segment in each of three.
+  private var hasGivenUpZone: Bool {
+    let members = configuration.members
+    return members.count == 4 && members.allSatisfy { member in members.count { $0.zone == member.zone } == 2 }
+  }
+
   /// Replaces the configuration, and keeps the known status of the members that remain.
   mutating func adopt(_ new: GroupConfiguration, node: NodeID) {
     // A member whose kind changes loses its status, because the SCL of a tail segment does not imply that it has pages.
@@ -224,7 +230,10 @@ struct Segment: Sendable {
   /// those members. When space is low, two suffice (or all, if there are fewer), so that one absent member cannot cause
   /// the log to fill and stop commits. It is enough that the records are in those members' logs. Waiting until they are
   /// coalesced could take a long time on a node with few appends.
+  ///
+  /// A group that has given up a zone treats the full segment in that zone like an absent member.
   func tailDropPoint(node: NodeID, truncationEpoch: VolumeEpoch, hasLogSpace: Bool) -> LSN {
+    if hasLogSpace, hasGivenUpZone { return .zero }
     var points: [LSN] = []
     let isPromoting = configuration.isPromoting
     for i in peers.indices where configuration.members[i].kind == .full && peers[i].node != node {

@@ -18,6 +18,20 @@ extension Segment {
 
     init() {}
   }
+
+  /// Whether the segment knows of a configuration that has removed it.
+  func isFormerMember(_ node: NodeID) -> Bool {
+    leftOutAt != nil || !successors.awaited.isEmpty || configuration.index(of: node) == nil
+  }
+
+  /// Whether a page copy would overwrite pages although only one full member is known to have newer ones.
+  ///
+  /// If that member failed during the copy, no consistent state of the group would remain. A member accepts that risk,
+  /// because its group needs it for a quorum. A former member waits.
+  var wouldRiskLastPages: Bool {
+    guard kind == .full, !isHydrating, scl > .zero else { return false }
+    return zip(peers, configuration.members).count { $1.kind == .full && $0.scl > scl } < 2
+  }
 }
 
 extension StorageNode {

@@ -174,6 +174,9 @@ package final class LossSimulation {
     var missing = lost.sorted() + Array(6..<12)
     let names = missing.map { world.topology[$0].node.description }.joined(separator: " ")
     try expectRefusal(declaring: [], saying: ["declare-lost DIR " + names])
+    if let zone, [zone, zone + 3].contains(where: { world.nodes[$0]?.machine.statistics.baselinePagesInstalled != 0 }) {
+      throw Failure(invariant: .i1, text: "a former member has overwritten its pages beside the only current full copy")
+    }
     if zone == nil || isFarBehind || chance.chance(1, in: 2) {
       for spare in 6..<12 { try world.startNode(spare) }
       missing = lost

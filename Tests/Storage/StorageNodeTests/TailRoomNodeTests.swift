@@ -34,6 +34,29 @@ import Testing
     #expect(c.scl(2) == log.last.value)
   }
 
+  @Test(
+    "a group that has given up a zone keeps the log for that zone's full segment as long as there is room",
+    arguments: [(logLimit: UInt64(8) << 20, isKept: true), (logLimit: 128 << 10, isKept: false)])
+  func zoneGivenUp(logLimit: UInt64, isKept: Bool) throws {
+    var g = DeterministicGenerator(seed: 15)
+    let c = try TestCluster(4, kinds: [.full, .full, .tail, .tail]) {
+      $0.chunkSize = 16 << 10
+      $0.logLimit = logLimit
+    }
+    for k in 0..<4 { c.members[k].zone = ZoneID(UInt8(k % 2)) }
+    c.create()
+    var log = TestLog()
+    for _ in 0..<12 {
+      let from = log.last
+      for _ in 0..<100 { log.random(pages: 24, using: &g) }
+      for k in 0..<4 { c.give(.append(vdl: from, minReadPoint: from, log.batch(after: from)), c.header(), to: k) }
+      c.settle()
+      c.pass(milliseconds: 200)
+    }
+    #expect(c.status(0)?.gcPoint ?? .zero > .zero)
+    #expect((c.status(3)?.gcPoint == .zero) == isKept)
+  }
+
   /// With spare nodes, a full member may receive so little that it never fills a chunk, and so never coalesces.
   @Test func aTailSegmentDoesNotWaitForFullOnesToCoalesce() throws {
     var g = DeterministicGenerator(seed: 16)

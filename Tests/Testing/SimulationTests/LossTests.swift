@@ -7,7 +7,9 @@ import Testing
 @testable import BorealisSimulation
 
 @Suite struct LossTests {
-  @Test("repair and recovery keep every commit after the loss of several copies", arguments: UInt64(0)..<10)
+  @Test(
+    "repair and recovery keep every commit after the loss of several copies",
+    arguments: Array(UInt64(0)..<10) + [103, 104, 111, 118])
   func losses(seed: UInt64) {
     let report = LossSimulation.run(SimulationOptions(seed: seed))
     #expect(report.violations.isEmpty, "\(report.violations)")
