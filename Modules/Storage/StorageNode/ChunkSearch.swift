@@ -52,20 +52,19 @@ struct ChunkSearch {
     let isChunkMissing: Bool = max(found.last?.sequence ?? 0, expected, floor) - floor != UInt64(found.count)
     let share: Int = min(Self.searchedBytes.slot, Self.searchedBytes.total / max(1, blank.count + retired.count))
     for slot in blank + retired {
-      // A bad sector in space that is almost certainly unused must not cost the whole node.
       let bytes: Int = isChunkMissing ? chunkSize : min(chunkSize, share & ~511)
-      try search(slot, bytes: bytes, above: floor, skipsBadSectors: true)
+      try search(slot, bytes: bytes, above: floor)
     }
   }
 
   /// Returns the first chunk above a sequence number.
   func chunk(after sequence: UInt64) -> Found? { found.first { $0.sequence > sequence } }
 
-  private mutating func search(_ slot: UInt32, bytes: Int, above floor: UInt64, skipsBadSectors: Bool = false)
+  private mutating func search(_ slot: UInt32, bytes: Int, above floor: UInt64)
     throws(StorageBackendError)
   {
     let result: ChunkScan.Result = try scan(
-      slot, bytes: bytes, sequence: nil, above: floor, skipsBadSectors: skipsBadSectors)
+      slot, bytes: bytes, sequence: nil, above: floor)
     guard result.isFound else { return }
     try add(Found(sequence: result.sequence, slot: slot, previousFlushes: result.previousFlushes))
   }
@@ -78,13 +77,14 @@ struct ChunkSearch {
     if (new.intactBlocks, new.flushes) > (old.intactBlocks, old.flushes) { found[at] = chunk }
   }
 
-  private func scan(_ slot: UInt32, bytes: Int, sequence: UInt64?, above floor: UInt64, skipsBadSectors: Bool = false)
+  /// Skips bad sectors, because one in space that is almost certainly unused must not cost the whole node.
+  private func scan(_ slot: UInt32, bytes: Int, sequence: UInt64?, above floor: UInt64)
     throws(StorageBackendError)
     -> ChunkScan.Result
   {
     try ChunkScan.run(
       backend, base: UInt64(slot) * UInt64(chunkSize), size: bytes, sequence: sequence, above: floor,
-      identity: identity, window: window, skipsBadSectors: skipsBadSectors, bug: nil
+      identity: identity, window: window, skipsBadSectors: true, bug: nil
     ) { _, _ in }
   }
 }
