@@ -134,6 +134,25 @@ extension RepairNodeTests {
     #expect(c.scl(0) == log.last.value)
   }
 
+  @Test("an SCL that is low only until an index can be read begins no page copy")
+  func readErrorsDuringAStart() throws {
+    let (c, log) = try withSealedChunk()
+    let node = c.nodes[0]
+    // With a truncation range below its SCL, a start has to look for void records in the sealed chunk.
+    let list = TruncationList(epoch: VolumeEpoch(2), ranges: [LSNRange(after: LSN(300), through: LSN(301))])
+    _ = node.machine.store.record(.truncation(list))
+    c.runJobs(0)
+    let device = BadSectors(base: node.backend, ranges: [0..<(64 << 10)])
+    node.machine = try StorageNode(
+      id: node.id, volume: testVolume, backend: device, configuration: node.configuration, now: c.now)
+    try #require(c.scl(0) == 0)
+    var (status, peer) = (try #require(c.status(1)), c.header())
+    (status.gcPoint, status.truncationEpoch, peer.sender) = (log.last, list.epoch, .node(c.nodes[1].id))
+    c.give(.gossip(status, list, configuration: c.group(), retention: Retention()), peer, to: 0)
+    let hydration: Segment.Hydration? = node.machine.state.segments[0].hydration
+    #expect(hydration == nil)
+  }
+
   @Test("a coalescing pass does not skip the records that its chunk loses", arguments: 1...9, [false, true])
   func lossDuringCoalescing(jobs: Int, isJobRunning: Bool) throws {
     let (c, log) = try withSealedChunk()
