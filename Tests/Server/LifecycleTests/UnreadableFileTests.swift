@@ -1,3 +1,4 @@
+import Borealis
 import BorealisClusterDirectory
 import BorealisSystem
 import Foundation
@@ -31,6 +32,22 @@ final class UnreadableFileTests {
     let previous = ServiceReplica(version: "1", files: ["credentials": "keys", "metrics-token": "deleted"])
     #expect(try Fleet.filesBesideCatalog(in: directory, previous: previous) == ["credentials": "keys"])
     #expect(throws: LifecycleError.self) { try Fleet.filesBesideCatalog(in: self.directory, previous: nil) }
+  }
+
+  @Test func aScrubRewritesADamagedDiskFileButNotADeletedOne() throws {
+    let member = MachineIdentity.Member(name: "a", address: "127.0.0.1", zone: "a", isFounder: true)
+    let identity = MachineIdentity(service: "rds", own: member, members: [member])
+    try Files.write(StoredJSON.encode(identity), to: MachineIdentity.path(in: directory), mode: 0o600)
+    let id: String = try MachineDisk.claim(directory, for: identity, folder: directory)
+    let fleet = try StorageFleet.inMemory()
+    defer { fleet.stop() }
+    fleet.require(MachineDisk.requiredFiles(in: directory))
+    try Files.write("z", to: directory + "/disk.json", mode: 0o600)
+    try fleet.scrubRequiredFiles()
+    #expect(try MachineDisk.load(from: directory)?.id == id)
+    unlink(directory + "/disk.json")
+    #expect(throws: StorageBackendError.self) { try fleet.scrubRequiredFiles() }
+    #expect(!Files.exists(directory + "/disk.json"))
   }
 
   @Test func anUnreadableIdentityIsAnError() throws {

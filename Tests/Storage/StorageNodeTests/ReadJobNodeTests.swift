@@ -32,10 +32,10 @@ private final class ReadingNode {
   private var chance = DeterministicGenerator(seed: 3)
 
   /// - Parameter holdsIndexes: whether memory holds the indexes of all sealed chunks, or of one only.
-  init(scrubs: Bool = false, holdsIndexes: Bool = true) throws {
+  init(scrubs: Bool = false, holdsIndexes: Bool = true, waitingReadsMax: Int = 256) throws {
     c = try TestCluster(1) {
       if !holdsIndexes { $0.indexMemory = 0 }
-      $0.chunkSize = 16 << 10
+      ($0.chunkSize, $0.limits.waitingReadsMax) = (16 << 10, waitingReadsMax)
       $0.scrubInterval = scrubs ? 10_000_000 : 0
     }
     node = c.nodes[0]
@@ -101,6 +101,16 @@ private final class ReadingNode {
 
 @Suite("A node's reads as jobs")
 struct ReadJobNodeTests {
+  @Test("the node's own reads do not count toward the limit of waiting requests")
+  func backgroundReadsDoNotBlockRequests() throws {
+    let reading = try ReadingNode(scrubs: true, waitingReadsMax: 1)
+    reading.c.pass(milliseconds: 10)
+    #expect(try reading.nextRead().purpose == .scrub)
+    #expect(reading.ask(3) == .silence)
+    reading.performReads()
+    #expect(reading.answers().count == 1)
+  }
+
   @Test("one job brings all that an answer is made of, and the node reads nothing itself", arguments: [false, true])
   func answers(scrubs: Bool) throws {
     let n = try ReadingNode(scrubs: scrubs)
