@@ -10,8 +10,9 @@ struct ScrubCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "scrub", abstract: "Verify all data on the storage nodes now, and repair what is damaged.",
     discussion: """
-      Each node reads its log and its pages at up to 100 MiB/s while the cluster keeps running. A node that finds \
-      damage repairs it from the other copies, and then reads everything again. The command shows the progress, and \
+      Each node reads its journal, its log and its pages from the disk at up to 100 MiB/s while the cluster keeps \
+      running. The small files that a start needs are verified too. A node that finds damage repairs it from its \
+      memory or from the other copies, and then reads everything again. The command shows the progress, and \
       exits with 0 only if every node is whole in the end. A node that is a member of no protection group counts only \
       if you name it. If you interrupt the command, the scrub continues.
 
