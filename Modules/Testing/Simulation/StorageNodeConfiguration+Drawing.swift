@@ -7,14 +7,7 @@ extension StorageNodeConfiguration {
   /// The page size, the chunk size, `logLimit` and the intervals must already be set, and stay unchanged, because they
   /// depend on the workload. `linksMax` and `segmentsMax` stay too, because a volume that exceeds them is invalid.
   package mutating func drawLimits(using chance: inout DeterministicGenerator) {
-    /// Keeps the value in half of the draws, and otherwise takes `least` or a value that is uniform in its logarithm.
-    func draw(_ value: inout Int, _ least: Int, _ most: Int) {
-      let (kind, scale, fraction) = (chance.below(8), chance.next(), chance.next())
-      guard kind >= 4 else { return }
-      let span: Int = max(0, most - least)
-      let bits: UInt64 = scale % UInt64(Int.bitWidth - span.leadingZeroBitCount + 1)
-      value = kind == 4 ? least : least + min(span, Int(fraction % (1 << bits)))
-    }
+    func draw(_ value: inout Int, _ least: Int, _ most: Int) { chance.drawLimit(&value, least, most) }
     let record: Int = pageSize + 128
 
     draw(&indexMemory, 0, 4 * chunkSize)
@@ -80,5 +73,16 @@ extension StorageNodeConfiguration {
     draw(&limits.scrubsPerTick, 1, 16)
     draw(&limits.prunesPerTick, 1, 64)
     draw(&limits.scrubStepBytes, 1, 32 * record)
+  }
+}
+
+extension DeterministicGenerator {
+  /// Keeps the value in half of the draws, and otherwise takes `least` or a value that is uniform in its logarithm.
+  fileprivate mutating func drawLimit(_ value: inout Int, _ least: Int, _ most: Int) {
+    let (kind, scale, fraction) = (below(8), next(), next())
+    guard kind >= 4 else { return }
+    let span: Int = max(0, most - least)
+    let bits: UInt64 = scale % UInt64(Int.bitWidth - span.leadingZeroBitCount + 1)
+    value = kind == 4 ? least : least + min(span, Int(fraction % (1 << bits)))
   }
 }
