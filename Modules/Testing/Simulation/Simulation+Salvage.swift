@@ -26,8 +26,14 @@ extension Simulation {
       verdicts.require(
         state.commit >= acknowledged || !isComplete, .i1,
         "the salvaged state ends at \(state.commit), although the disks hold the acknowledged commit \(acknowledged)")
+      // The oracle learns the pages of a discarded extent from its records, whereas the catalog suffices for salvage.
+      let hasUnsentRecords: Bool = oracle.transactions.contains { transaction in
+        !transaction.isRemoved && transaction.lsn <= state.commit
+          && (transaction.first.value...transaction.lsn.value).contains { ledger.entry(LSN($0)) == nil }
+      }
       for index in oracle.indices {
         let bytes: [UInt8] = try state.page(oracle.page(index)) ?? []
+        if bytes.isEmpty, hasUnsentRecords { continue }
         bytes.withUnsafeBytes { raw in
           guard !oracle.matches(index, at: state.commit, raw) else { return }
           verdicts.report(

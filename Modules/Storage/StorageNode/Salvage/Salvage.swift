@@ -180,7 +180,9 @@ package struct Salvage {
       }
       if !hasSurvived || declaredLost.contains(member.node) { missing.insert(MemberSet(member: index)) }
     }
-    return !configuration.rule.isWriteQuorum(missing) && configuration.pending?.isWriteQuorum(missing) != true
+    // The new members of a transition cannot act alone before a handover, which the survivors would have stored.
+    let formerRule: QuorumRule? = configuration.hydrationTarget == .max ? configuration.pending : nil
+    return !configuration.rule.isWriteQuorum(missing) && formerRule?.isWriteQuorum(missing) != true
   }
 
   private func findBases(of group: Int) -> [Base] {
