@@ -7,7 +7,6 @@ modulo three gives its zone.
 
 import contextlib
 import re
-import shutil
 import subprocess
 import sys
 import time

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures which lines of Modules/Storage the simulator executes. `make sim-coverage` builds the simulator and runs this.
+"""Measures which lines of Modules/Storage the simulator executes, on the build of `make sim-coverage`.
 
 The seeds are fixed, so the result changes only with the code. The script fails if a module's share has fallen below the
 recorded one, or if one of the required functions did not run.
