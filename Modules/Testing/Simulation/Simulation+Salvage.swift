@@ -29,7 +29,9 @@ extension Simulation {
       // The oracle learns the pages of a discarded extent from its records, whereas the catalog suffices for salvage.
       let hasUnsentRecords: Bool = oracle.transactions.contains { transaction in
         !transaction.isRemoved && transaction.lsn <= state.commit
-          && (transaction.first.value...transaction.lsn.value).contains { ledger.entry(LSN($0)) == nil }
+          && stride(from: transaction.first.value, through: transaction.lsn.value, by: 1).contains {
+            ledger.entry(LSN($0)) == nil
+          }
       }
       for index in oracle.indices {
         let bytes: [UInt8] = try state.page(oracle.page(index)) ?? []
