@@ -29,6 +29,8 @@ struct ChunkScan {
     /// Whether any header of the chunk was found.
     var isFound = false
     var sequence: UInt64 = 0
+    /// The offset of the first sector that was skipped, and the error of its read.
+    var firstBadSector: (offset: Int, error: StorageBackendError)?
   }
 
   private let backend: any StorageBackend
@@ -41,6 +43,7 @@ struct ChunkScan {
   private var bufferStart = 0
   /// The number of failed sectors after which a failed window is lost as a whole, or nil if failures are thrown.
   private var badSectorsLeft: Int?
+  private var firstBadSector: (offset: Int, error: StorageBackendError)?
   /// Limits the duration of a scan, because a device can take seconds to report each bad sector.
   private static let badSectorsMax: Int = 1024
 
@@ -55,7 +58,9 @@ struct ChunkScan {
   ) throws(StorageBackendError) -> Result {
     var scan = ChunkScan(backend: backend, base: base, size: size, identity: identity, window: window)
     scan.badSectorsLeft = skipsBadSectors ? Self.badSectorsMax : nil
-    return try scan.run(sequence, above: floor, bug: bug, visit)
+    var result: Result = try scan.run(sequence, above: floor, bug: bug, visit)
+    result.firstBadSector = scan.firstBadSector
+    return result
   }
 
   private init(backend: any StorageBackend, base: UInt64, size: Int, identity: StoreIdentity, window: Int) {
@@ -90,6 +95,8 @@ struct ChunkScan {
       let length: Int = min(count - buffer.count, 512 - Int(at % 512))
       do throws(StorageBackendError) { try backend.append(.log, at: at, count: length, to: &buffer) } catch {
         guard error.code == .inputOutput else { throw error }
+        let offset: Int = bufferStart + buffer.count
+        if offset < firstBadSector?.offset ?? .max { firstBadSector = (offset, error) }
         buffer.appendZeros(length)
         badSectorsLeft? -= 1
       }

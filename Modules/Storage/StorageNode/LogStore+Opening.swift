@@ -105,11 +105,14 @@ extension LogStore {
     let busyMask = busyMask
     let result = try ChunkScan.run(
       backend, base: UInt64(slot) * UInt64(chunkSize), size: chunkSize, sequence: sequence, identity: identity,
-      window: configuration.limits.scanWindowBytes, bug: configuration.plantedBug
+      window: configuration.limits.scanWindowBytes, skipsBadSectors: true, bug: configuration.plantedBug
     ) { header, position in
       guard filled.insert(RecordEntry(header, position: position)), filled.lastDepth & busyMask == 0 else { return }
       changed.append(PageStore.Key(group: header.group, page: header.page))
     }
+    // A reused slot can have bad sectors in its unused space. They are harmless if the place of the next block could be
+    // read, and has none. Any other bad sector may hide acknowledged records, and the error may be temporary.
+    if let (offset, error) = result.firstBadSector, offset <= result.used || result.isTorn { throw error }
     index = filled
     for page in changed { countChanges(page) }
     report.knownVDL = max(report.knownVDL, result.knownVDL)

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisStorageBackend
 import BorealisStorageNode
 
 // An operator's scrub, and the rule that a node which it calls whole would restart without finding damage.
@@ -12,19 +13,29 @@ extension Simulation {
     let node: SimulatedNode = choices[worldChance.index(choices.count)]
     story.note(now, "the operator requests a scrub of \(node.id)")
     node.process?.machine.requestScrub()
-    watchScrub(of: node, incarnation: node.incarnation, damages: fleet[node.id].damages)
+    watchScrub(
+      of: node, incarnation: node.incarnation, damages: fleet[node.id].damages,
+      lastChunk: node.process?.machine.layout.chunks.last?.sequence ?? 0)
     return true
   }
 
   /// Waits until the node is called whole; that says nothing about damage which happens after the request.
-  private func watchScrub(of node: SimulatedNode, incarnation: UInt32, damages: Int) {
+  private func watchScrub(of node: SimulatedNode, incarnation: UInt32, damages: Int, lastChunk: UInt64) {
     guard let process = node.process, node.incarnation == incarnation, fleet[node.id].damages == damages,
       !node.mayHavePlaceholders, let report = process.machine.statistics.scrub
     else { return }
     guard report.fastPercent == nil, report.isUnverified != true else {
-      return after(nodeTickInterval) { $0.watchScrub(of: node, incarnation: incarnation, damages: damages) }
+      return after(nodeTickInterval) {
+        $0.watchScrub(of: node, incarnation: incarnation, damages: damages, lastChunk: lastChunk)
+      }
     }
     story.note(now, "the scrub calls \(node.id) whole")
+    // A chunk that was begun after the request may end at a bad sector in space that was unused when it was scrubbed.
+    let endsAtBadSector: Bool = process.machine.layout.chunks.contains { chunk in
+      let next = SimulatedDevice.Sector(file: .log, number: chunk.records.bytes.upperBound / SimulatedDevice.sectorSize)
+      return chunk.sequence > lastChunk && chunk.index == nil && node.disk.device.damage[next] == .unreadable
+    }
+    guard !endsAtBadSector else { return }
     // Any other planted bug is to be found by its own checker.
     guard options.plantedBug == nil || options.plantedBug == .scrubOmitsJournal,
       let problem = process.machine.problemAtRestart(now: now)

@@ -134,6 +134,24 @@ extension RepairNodeTests {
     #expect(c.scl(0) == log.last.value)
   }
 
+  @Test("a start ignores a bad sector in its newest chunk only if it cannot hide a record", arguments: -1...1)
+  func badSectorNearTheEndOfTheLog(distance: Int) throws {
+    let c = try TestCluster(1) { $0.chunkSize = 16 << 10 }
+    c.create()
+    var log = TestLog()
+    for page in UInt64(0)..<3 { log.write(page, at: 0, [7]) }
+    c.give(.append(vdl: .zero, minReadPoint: .zero, log.batch(after: .zero)), c.header(), to: 0)
+    c.settle()
+    let node = c.nodes[0]
+    let records = try #require(node.machine.layout.chunks.last?.records)
+    let bad = records.offset + UInt64(records.length + 512 * distance)
+    let restarted = try? StorageNode(
+      id: node.id, volume: testVolume, backend: BadSectors(base: node.backend, ranges: [bad..<(bad + 512)]),
+      configuration: node.configuration, now: c.now)
+    let scl: LSN? = restarted?.status(of: ProtectionGroupID(0))?.scl
+    #expect(scl == (distance > 0 ? log.last : nil))
+  }
+
   @Test("an SCL that is low only until an index can be read begins no page copy")
   func readErrorsDuringAStart() throws {
     let (c, log) = try withSealedChunk()
