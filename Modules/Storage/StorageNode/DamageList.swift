@@ -59,6 +59,8 @@ struct DamageList: Sendable {
   private static let peerTimeout: UInt64 = 1_000_000_000
   /// The time in nanoseconds after which an item is evictable, and for which a group's overdue item is remembered.
   private static let repairTimeout: UInt64 = 10_000_000_000
+  /// The number of repaired pages that are remembered, and the number of lost repairs from which damage is recurring.
+  private static let (repairsRemembered, lostRepairsMax): (Int, Int) = (16, 3)
 
   private var all: [Damage] = []
   /// For each group, the time until which `hasOverdueRepairs` is true; the dictionary must not be iterated.
@@ -71,7 +73,13 @@ struct DamageList: Sendable {
   /// The groups in which damage was found since the node was last whole.
   private var suspects: [ProtectionGroupID] = []
   /// Whether several passes of the fast scrub in a row have found damage.
-  private var isRecurring: Bool = false
+  private var keepsFailing: Bool = false
+  /// The page versions that the latest repairs have written.
+  private var recentRepairs: [Damage] = []
+  /// How often such a version was found corrupt since the node was last whole.
+  ///
+  /// This shows recurring damage long before several passes have read a large node.
+  private var lostRepairs: Int = 0
 
   /// The maximum number of items.
   let capacity: Int
@@ -91,11 +99,13 @@ struct DamageList: Sendable {
   /// Returns whether the node's own copy of a group is damaged, so that another node would be a better place for it.
   func contains(_ group: ProtectionGroupID) -> Bool { all.contains { $0.group == group && !$0.isWrongBase } }
   /// Returns whether a segment has damage, or keeps getting damage that is repaired too quickly for a status to show.
-  func isDamaged(_ group: ProtectionGroupID) -> Bool { contains(group) || isRecurring && suspects.contains(group) }
+  func isDamaged(_ group: ProtectionGroupID) -> Bool {
+    contains(group) || (keepsFailing || lostRepairs >= Self.lostRepairsMax) && suspects.contains(group)
+  }
   /// Takes the state of the fast scrub.
   mutating func noteScrub(isUnverified: Bool, keepsFailing: Bool) {
-    if !isUnverified { suspects.removeAll() }
-    isRecurring = keepsFailing
+    if !isUnverified { (suspects, recentRepairs, lostRepairs) = ([], [], 0) }
+    self.keepsFailing = keepsFailing
   }
   func contains(record lsn: LSN, group: ProtectionGroupID) -> Bool {
     all.contains { $0.kind == .record && $0.lsn == lsn && $0.group == group }
@@ -132,6 +142,10 @@ struct DamageList: Sendable {
   private mutating func add(_ damage: Damage) {
     if !damage.isWrongBase, !suspects.contains(damage.group) { suspects.append(damage.group) }
     guard !all.contains(damage) else { return }
+    if !damage.isWrongBase, let k = recentRepairs.firstIndex(of: damage) {
+      recentRepairs.remove(at: k)
+      lostRepairs += 1
+    }
     if all.count < capacity {
       if damage.isWrongBase { wrongBases += 1 } else { counts.found += 1 }
     } else {
@@ -185,8 +199,15 @@ struct DamageList: Sendable {
 
   /// Completes the staged repairs if the page job that wrote them has succeeded, or else marks them to be staged again.
   mutating func jobEnded(succeeded: Bool) {
-    if succeeded { return repaired(where: \.isStaged) }
-    for k in all.indices { all[k].isStaged = false }
+    guard succeeded else {
+      for k in all.indices { all[k].isStaged = false }
+      return
+    }
+    for item in all where item.isStaged {
+      recentRepairs.append(Damage(kind: .page, group: item.group, page: item.page, lsn: item.fetched?.lsn ?? .zero))
+    }
+    recentRepairs.removeFirst(max(0, recentRepairs.count - Self.repairsRemembered))
+    repaired(where: \.isStaged)
   }
 
   // MARK: Detection
