@@ -127,6 +127,10 @@ extension Simulation {
     if let layer = archiver.storing {
       guard sink.has(layer.name) else { return }
       (archiver.archived, archiver.storing) = (layer.through, nil)
+      // With the smallest limits, the archiver fetches one record for each log file, so only a stall counts as a failure.
+      if options.world != nil, phase == .liveness {
+        liveness.deadline = max(liveness.deadline, now.advanced(byNanoseconds: options.livenessTime / 2))
+      }
       archiver.verifier.wrote(layer.name, size: sink.all.sizes[layer.name] ?? 0)
       process.machine.holdLog(after: layer.through.lsn)
     }

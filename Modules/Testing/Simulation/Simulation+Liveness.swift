@@ -86,7 +86,8 @@ extension Simulation {
     // `keepOnlySurvivors` stops all but a minimal set of nodes, to test recovery and commits on that set. The volume
     // must already exist, because an interrupted creation would start over instead of being recovered. Multi-host runs,
     // in which `machines` is set, skip this test, as do runs that need a repair before they can commit.
-    if metadata.isCreated, machines == nil, faultChance.chance(1, in: 2), canCommitUnrepaired, !losses.exceedPolicy {
+    let mayNeedOperator: Bool = losses.exceedPolicy || writers.contains { $0.declaration != nil }
+    if metadata.isCreated, machines == nil, faultChance.chance(1, in: 2), canCommitUnrepaired, !mayNeedOperator {
       keepOnlySurvivors()
     }
     superviseSoon()

@@ -26,7 +26,7 @@ struct Declaration {
 // therefore partitioned, killed and fenced like any writer.
 extension Simulation {
   /// The time for which the operator waits for the service, and for which the command waits after a refusal.
-  private static let patience: UInt64 = 600_000_000
+  private static let operatorTimeout: UInt64 = 600_000_000
 
   // MARK: Mistakes
 
@@ -143,7 +143,9 @@ extension Simulation {
     }
     let refusal: RebuildRefusal? = recovery.machine.refusal
     command.declaration?.refusedSince = refusal == nil ? nil : declaration.refusedSince ?? now
-    guard let refusal, now.nanoseconds(since: declaration.refusedSince ?? now) > Self.patience / 2 else { return }
+    guard let refusal, now.nanoseconds(since: declaration.refusedSince ?? now) > Self.operatorTimeout / 2 else {
+      return
+    }
     story.note(now, "\(command.peer) is refused: \(refusal)")
     if case .needsNodes(_, let wanted) = refusal, !wanted.isEmpty {
       addSpare(in: wanted[worldChance.index(wanted.count)])
@@ -205,7 +207,9 @@ extension Simulation {
     }
     let since: Instant = losses.waitingSince ?? now
     losses.waitingSince = since
-    if now.nanoseconds(since: since) < Self.patience || obstacle == nil && hasWriteQuorums { return !losses.wasProven }
+    if now.nanoseconds(since: since) < Self.operatorTimeout || obstacle == nil && hasWriteQuorums {
+      return !losses.wasProven
+    }
     if let obstacle, !losses.wasProven, losses.attempts >= 2 {
       story.note(now, "the volume stays closed, because \(obstacle)")
       counts.closedVolumes += 1
@@ -218,7 +222,7 @@ extension Simulation {
       losses.attempts < 2 + options.policy.copies, .liveness,
       "the surviving disks held every acknowledged commit, but no declaration opens the volume"
         + (obstacle.map { "; now \($0)" } ?? ""))
-    losses.attempts += 1
+    (losses.attempts, losses.waitingSince) = (losses.attempts + 1, nil)
     liveness.deadline = now.advanced(byNanoseconds: options.livenessTime)
     for writer in writers { end(writer) }
     declare(nodes.filter(\.isLost).map(\.id))
