@@ -41,6 +41,8 @@ public struct OpenedVolume: Hashable, Sendable {
   public var retention: Retention
   /// Whether the volume has no records, so that its catalog has yet to be written.
   public var isNew: Bool
+  /// The nodes that an operator has declared lost, which a topology may list until their disks are replaced.
+  package var lostNodes: [NodeID] = []
   /// Creates a result from its fields.
   public init(
     volume: VolumeID, epoch: VolumeEpoch, vdl: LSN, nextLSN: LSN, lastRecord: LSN, groups: [OpenedGroup],

@@ -105,6 +105,9 @@ extension VolumeRecovery {
   /// Whether an operator has asked this recovery to continue without some nodes.
   var isDeclaring: Bool { rebuild?.lost.isEmpty == false }
 
+  /// The nodes of all recorded declarations.
+  var excludedNodes: [NodeID] { (rebuild?.excluded ?? []) + (rebuilding.isRecorded ? rebuild?.lost ?? [] : []) }
+
   /// Returns whether a node belongs to a recorded declaration.
   func isExcluded(_ node: NodeID) -> Bool {
     guard let rebuild else { return false }

@@ -352,6 +352,8 @@ extension VolumeRecovery {
     outcome = OpenedVolume(
       volume: volume, epoch: epoch, vdl: chain.vdl, nextLSN: next, lastRecord: chain.vdl, groups: opened,
       truncation: list, retention: retention, isNew: chain.vdl == .zero, opening: opening)
+    let lostNodes: [NodeID] = excludedNodes
+    outcome?.lostNodes = lostNodes
     phase = .opened
   }
 }

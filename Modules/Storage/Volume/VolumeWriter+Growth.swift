@@ -67,7 +67,7 @@ extension VolumeWriter {
   ///
   /// If too few are up, the candidates also include the nodes that are down but still members of some group, and as a
   /// last resort all nodes. A writer without automatic repair does not track which nodes are up, and always chooses
-  /// among all nodes.
+  /// among all nodes. Nodes that were declared lost are used only in a zone that has too few others.
   ///
   /// `isUp` means that a node has not been silent for a certain time, so it is at first true for every node on a new
   /// writer. A node that is in no group may have failed and been replaced long ago, so it counts as up here only if it
@@ -75,11 +75,11 @@ extension VolumeWriter {
   private func firstConfiguration(
     of group: ProtectionGroupID, now: Instant
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
-    let (topology, policy) = (configuration.topology, configuration.policy)
+    let (topology, policy) = (nodesForNewGroups, configuration.policy)
     if let nodes = repair?.nodes {
       func isMember(_ node: NodeID) -> Bool { memberNodes.group(of: node, from: 0) != nil }
       let known = topology.filter { isMember($0.node) || nodes.hasResponded($0.node) && nodes.isUp($0.node, now: now) }
-      let up = known.filter { nodes.isUp($0.node, now: now) }
+      let up = known.filter { nodes.isUp($0.node, now: now) && !lostNodes.contains($0.node) }
       // The first attempt also leaves out the nodes of machines that are full or being drained.
       let avoided = machines.filter { !$0.acceptsSegments }.flatMap(\.nodes)
       for some in [up.filter { !avoided.contains($0) }, up, known] {
@@ -88,6 +88,16 @@ extension VolumeWriter {
       }
     }
     return try policy.firstConfiguration(group: group, over: topology, proposedBy: epoch)
+  }
+  /// The topology without the lost nodes, except for those that a zone needs to fill the policy's slots.
+  private var nodesForNewGroups: [NodePlacement] {
+    let slots: [Int] = configuration.policy.slots.map(\.zone)
+    let slotsPerZone: Int = slots.map { zone in slots.count { $0 == zone } }.max() ?? 0
+    var nodes: [NodePlacement] = configuration.topology.filter { !lostNodes.contains($0.node) }
+    for lost in configuration.topology where lostNodes.contains(lost.node) {
+      if nodes.count(where: { $0.zone == lost.zone }) < slotsPerZone { nodes.append(lost) }
+    }
+    return nodes
   }
   private mutating func stall(_ group: ProtectionGroupID, reason: String, into e: inout VolumeEffects) {
     growth.isStalled = true

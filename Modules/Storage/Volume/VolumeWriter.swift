@@ -49,6 +49,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   let opening: OpeningID
   let instance: PeerID
   let openedIsNew: Bool
+  /// The nodes that an operator has declared lost.
+  let lostNodes: [NodeID]
   /// Whether each change is sent as the whole page.
   let wholePages: Bool
   /// The compressor of page images, or nil if they are sent as they are.
@@ -169,6 +171,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
     epoch = opened.epoch
     opening = opened.opening
     openedIsNew = opened.isNew
+    lostNodes = opened.lostNodes
     wholePages = configuration.payload == .pageImages
     if configuration.compressesImages, !wholePages { images = CompressedImage(pageSize: configuration.pageSize) }
     if configuration.logsCopyDeltas { copies = CopyDelta(pageSize: configuration.pageSize) }

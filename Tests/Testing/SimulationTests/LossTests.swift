@@ -15,6 +15,29 @@ import Testing
     #expect(report.violations.isEmpty, "\(report.violations)")
   }
 
+  @Test("a writer places no new group on nodes that were declared lost, although its topology lists them")
+  func growthAfterDeclaration() throws {
+    let world = try FleetWorld(nodes: 12, policy: AuroraPolicy(), seed: 1)
+    world.repairs = false
+    try world.create(groups: 1, nodes: 6)
+    world.run(milliseconds: 100)
+    let lost = [0, 1, 2].map { world.topology[$0].node }
+    for i in 0..<3 { world.stopNode(i) }
+    world.failOver(lost: lost)
+    world.run(milliseconds: 3000)
+    let before = try #require(world.writer?.machine.configurations.count)
+    for extent in UInt64(0)..<12 {
+      let page = PageID(object: ObjectID(1), index: extent * FleetWorld.groupPages)
+      world.stepWriter { writer, effects in
+        _ = try? writer.commit(
+          FleetWorld.transaction(writing: [1], to: page), timestamp: 1, now: world.now, into: &effects)
+      }
+      world.run(milliseconds: 100)
+    }
+    let added = try #require(world.writer?.machine.configurations.dropFirst(before))
+    #expect(added.count >= 3 && !added.flatMap(\.members).contains { lost.contains($0.node) })
+  }
+
   @Test(
     "I18 is violated if a writer moves a segment because it overlooks a member that is down", arguments: [false, true])
   func overlookedFailure(overlooks: Bool) throws {

@@ -12,6 +12,18 @@ import Testing
     #expect(report.passed, "\(report.explanation)")
   }
 
+  @Test(
+    "seeds that have failed pass",
+    arguments: [
+      9_000_000_000_592,  // A page was corrupted after each repair, and its member was not replaced.
+      9_000_000_000_956,  // A bad sector in the unused space of a chunk kept a node from starting.
+      9_000_000_001_983,  // A new group was placed on nodes that were declared lost.
+    ] as [UInt64])
+  func regressions(seed: UInt64) {
+    let report: SimulationReport = Simulation.run(SimulationOptions(worldSeed: seed))
+    #expect(report.passed, "\(report.explanation)")
+  }
+
   @Test("equal seeds give equal runs", arguments: [1, 8, .max] as [UInt64])
   func isDeterministic(seed: UInt64) {
     let options: SimulationOptions = SimulationOptions(worldSeed: seed)
