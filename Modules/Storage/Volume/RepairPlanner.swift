@@ -207,7 +207,9 @@ public struct RepairPlanner: Sendable {
     }
     if isWaitingForFailedMember(configuration, view) { return (.revert, "the new members are not responding") }
     guard configuration.pending == nil else { return nil }
-    if target.count < policy.copies { return returnZone(group, view, load: load) ?? promotion(group, view) }
+    if target.count < policy.copies {
+      return returnZone(group, view, load: load) ?? completeZones(group, view, load: load) ?? promotion(group, view)
+    }
     if let promotion = promotion(group, view) { return promotion }
     // I18: A member that is up is replaced only if all other members are healthy.
     let healthy = view.healthyMembers(of: group)
@@ -346,6 +348,30 @@ public struct RepairPlanner: Sendable {
       members.append(SegmentMember(node: node, zone: zone, kind: kinds.remove(at: usual ?? 0)))
     }
     return (.returnZone(members), "zone \(zone) is available again")
+  }
+
+  /// Plans to restore the missing copies of a group that already has a member in each of the policy's zones.
+  ///
+  /// A declaration of lost nodes leaves such a group if the only complete full copy was in a zone that it had given up.
+  private func completeZones(_ group: GroupHealth, _ view: View, load: [Int]) -> (MembershipPlan, String)? {
+    var configuration: GroupConfiguration = group.configuration
+    let present: [SegmentMember] = configuration.members(in: configuration.targetMembers)
+    let zones: [ZoneID] = Set(present.map(\.zone)).sorted()
+    guard zones.count == policy.zones else { return nil }
+    var added: [SegmentMember] = []
+    for (index, zone) in zones.enumerated() {
+      var kinds: [SegmentKind] = policy.slots.filter { $0.zone == index }.map(\.kind)
+      for member in present where member.zone == zone && !kinds.isEmpty {
+        kinds.remove(at: kinds.firstIndex(of: member.kind) ?? 0)
+      }
+      for kind in kinds {
+        guard let spare = view.spare(in: zone, for: configuration, load: load) else { return nil }
+        added.append(SegmentMember(node: spare, zone: zone, kind: kind))
+        configuration.members.append(added[added.count - 1])
+      }
+    }
+    guard present.count + added.count == policy.copies else { return nil }
+    return (.returnZone(added), "the group has only \(present.count) of its \(policy.copies) copies")
   }
 }
 

@@ -222,6 +222,21 @@ struct RepairPlannerTests {
     }
   }
 
+  @Test("a group of four copies in three zones regains its six copies")
+  func incompleteZones() throws {
+    let policy = FullAndTailPolicy()
+    let members = [(0, .full), (4, .tail), (5, .full), (8, SegmentKind.full)].map { (node: UInt32, kind) in
+      SegmentMember(node: NodeID(node), zone: ZoneID(UInt8(node / 4)), kind: kind)
+    }
+    let four = GroupConfiguration(
+      group: ProtectionGroupID(0), epoch: MembershipEpoch(1), proposedBy: VolumeEpoch(1), members: members,
+      rule: policy.rule(members: members))
+    let actions = RepairPlanner(policy: policy).plan(groups: [health(four)], nodes: nodes(), now: now)
+    let added = [1, 9].map { SegmentMember(node: NodeID($0), zone: ZoneID(UInt8($0 / 4)), kind: .tail) }
+    #expect(actions.map(\.plan) == [.returnZone(added)])
+    _ = try policy.returningZone(added, in: four, target: LSN(5), by: VolumeEpoch(1))
+  }
+
   @Test("an ailing member is given up only after a time without a break; what an operator began is not taken back")
   func patience() throws {
     var group = health(configuration(0))
