@@ -47,16 +47,15 @@ extension StorageNode {
 
   /// Handles a request for records or pages.
   ///
-  /// If too many operations are already waiting for read jobs, the request is dropped, and its sender retries.
+  /// If the same request is in progress, or too many are waiting for read jobs, it is dropped, and its sender retries.
   mutating func receiveReadRequest(
     _ bytes: [UInt8], _ header: MessageHeader, _ message: Message, _ list: PageList?, now: Instant,
     into out: inout [Outgoing]
   ) {
-    if reader.reads.isReading(for: .answer(bytes)) {
-      // The same request is already in progress. The sender of a `readPage` gets `busy`, which shows that this node is
-      // slow but still working on the request.
+    if reader.reads.isReading(for: .answer(bytes)) || reader.reads.isFull {
+      // The sender of a `readPage` gets `busy`, so that its read does not time out while this node is only slow.
       if case .readPage(let request, _, _, _) = message { reject(header, request: request, .busy, into: &out) }
-    } else if !reader.reads.isFull {
+    } else {
       attempt(.answer(bytes), into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }
     }
   }

@@ -111,6 +111,13 @@ struct ReadJobNodeTests {
     #expect(reading.answers().count == 1)
   }
 
+  @Test("a node with too many waiting requests answers that it is busy")
+  func fullQueueIsReported() throws {
+    let reading = try ReadingNode(waitingReadsMax: 1)
+    #expect(reading.ask(3) == .silence)
+    #expect(reading.ask(4) == .refused(.busy))
+  }
+
   @Test("one job brings all that an answer is made of, and the node reads nothing itself", arguments: [false, true])
   func answers(scrubs: Bool) throws {
     let n = try ReadingNode(scrubs: scrubs)
