@@ -30,12 +30,16 @@ extension Simulation {
       }
     }
     story.note(now, "the scrub calls \(node.id) whole")
-    // A chunk that was begun after the request may end at a bad sector in space that was unused when it was scrubbed.
-    let endsAtBadSector: Bool = process.machine.layout.chunks.contains { chunk in
-      let next = SimulatedDevice.Sector(file: .log, number: chunk.records.bytes.upperBound / SimulatedDevice.sectorSize)
-      return chunk.sequence > lastChunk && chunk.index == nil && node.disk.device.damage[next] == .unreadable
+    // A chunk that was begun after the request may have a bad sector in space that was unused when it was scrubbed.
+    let layout: DiskLayout = process.machine.layout
+    let hasUnusedBadSector: Bool = layout.chunks.contains { chunk in
+      let unused: Range<UInt64> = chunk.records.bytes.upperBound..<(chunk.records.offset + UInt64(layout.chunkSize))
+      return chunk.sequence > lastChunk && chunk.index == nil
+        && node.disk.device.damage.contains { sector, damage in
+          sector.file == .log && damage == .unreadable && sector.range.overlaps(unused)
+        }
     }
-    guard !endsAtBadSector else { return }
+    guard !hasUnusedBadSector else { return }
     // Any other planted bug is to be found by its own checker.
     guard options.plantedBug == nil || options.plantedBug == .scrubOmitsJournal,
       let problem = process.machine.problemAtRestart(now: now)
