@@ -63,7 +63,7 @@ struct FilePass: Sendable {
     case unusedSlots(from: UInt32)
     case done
   }
-  /// The number of bytes of a step that the first sector of one unused slot counts as.
+  /// The number of bytes of a step that the first sector of one slot counts as.
   private static let bytesPerSlot: Int = 16 << 10
 
   private var stage: Stage
@@ -161,6 +161,7 @@ struct FilePass: Sendable {
       }
     case .unusedSlots(let slots):
       found = slots.damagedSlots(in: store.log, lastSealed: store.state.lastSealed).map { .unusedSlot($0) }
+      store.log.slotRepair.releaseWhenUnused(slots.unreadableSlots(in: store.log))
       stage = inspection.hasFailed ? .done : .unusedSlots(from: slots.next)
     }
     return inspection.hasFailed ? nil : found

@@ -59,8 +59,10 @@ struct BlockInspection: Sendable {
 }
 
 /// Verifies that a start could read unused slots of the log, and would not take one of them for a chunk.
+///
+/// A slot in use can become unused at any time, so its first sector is read as well.
 struct UnusedSlotInspection: Sendable {
-  private let slots: [UInt32]
+  private let slots: [(slot: UInt32, isUsed: Bool)]
   private let identity: StoreIdentity
   private let (chunkSize, scanWindow): (Int, Int)
   private let lastSealed: UInt64
@@ -69,11 +71,11 @@ struct UnusedSlotInspection: Sendable {
   /// The slots that hold a block of a chunk after `lastSealed`, with its number; that is `.max` for an unreadable slot.
   private var findings: [(slot: UInt32, sequence: UInt64)] = []
 
-  /// Selects up to `count` unused slots from `first` on, or returns nil if there is none.
+  /// Selects up to `count` slots from `first` on, or returns nil if there is none.
   init?(from first: UInt32, count: Int, of log: borrowing LogStore, lastSealed: UInt64) {
-    var slots: [UInt32] = []
-    for slot in Int(first)..<max(Int(first), log.slotCount) where log.slotSequence[slot] == 0 {
-      slots.append(UInt32(slot))
+    var slots: [(slot: UInt32, isUsed: Bool)] = []
+    for slot in Int(first)..<max(Int(first), log.slotCount) {
+      slots.append((UInt32(slot), log.slotSequence[slot] != 0))
       if slots.count == count { break }
     }
     guard !slots.isEmpty else { return nil }
@@ -90,14 +92,24 @@ struct UnusedSlotInspection: Sendable {
     return damaged
   }
 
+  /// Returns the slots that are in use and have an unreadable first sector.
+  func unreadableSlots(in log: borrowing LogStore) -> [UInt32] {
+    var unreadable: [UInt32] = []
+    for (slot, sequence) in findings where log.slotSequence[Int(slot)] != 0 && sequence == .max {
+      unreadable.append(slot)
+    }
+    return unreadable
+  }
+
   /// Reads the first sector of each slot, and stops after a slot that had to be read entirely.
   mutating func read(from backend: any StorageBackend) throws(StorageBackendError) {
-    for slot in slots {
+    for (slot, isUsed) in slots {
       next = slot + 1
       let base: UInt64 = UInt64(slot) * UInt64(chunkSize)
       do throws(StorageBackendError) {
         var sector: [UInt8] = []
         try backend.append(.log, at: base, count: 512, to: &sector)
+        if isUsed { continue }
         if let (block, _) = sector.withUnsafeBytes({ try? FlushBlock.decode($0, identity: identity) }),
           block.offset == 0
         {

@@ -5,12 +5,17 @@ import BorealisStorageBackend
 
 /// The damaged unused slots, which are repaired once their space is released and the log file has been synced.
 struct SlotRepair: Sendable {
+  /// The slots in use whose first sector is unreadable, which a start needs only once they are unused.
+  fileprivate var postponed: [UInt32] = []
   /// The slots whose release has not ended.
   fileprivate var releasing: [UInt32] = []
   /// The slots that wait for a sync to begin, and those that wait for it to end.
   private var (released, syncing): ([UInt32], [UInt32]) = ([], [])
 
   var wantsSync: Bool { !released.isEmpty }
+  mutating func releaseWhenUnused(_ slots: [UInt32]) {
+    for slot in slots where !postponed.contains(slot) { postponed.append(slot) }
+  }
   func includes(_ slot: UInt32) -> Bool { (releasing + released + syncing).contains(slot) }
 
   fileprivate mutating func releaseEnded(of slot: UInt32) {
@@ -58,6 +63,11 @@ extension LogStore {
   /// Whether the active chunk has a damaged block and can be closed, which needs a slot for the next chunk.
   var leavesDamagedChunk: Bool { active?.sequence == damagedChunk && chunks.count + 2 <= slotsMax }
 
+  /// Whether a damaged slot is unused, and its release has not ended yet.
+  var hasSlotToRelease: Bool {
+    !slotRepair.releasing.isEmpty || slotRepair.postponed.contains { slotSequence[Int($0)] == 0 }
+  }
+
   /// Releases the disk space of an unused slot, so that it reads as zeros.
   mutating func releaseDamaged(_ slot: UInt32) {
     if freeSlots.contains(slot) || loads.hollow.contains(slot) {
@@ -72,6 +82,10 @@ extension LogStore {
   /// Continues the repairs that wait for a job of the log to end.
   mutating func continueRepairs() {
     if flight == nil, leavesDamagedChunk { closeActive() }
+    for slot in slotRepair.postponed where slotSequence[Int(slot)] == 0 {
+      slotRepair.postponed.removeAll { $0 == slot }
+      releaseDamaged(slot)
+    }
     for slot in slotRepair.releasing
     where !loads.vacated.contains(slot) && !loads.releasing.contains(slot) && !emptying.contains(slot) {
       slotRepair.releaseEnded(of: slot)

@@ -16,8 +16,10 @@ import Testing
     "seeds that have failed pass",
     arguments: [
       9_000_000_000_592,  // A page was corrupted after each repair, and its member was not replaced.
-      9_000_000_000_956,  // A bad sector in the unused space of a chunk kept a node from starting.
+      9_000_000_000_956,  // A retired chunk had a bad first sector, which kept its node from starting.
       9_000_000_001_983,  // A new group was placed on nodes that were declared lost.
+      9_000_000_002_925,  // A group of four members in three zones never regained its copies.
+      9_000_000_003_744,  // Reads timed out at a node that had too many waiting requests.
     ] as [UInt64])
   func regressions(seed: UInt64) {
     let report: SimulationReport = Simulation.run(SimulationOptions(worldSeed: seed))
