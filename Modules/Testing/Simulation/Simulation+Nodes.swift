@@ -149,7 +149,8 @@ extension Simulation {
     process.machine.wallClockSeconds = UInt32(1 + now.nanoseconds / 1_000_000_000)
     // Like the production driver, skip the ticks of an idle state machine.
     if now >= process.machine.restsUntil ?? now { process.machine.tick(now: now, into: &outgoing) }
-    if let lost = process.machine.unsavedLostCommits, diskFaults.rollback?.witness != i {
+    // After a rollback, a node other than the witness can have received the lost commits by gossip.
+    if let lost = process.machine.unsavedLostCommits, diskFaults.rollback?.step ?? .committing == .committing {
       verdicts.report(.machine, "\(node.id) reports lost commits after LSN \(lost.after), but no disk was rolled back")
     }
     checkSegments(node)
