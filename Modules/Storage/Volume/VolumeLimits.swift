@@ -6,7 +6,7 @@ package struct VolumeLimits: Sendable, Hashable {
   package var cacheScanFrames: Int = 256
   /// The maximum size of one allocation of the page cache.
   ///
-  /// The C library gives each block of the default size its own mapping, so freeing it returns the memory to the system.
+  /// The C library gives each block of the default size its own mapping, so freeing it returns memory to the system.
   package var cacheSlabBytes: Int = 32 << 20
   /// The free memory that the compaction of a shared cache leaves, so that new pages need not evict others meanwhile.
   package var compactionSpareBytes: Int = 32 << 20

@@ -21,15 +21,15 @@ package struct LossDeclaration {
 final class RebuildDriver {
   let declaration: LossDeclaration
   /// The time without progress after which the declaration fails.
-  let patienceMilliseconds: UInt64
+  let timeoutMilliseconds: UInt64
   private(set) var deadline: Instant
   private var nextCheck: Instant
   private var mostConfirmed: Int = 0
   private var lastRefusal: RebuildRefusal?
 
-  init(_ declaration: LossDeclaration, patienceMilliseconds: UInt64) {
-    (self.declaration, self.patienceMilliseconds) = (declaration, patienceMilliseconds)
-    deadline = SystemClock.now.advanced(byMilliseconds: patienceMilliseconds)
+  init(_ declaration: LossDeclaration, timeoutMilliseconds: UInt64) {
+    (self.declaration, self.timeoutMilliseconds) = (declaration, timeoutMilliseconds)
+    deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     nextCheck = SystemClock.now.advanced(byMilliseconds: 1000)
   }
 
@@ -52,5 +52,5 @@ final class RebuildDriver {
     extendDeadline()
   }
 
-  private func extendDeadline() { deadline = SystemClock.now.advanced(byMilliseconds: patienceMilliseconds) }
+  private func extendDeadline() { deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds) }
 }

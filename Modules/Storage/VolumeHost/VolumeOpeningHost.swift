@@ -74,7 +74,7 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
       if SystemClock.now >= deadline {
         let (state, advice) = machine.withLock { $0.diagnosis }
         let cause =
-          rebuild.map { "recovery has made no progress for \($0.patienceMilliseconds) ms" }
+          rebuild.map { "recovery has made no progress for \($0.timeoutMilliseconds) ms" }
           ?? "recovery timed out after \(timeoutMilliseconds) ms"
         var error = VolumeError(
           .unavailable, operation: "open", detail: "\(cause); last state: \(state)", advice: advice)

@@ -34,7 +34,7 @@ extension VolumeWriterHost {
     timeoutMilliseconds: UInt64
   ) throws(VolumeError) -> [GroupConfiguration] {
     try VolumeOpener(access, options, timeoutMilliseconds: timeoutMilliseconds)
-      .rebuild(RebuildDriver(declaration, patienceMilliseconds: timeoutMilliseconds), isRegion: isRegion)
+      .rebuild(RebuildDriver(declaration, timeoutMilliseconds: timeoutMilliseconds), isRegion: isRegion)
   }
 
   /// Opens an existing volume as its only writer.

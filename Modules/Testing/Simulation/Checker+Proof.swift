@@ -5,8 +5,8 @@ import BorealisWire
 
 /// Decides from the disks, and without the code of recovery, whether they provably hold every acknowledged commit.
 ///
-/// With such a proof, the volume must open, at the latest after an operator's declaration. Without the read quorums that
-/// the proof needs, it must stay closed.
+/// With such a proof, the volume must open, at the latest after an operator's declaration. Without the read quorums
+/// that the proof needs, it must stay closed.
 struct ProofChecker {
   /// The newest configuration of each group that a writer or a recovery has reported as decided.
   private var inForce: [GroupConfiguration] = []

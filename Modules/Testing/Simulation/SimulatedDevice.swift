@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisStorageBackend
 
-/// The files of a node as its process sees them: a `SimulatedDisk` with damaged sectors and the effects of failed syncs.
+/// The files of a node as its process sees them: a `SimulatedDisk` with damaged sectors and failed syncs.
 ///
 /// Damage covers the stored bytes until the node overwrites it or starts with it, so that it can be withdrawn. The
 /// unchecked `Sendable` conformance is safe because a simulation has one thread.

@@ -127,7 +127,7 @@ extension Simulation {
     if let layer = archiver.storing {
       guard sink.has(layer.name) else { return }
       (archiver.archived, archiver.storing) = (layer.through, nil)
-      // With the smallest limits, the archiver fetches one record for each log file, so only a stall counts as a failure.
+      // With the smallest limits, the archiver fetches one record for each log file, so only a stall is a failure.
       if options.world != nil, phase == .liveness {
         liveness.deadline = max(liveness.deadline, now.advanced(byNanoseconds: options.livenessTime / 2))
       }

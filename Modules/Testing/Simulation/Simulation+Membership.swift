@@ -67,7 +67,7 @@ extension Simulation {
 
   private func replace(_ old: SegmentMember, in group: GroupConfiguration, by writer: SimulatedWriter) -> Bool {
     let free = nodes.filter { !$0.isLost && group.index(of: $0.id) == nil }
-    // The repair planner, which has to restore the redundancy in the end, expects each zone to have its share of copies.
+    // The repair planner, which must restore the redundancy in the end, expects each zone to have its share of copies.
     let elsewhere: SimulatedNode? = options.world == nil ? free.first : nil
     guard let spare = free.first(where: { $0.zone == old.zone }) ?? elsewhere else { return false }
     return change(

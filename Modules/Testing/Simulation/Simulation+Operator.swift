@@ -184,7 +184,7 @@ extension Simulation {
 
   // MARK: After the faults
 
-  /// Lets the operator open a volume that does not recover by itself, and returns whether the stages must wait for that.
+  /// Lets the operator open a volume that does not recover by itself, and returns whether the stages must wait.
   ///
   /// If the surviving disks have at any time proved that they hold every acknowledged commit, the run fails unless the
   /// volume opens and regains its redundancy. Otherwise the run ends after the command has been refused.

@@ -85,17 +85,21 @@ public final class FileStorageBackend: StorageBackend {
       // The second descriptor in `opened` is that of the lock file.
       if opened.count > 1 { opened[1].unlock() }
       for descriptor in opened { descriptor.close() }
-      switch error {
-      case .locked: throw StorageBackendError(.locked, operation: "open", file: nil, detail: directory)
-      case .failed(let path, let failure):
-        let isGone = options.creation == .mustExist && failure.number == ENOENT
-        throw StorageBackendError(
-          failure.code == .noSpace ? .noSpace : .cannotOpen, operation: "open", file: nil,
-          detail: "\(path): \(failure.detail)",
-          advice: isGone
-            ? "mount the original disk or, if it is lost, replace the node with a spare" : systemAdvice(failure.number)
-        )
-      }
+      throw Self.error(for: error, opening: directory, options)
+    }
+  }
+  private static func error(
+    for failure: OpenFailure, opening directory: String, _ options: FileStorageOptions
+  ) -> StorageBackendError {
+    switch failure {
+    case .locked: return StorageBackendError(.locked, operation: "open", file: nil, detail: directory)
+    case .failed(let path, let failure):
+      let isGone: Bool = options.creation == .mustExist && failure.number == ENOENT
+      return StorageBackendError(
+        failure.code == .noSpace ? .noSpace : .cannotOpen, operation: "open", file: nil,
+        detail: "\(path): \(failure.detail)",
+        advice: isGone
+          ? "mount the original disk or, if it is lost, replace the node with a spare" : systemAdvice(failure.number))
     }
   }
   deinit { close() }
