@@ -221,6 +221,9 @@ struct Scrubber: Sendable {
     }
   }
 
+  /// Whether a repair of the files is in progress, apart from the release of unused slots.
+  var hasDamageInUsedSpace: Bool { fileRepairs.contains { if case .unusedSlot = $0 { false } else { true } } }
+
   private mutating func continueFileRepairs(_ store: inout NodeStore, _ reader: inout PageReader) {
     store.log.continueRepairs()
     for k in fileRepairs.indices.reversed() where fileRepairs[k].isRepaired(store) {

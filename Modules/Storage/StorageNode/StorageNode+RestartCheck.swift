@@ -15,6 +15,13 @@ extension StorageNode {
       var second = try StorageNode(
         id: id, volume: volume, backend: UnsyncedBackend(base: store.log.backend.uncached), configuration: settings,
         now: now)
+      // The writer sends these again after a restart. They determine which records no read needs any more.
+      second.state.knownVDL = max(second.state.knownVDL, state.knownVDL)
+      for segment in state.segments {
+        if let i = second.state.index(of: segment.group) {
+          second.state.segments[i].minReadPoint = segment.minReadPoint
+        }
+      }
       return second.problem(after: (store.journal.generation, store.journal.end.frames), store.log.end, now: now)
     } catch { return "it does not start: \(error)" }
   }
@@ -27,7 +34,8 @@ extension StorageNode {
     repeat {
       scrubber.tick(now: now, state, &store, &reader)
       scrub(now: now)
-      if damageCounts.found > 0 || damagedVersionsRead > 0 { return "it finds a damaged record or page" }
+      if !reader.damages.isEmpty || damagedVersionsRead > 0 { return "it finds a damaged record or page" }
+      if scrubber.hasDamageInUsedSpace { return "it finds a damaged file" }
       if store.log.rebuiltIndexes > 0 || !store.log.losses.isEmpty { return "it finds a damaged index" }
     } while scrubber.report(state, store)?.fastPercent != nil
     return nil
