@@ -14,6 +14,7 @@ import sys
 from pathlib import Path
 
 from support.checks import equal
+from support.clock import Clock
 from support.credentials import REGION
 from support.service import Service
 from support.system import run
@@ -41,6 +42,7 @@ class Machine:
         self.directory, self.folder = self.root / "s", self.root / "etc/borealis/rds"
         self.holder: subprocess.Popen[bytes] | None = None
         self.link = ""
+        self.clock = Clock(fleet.work / f"{name}.clock") if fleet.has_clocks else None
 
     @property
     def init(self) -> int:
@@ -50,7 +52,13 @@ class Machine:
         return int(wait_until("the machine exists", children.read_text, 0.01))
 
     def command(self, *command: object) -> list[str]:
-        return ["nsenter", "--target", str(self.init), "--net", "--pid", "--mount", *map(str, command)]
+        clock = ["env", *map("=".join, self.clock.environment.items())] if self.clock else []
+        return ["nsenter", "--target", str(self.init), "--net", "--pid", "--mount", *clock, *map(str, command)]
+
+    def set_clock(self, seconds: int) -> None:
+        """Steps the machine's wall clock to the real time plus `seconds`; needs `Fleet(has_clocks=True)`."""
+        assert self.clock
+        self.clock.set(seconds)
 
     def borealis(self, *arguments: object) -> str:
         return run(*self.command(self.binary, *arguments))
@@ -125,9 +133,9 @@ class Machine:
 class Fleet(Service):
     """The machines a, b and c, with the helpers of `Service` directed at one that is reachable."""
 
-    def __init__(self, binary: str, *options: str, has_key: bool = True) -> None:
+    def __init__(self, binary: str, *options: str, has_key: bool = True, has_clocks: bool = False) -> None:
         super().__init__(binary, "--memory", "64GiB", *options)
-        self.database_port, self.has_key = 5432, has_key
+        self.database_port, self.has_key, self.has_clocks = 5432, has_key, has_clocks
         self.machines: dict[str, Machine] = {}
         self.unreachable: set[str] = set()
         self.front = "c"
