@@ -177,6 +177,9 @@ package struct DirectoryService: Sendable {
     do { if file.instances.contains(where: { $0.size.contains(" 0-") }) { try file.require(.pause) } } catch {
       LineWriter.errors.add("warning: \(error)")
     }
+    if file.host != nil, ManagedNetwork.exists(in: directory) {
+      DestinationMark.require { [directory] in SharedDestinations(ofHostIn: directory).marks }
+    }
     file.addSpool(to: &configuration, in: directory)
     try file.hostOptions(in: directory)?.add(to: &configuration)
     try file.regionOptions(in: directory)?.add(to: &configuration)

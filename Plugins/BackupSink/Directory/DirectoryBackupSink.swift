@@ -97,8 +97,10 @@ public final class DirectoryBackupSink: BackupSink {
     _ name: String, _ body: @escaping @Sendable () throws(BackupSinkError) -> Value
   ) async throws(BackupSinkError) -> Value {
     try await limiter.pass(for: name) { () throws(BackupSinkError) in
-      try await onThread(throwing: { [mount] () throws(BackupSinkError) -> Value in
-        if let problem = mount.problem() { throw BackupSinkError(.unavailable, "", problem) }
+      try await onThread(throwing: { [mount, path] () throws(BackupSinkError) -> Value in
+        if let problem = DestinationMark.problem(ofBackupIn: path) ?? mount.problem() {
+          throw BackupSinkError(.unavailable, "", problem)
+        }
         return try body()
       })
     }

@@ -108,6 +108,7 @@ extension Catalog {
 extension BackupSource {
   /// Opens all backups at a location, which need not exist.
   static func existing(at location: String, keys: [String]) throws -> [BackupSource] {
+    if let problem = DestinationMark.problem(ofBackupIn: location) { throw ControlError(problem) }
     guard location.contains("://") || Files.exists(location) else { return [] }
     let place = try BackupDestination(saved: location)
     return try blocking { try await BackupHistory.all(in: place) }.map {
