@@ -467,10 +467,10 @@ let package = Package(
     .target(
       name: "BorealisLifecycle",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
-        "BorealisEncryption", "BorealisEtcd", "BorealisKeepalive", "BorealisMachines", "BorealisMount", "BorealisMySQL",
-        "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisService", "BorealisSystem",
-        "CBorealisSystem",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisCrypto",
+        "BorealisDatabaseServer", "BorealisEncryption", "BorealisEtcd", "BorealisKeepalive", "BorealisMachines",
+        "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisService",
+        "BorealisSystem", "CBorealisSystem",
       ], path: "Modules/Server/Lifecycle"),
     .target(name: "CBorealisConsole", path: "Modules/Server/Console/C"),
     .target(
@@ -628,8 +628,8 @@ let package = Package(
     .testTarget(
       name: "LifecycleTests",
       dependencies: [
-        "Borealis", "BorealisCluster", "BorealisClusterDirectory", "BorealisLeadership", "BorealisLifecycle",
-        "BorealisMachines", "BorealisSystem",
+        "Borealis", "BorealisCluster", "BorealisClusterDirectory", "BorealisEncryption", "BorealisLeadership",
+        "BorealisLifecycle", "BorealisMachines", "BorealisService", "BorealisSystem", "BorealisTestSupport",
       ],
       path: "Tests/Server/LifecycleTests", resources: [.copy("Fixtures")]),
     .testTarget(

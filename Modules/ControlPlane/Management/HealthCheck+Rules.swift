@@ -16,8 +16,9 @@ extension HealthCheck {
   /// The rules for a service on several machines, which its leader or a command reports directly.
   package static let noLeader = Rule("no-leader", .critical)
   package static let machineProblem = Rule("machine-problem", .warning)
+  package static let machineDiffers = Rule("machine-differs", .warning)
   package static let clusterFailed = Rule("cluster-failed", .critical)
-  package static let serviceRules: [Rule] = [noLeader, machineProblem, clusterFailed]
+  package static let serviceRules: [Rule] = [noLeader, machineProblem, machineDiffers, clusterFailed]
   package static let copiesMissing = Rule("copies-missing", .warning) { _, seen in
     guard let copies = seen.status.redundancy, copies.availableCopies < copies.requiredCopies else { return [] }
     let counts = "\(copies.availableCopies) of \(copies.requiredCopies)"

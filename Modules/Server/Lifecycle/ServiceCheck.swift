@@ -33,6 +33,7 @@ package struct ServiceCheck: Sendable {
       problems.append("Machine \(machine.record.name) has only \(ByteCount(free)) of free disk space")
     }
     return problems.map { HealthCheck.machineProblem.finding($0, subject: machine.record.name) }
+      + (machine.findings ?? [])
   }
 
   /// Returns whether a cluster has to respond, which a starting one on several machines has to after 15 seconds.

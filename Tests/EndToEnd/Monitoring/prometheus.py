@@ -24,7 +24,7 @@ ELSEWHERE |= {f"borealis_backup_lost_{end}_timestamp_seconds" for end in ("from"
 ELSEWHERE |= {"borealis_backup_unrestorable"}
 # SQLite cannot replicate with outside servers.
 ELSEWHERE |= {"borealis_external_replication_failures"}
-OF_SERVICES = {"no-leader", "machine-problem", "cluster-failed"}
+OF_SERVICES = {"no-leader", "machine-problem", "machine-differs", "cluster-failed"}
 OF_NODES = {"borealis_node_flush_latency_seconds", "borealis_node_pages_served_total"}
 
 

@@ -67,6 +67,7 @@ extension LeaderClient {
     let header = ["machine", "address", "zone", "state", "roles", "instances", "volumes", "free", "release"]
     print(table(header, rows.map { $0.map(printable) }).joined(separator: "\n"))
     for problem in status.machines.flatMap(\.problems) + (status.peerProblems ?? []) { print(printable(problem)) }
+    for finding in status.machines.flatMap({ $0.findings ?? [] }) { print(printable(finding.message)) }
     let more = status.degraded.count > 10 ? " and \(status.degraded.count - 10) more" : ""
     print(
       status.degraded.isEmpty

@@ -41,6 +41,7 @@ function machinesCard({ machines, degraded }) {
     null,
     table(["Machine", "State", "Zone", "#Instances", "#Volumes", "#Free space"], rows),
     machines.flatMap(({ problems }) => problems.map(problem)),
+    machines.flatMap(({ findings }) => (findings ?? []).map(({ message }) => problem(message))),
     degraded.length > 0 && problem(`These clusters lack a copy: ${degraded.join(", ")}`),
   );
 }

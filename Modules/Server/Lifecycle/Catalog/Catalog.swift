@@ -21,6 +21,8 @@ public struct Catalog: Codable, Equatable, Sendable {
   var storedMachines: [MachineRecord]?
   /// What the services of other Regions have last reported, by Region.
   var peers: [String: PeerRecord]?
+  /// The name of the `DestinationMark` of each directory that the machines use as a backup destination.
+  var destinationMarks: [String: String]?
   /// The deleted volumes that may still have keys in etcd.
   var discardedVolumes: [String]?
   /// The size at which the tables of a cluster stop growing, in bytes, unless the cluster has a limit of its own.

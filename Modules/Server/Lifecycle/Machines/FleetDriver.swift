@@ -27,6 +27,7 @@ struct FleetDriver: Sendable {
     }
     supervisor.post("Machine \(fleet.ownName) is the leader of the service", "notification")
     var scalers = ReaderScalers()
+    var differences: Set<[String]> = []
     while !fleet.hasEnded, !supervisor.isStopped {
       var problems: [String] = []
       let demands = scalers.demands(in: supervisor.store.current) { supervisor.observation(of: $0)?.status }
@@ -34,6 +35,7 @@ struct FleetDriver: Sendable {
       // The next round repeats a failed deletion, and the agents report the problems of etcd.
       try? deleteKeys()
       report(problems + supervisor.peers.problems)
+      postDifferences(besides: &differences)
       fleet.overload.wait(for: fleet.changed, milliseconds: 500)
     }
   }
@@ -66,6 +68,8 @@ struct FleetDriver: Sendable {
       var plan = PlacementPlan(
         catalog: catalog, view: view, replaceAfter: supervisor.options.replaceAfter,
         nonce: String(randomName().prefix(8)))
+      let reports: [MachineReport] = view.reports(ofMachinesIn: catalog)
+      plan.catalog.recordMarks(seenIn: reports)
       for region in (catalog.peers ?? [:]).keys.sorted() where supervisor.options.peers[region] == nil {
         plan.catalog.merge(PeerRecord(), from: region)
       }
@@ -88,7 +92,7 @@ struct FleetDriver: Sendable {
     }
   }
 
-  private func machineView(of catalog: Catalog) -> FleetView {
+  func machineView(of catalog: Catalog) -> FleetView {
     var view = FleetView(now: platform.wallClock)
     let silence: Duration = platform.now - fleet.began + fleet.timeWithoutLeader
     for machine in catalog.machines { view.machines[machine.name] = .init(silence: silence) }
@@ -139,6 +143,7 @@ struct FleetDriver: Sendable {
   func status(of catalog: Catalog, countsClusters: Bool = true) -> ServiceStatus {
     let (received, view) = (fleet.reports.all, machineView(of: catalog))
     let placements = countsClusters ? catalog.clusters.compactMap { one in one.placement.map { (one, $0) } } : []
+    let differences: [MachineComparison.Difference] = countsClusters ? differences(in: catalog, view) : []
     let machines = catalog.machines.filter { $0.state != .removed }.map { machine in
       let report = responds(machine.name) ? received[machine.name]?.report : nil
       var problems = (report?.problems ?? []).map { "Machine \(machine.name): \($0)" }
@@ -158,7 +163,8 @@ struct FleetDriver: Sendable {
         record: machine, responds: report != nil, isLeader: machine.name == fleet.ownName, release: report?.release,
         freeBytes: report?.freeBytes, totalBytes: report?.totalBytes,
         instances: max(ordered.count, report?.hosts.count(where: \.isRunning) ?? 0),
-        volumes: placements.count { ($1.machines + $1.leaving).contains(machine.name) }, problems: problems)
+        volumes: placements.count { ($1.machines + $1.leaving).contains(machine.name) }, problems: problems,
+        findings: differences.filter { $0.machine == machine.name }.map(\.finding))
     }
     let degraded: [ClusterRecord] = countsClusters ? degradedClusters(in: catalog) : []
     return ServiceStatus(
@@ -204,6 +210,7 @@ struct FleetDriver: Sendable {
       if let own = authority["ca.crt"], let peers = catalog.peers {
         files["ca.crt"] = own + peers.sortedValues.compactMap(\.authority).joined()
       }
+      files[SharedDestinations.fileName] = StoredJSON.encode(supervisor.destinations) + "\n"
       for (name, made) in catalog.orders().sorted(by: { $0.key < $1.key }) {
         var orders = made
         orders.files = files

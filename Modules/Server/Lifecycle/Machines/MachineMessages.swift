@@ -117,6 +117,10 @@ struct MachineReport: Codable, Equatable, Sendable {
   var isOverloaded: Bool?
   /// The version of glibc, which is empty if the machine lacks the locale en_US.UTF-8, and nil in release 0.4.0.
   var collation: String?
+  /// What the machines must share, or nil in release 0.5.0.
+  var facts: MachineFacts?
+  /// The time of sending in nanoseconds since the Unix epoch, which the receiver moves to `MachineReports.Received`.
+  var wallClock: UInt64?
   /// The addresses of the machines whose reports have arrived within `FleetView.hostTimeout`, including its own.
   var peers: [String] = []
   /// The highest leader term that the machine has seen; this number increases with each new leader of the service.
@@ -168,6 +172,8 @@ package struct MachineStatus: Codable, Equatable, Sendable {
   package let instances: Int
   package let volumes: Int
   package let problems: [String]
+  /// Further findings, which unlike `problems` block no maintenance; nil if the leader runs release 0.5.0.
+  package var findings: [HealthCheck.Finding]?
 }
 
 /// The state of a service on several machines.

@@ -12,7 +12,11 @@ final class MachineReports: Sendable {
     let time: ContinuousClock.Instant
     /// The time since which reports have arrived from `peer` at intervals shorter than `FleetView.hostTimeout`.
     let since: ContinuousClock.Instant
+    /// The sender's wall clock when it sent the report, or nil in release 0.5.0.
+    let sentAt: UInt64?
     var silence: Duration { platform.now - time }
+    /// A time that the sender's wall clock has reached by now, unless it has been set back since.
+    var wallClock: UInt64? { sentAt.map { $0 &+ silence.nanoseconds } }
   }
 
   let identity: MachineIdentity
@@ -68,12 +72,15 @@ final class MachineReports: Sendable {
 
   func dial(_ machines: [String]) { for host in machines { link.dial(address(host, MachineIdentity.Port.machine)) } }
 
-  func receive(_ report: MachineReport, from peer: PeerID) {
-    let old = received.withLock { received in
+  func receive(_ sent: MachineReport, from peer: PeerID) {
+    // The time is kept apart, because every report would otherwise count as a change.
+    var report: MachineReport = sent
+    report.wallClock = nil
+    let old = received.withLock { [report] received in
       let old = received[report.machine.name]
       let since = old.flatMap { $0.peer == peer && $0.silence < FleetView.hostTimeout ? $0.since : nil }
       received[report.machine.name] = Received(
-        peer: peer, report: report, time: platform.now, since: since ?? platform.now)
+        peer: peer, report: report, time: platform.now, since: since ?? platform.now, sentAt: sent.wallClock)
       return old?.report
     }
     if old?.peers != report.peers { dial(report.peers) }

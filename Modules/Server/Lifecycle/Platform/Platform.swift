@@ -7,7 +7,7 @@ import BorealisSystem
 /// `SystemPlatform` is the real machine. The simulator runs the same leader and agents on a platform that runs one
 /// thread at a time on a virtual clock. Their code must therefore wait only through `platform`, must hold no lock but
 /// `Serialized` while it waits, and must not start or wake threads in the order of a `Set` or a `Dictionary`.
-protocol Platform: ClusterProcesses, ServiceBackups, Sendable {
+protocol Platform: ClusterProcesses, MachineEquipment, ServiceBackups, Sendable {
   var plantedBug: ServiceBug? { get }
   var now: ContinuousClock.Instant { get }
   /// The time in nanoseconds since the Unix epoch.

@@ -35,6 +35,7 @@ final class Supervisor: Sendable {
     var isOpen = false
     defer { if !isOpen { fleet?.end() } }
     let layout: ServiceDirectory = try ServiceDirectory(directory, options)
+    if fleet != nil { platform.requireMarks { [path = layout.path] in SharedDestinations(onMachine: path).marks } }
     let store: CatalogStore = try CatalogStore(layout, options, fleet)
     audit = try layout.openAudit(options, store)
     do { peers = try PeerServices(options.peers, beside: fleet?.reports) } catch {

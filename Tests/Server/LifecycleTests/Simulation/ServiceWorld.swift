@@ -15,6 +15,8 @@
       var assignment: WriterAssignment?
       var epoch = 0
       var openedAt: UInt64 = 0
+      /// Whether the shared backup destination has a backup of the volume.
+      var hasBackup = false
     }
 
     let scheduler = Scheduler()
@@ -22,7 +24,7 @@
     /// The machines' directories are real ones, so that the code that reads and writes them runs unchanged.
     let root = (Files.exists("/dev/shm") ? "/dev/shm" : "/tmp") + "/service-" + UUID().uuidString.prefix(8)
     let bug: ServiceBug?
-    let sink = InMemoryBackupSink()
+    let share = SimulatedDestination()
     var chance: DeterministicGenerator
     var machines: [SimulatedMachine] = []
     var links: [SimulatedLink] = []
@@ -97,6 +99,9 @@
     let world: ServiceWorld
     let directory: String
     var options = LifecycleService.Options()
+    var equipment = Equipment()
+    /// The directory on the machine's own disk on which the shared backup destination is mounted.
+    let mountPoint = SimulatedDestination()
     var disk = ServiceWorld.Health.working
     /// The longest time for which load from outside delays a thread of the agent.
     var load: UInt64 = 0

@@ -17,13 +17,14 @@
     var gateway: SimulatedGateway?
     /// The leader's supervisor, once it takes requests.
     var supervisor: Supervisor?
+    var requiredMarks: @Sendable () -> [DestinationMark] = { [] }
     private(set) var openVolumes: Set<String> = []
     private var tunnels: [String: @Sendable (String) throws -> [String]] = [:]
 
     init(on machine: SimulatedMachine?, _ world: ServiceWorld) {
       (self.machine, self.world, stopRequested) = (machine, world, SimulatedSignal(world.scheduler))
     }
-    private var own: SimulatedMachine {
+    var own: SimulatedMachine {
       guard let machine else { preconditionFailure("the users have no machine") }
       return machine
     }
@@ -49,7 +50,9 @@
 
     var plantedBug: ServiceBug? { world.bug }
     var now: ContinuousClock.Instant { world.origin + .milliseconds(Int(world.now)) }
-    var wallClock: UInt64 { (1_800_000_000_000 + world.now) * 1_000_000 }
+    var wallClock: UInt64 {
+      UInt64(1_800_000_000_000 + Int64(world.now) + (machine?.equipment.clockOffset ?? 0)) * 1_000_000
+    }
     var processors: Int { 2 }
     func random(in range: ClosedRange<UInt64>) -> UInt64 { world.chance.within(range) }
     func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) {
@@ -107,6 +110,7 @@
       if world.isOver { leader.end() }
       leader.run { [own, world] in
         platform.sleep(milliseconds: 100)
+        guard own.equipment.hasRightKey else { throw ControlError("the key does not decrypt the catalog") }
         let supervisor = try Supervisor(directory: own.directory, own.options, expiredLease: expiredLease)
         supervisor.start()
         supervisor.store.fleet?.onLoss.current = { leader.stopRequested.raise() }
@@ -130,6 +134,7 @@
       return own.killed.contains(directory) ? .left(process: 1) : .none
     }
     func startProcess(in directory: String, program: String, options: [String], while isWanted: () -> Bool) throws {
+      guard own.equipment.hasRightKey else { throw ControlError("the key does not decrypt the volume") }
       try writing { try SimulatedHost(in: directory, on: own).start() }
       while isWanted(), host(in: directory)?.takesRequests == false { sleep(milliseconds: 50) }
     }
@@ -171,12 +176,13 @@
       let health = world.isOver ? .failing : world.destination
       sleep(milliseconds: health == .silent ? 20_000 : random(in: time))
       guard health == .working else { throw ControlError("the backup destination does not answer") }
+      guard own.sees(requiredMarks()) else { throw ControlError("the backup destination lacks its mark") }
     }
     func access<Value: Sendable>(
       _ place: BackupDestination, _ body: @escaping @Sendable (any BackupSink) async throws -> Value
     ) throws -> Value {
       try useDestination()
-      return try blocking { [sink = world.sink] in try await body(sink) }
+      return try blocking { [sink = own.destination.sink] in try await body(sink) }
     }
     func commit(of origin: ClusterRecord.Origin, for runner: StepRunner) throws -> any RestorableCommit {
       try useDestination(for: 50...600)

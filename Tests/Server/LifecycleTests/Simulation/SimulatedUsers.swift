@@ -67,11 +67,13 @@
     func create(_ name: String, zones: [String], pauses: Bool = false, from source: String? = nil) -> Bool {
       var cluster = ClusterRecord(
         id: name, region: "eu-west-1", identifier: name, created: platform.wallClock, engine: "postgresql",
-        engineVersion: "15", network: name, port: 5432, backupLocation: "/backups/" + name, masterUsername: "master")
+        engineVersion: "15", network: name, port: 5432, backupLocation: "\(world.root)/backups/\(name)",
+        masterUsername: "master")
       cluster.serverless = .init(minimum: pauses ? 0 : 1, maximum: 2, secondsUntilPause: 5)
+      cluster.keyName = entrance.options.keys.keys.min()
       cluster.readerScaling = name == "clone1" ? "1-2 cpu 0.6" : nil
       cluster.origin = source.map {
-        .init(cluster: $0, backupLocation: "/backups/" + $0, point: .latest, isCopied: false)
+        .init(cluster: $0, backupLocation: "\(world.root)/backups/\($0)", point: .latest, isCopied: false)
       }
       cluster.instances = zones.enumerated().map { index, zone in
         InstanceRecord(

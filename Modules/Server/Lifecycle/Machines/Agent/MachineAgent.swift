@@ -37,6 +37,7 @@
     private let state = Guarded(State())
     private let ordered = platform.makeSignal()
     private let probe: DiskProbe
+    private let survey: MachineSurvey
     private let files: MachineFiles
     private let volumes: MachineVolumes
     private let hosts: MachineHosts
@@ -65,6 +66,7 @@
       self.options = options
       self.log = log
       probe = DiskProbe(in: path)
+      survey = MachineSurvey(in: path, options)
       files = try MachineFiles(in: path, hostsFile: options.hostsFile)
       volumes = try MachineVolumes(in: path, reports, changed: changed, log: log)
       hosts = try MachineHosts(in: path, program: options.program, reports, changed: changed)
@@ -86,6 +88,7 @@
       platform.startThread("disk probe") { [self] in
         probe.run(while: { !hasStopped }, onRepair: volumes.restartStoppedNodes)
       }
+      survey.start { [self] in !hasStopped }
       platform.startThread("machine reports") { [self] in sendReports() }
       platform.startThread("machine orders") { [self] in applyOrders() }
       platform.startThread("leader watch") { [self] in watch(lease, arguments: leaderArguments) }
@@ -153,6 +156,7 @@
         (report.volumes, report.collected) = volumes.report
         report.used = gateway.usedNetworks
         report.problems += hosts.problems + volumes.problems + [etcd.problem].compactMap(\.self)
+        survey.complete(&report, others: reports.recent())
         reports.receive(report, from: PeerID(rawValue: 0))
         reports.link.broadcast(report)
         gateway.disconnectFromLostMachines()

@@ -1,0 +1,25 @@
+// Reports what the machines do not share, and the instances that cannot start. Unlike `MachineStatus.problems`, none
+// of this blocks maintenance or an upgrade, which are often the remedy.
+extension FleetDriver {
+  func differences(in catalog: Catalog, _ view: FleetView) -> [MachineComparison.Difference] {
+    let reports: [MachineReport] = view.reports(ofMachinesIn: catalog)
+    return MachineComparison(reports).differences(marks: catalog.destinationMarks ?? [:], now: view.now)
+  }
+
+  /// Posts an event for each difference that is not in `known`, and updates that set.
+  func postDifferences(besides known: inout Set<[String]>) {
+    let catalog: Catalog = supervisor.store.current
+    let found: [MachineComparison.Difference] = differences(in: catalog, machineView(of: catalog))
+    for difference in found where known.insert([difference.machine, difference.topic]).inserted && !fleet.hasEnded {
+      supervisor.post(difference.message, "failure")
+    }
+    known = Set(found.map { [$0.machine, $0.topic] })
+  }
+}
+
+extension FleetView {
+  /// Returns the reports of the machines that respond, except those that have been removed.
+  func reports(ofMachinesIn catalog: Catalog) -> [MachineReport] {
+    machines.keys.sorted().filter { catalog.machine($0)?.state != .removed }.compactMap(report(of:))
+  }
+}

@@ -1,0 +1,49 @@
+/// What a machine has found out about the things that all machines of a service must share; it contains no secret.
+struct MachineFacts: Codable, Equatable, Sendable {
+  struct Destination: Codable, Equatable, Sendable {
+    let location: String
+    /// The names of the marks that the machine sees in a directory.
+    var marks: [String] = []
+    /// Whether the directory lacks the mark that the service has recorded for it.
+    var lacksMark: Bool = false
+    /// Why the destination cannot be read or written.
+    var failure: String?
+    /// Whether `isUsable` has not changed for so long that the other machines would have noticed a common cause.
+    var isSteady: Bool = false
+
+    var isUsable: Bool { !lacksMark && failure == nil }
+  }
+  struct Key: Codable, Equatable, Sendable {
+    /// The reference to the key, such as `file:/etc/borealis.key`.
+    let reference: String
+    /// A hash that is the same for equal key files, or nil for a key in a key service.
+    var fingerprint: String?
+    var failure: String?
+  }
+  /// An installed database server.
+  struct Engine: Codable, Equatable, Sendable {
+    /// The value of `ClusterRecord.engine`.
+    let name: String
+    /// The part of the version that a database depends on, such as `17` or `8.4`.
+    let series: String
+    let version: String
+  }
+
+  var destinations: [Destination] = []
+  var keys: [Key] = []
+  /// A hash of the value of each option that the machine was started with, by the option's name.
+  var options: [String: String] = [:]
+  /// The newest server of each series, or nil until the machine has looked for them.
+  var engines: [Engine]?
+  /// When the machine's certificate or its authority expires, in seconds since the Unix epoch.
+  var certificateExpiry: Int64?
+  /// The machines whose clocks are ahead of this one's, with a lower bound of the difference in seconds.
+  var clocksAhead: [String: Int] = [:]
+  /// Whether most machines agree on a time from which this machine's clock differs.
+  var hasWrongClock: Bool = false
+}
+
+// A machine of release 0.5.0 reports no facts, and counts as able to do everything.
+extension MachineReport {
+  var hasWrongClock: Bool { facts?.hasWrongClock == true }
+}
