@@ -71,6 +71,9 @@ struct FleetDriver: Sendable {
       let reports: [MachineReport] = view.reports(ofMachinesIn: catalog)
       plan.catalog.recordMarks(seenIn: reports)
       for region in (catalog.peers ?? [:]).keys.sorted() where supervisor.options.peers[region] == nil {
+        // A peer is dropped only when no machine lists it, because the leader's machine may lack the option by mistake.
+        let option: String = LifecycleService.Options.peerOption(region)
+        guard reports.allSatisfy({ $0.facts?.options[option] == nil }) else { continue }
         plan.catalog.merge(PeerRecord(), from: region)
       }
       plan.decide()
