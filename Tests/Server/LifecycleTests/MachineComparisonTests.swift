@@ -29,7 +29,14 @@ import Testing
     let engine = MachineFacts.Engine(name: "postgresql", series: "17", version: "17.10")
     let all: [MachineReport] = reports(MachineFacts(options: ["--key": "1"], engines: [engine]), nil, nil)
     #expect(messages(all) == [])
-    #expect(!all[1].hasWrongClock)
+    #expect(all[1].access().isUsable && !all[1].hasWrongClock)
+  }
+
+  @Test func theReasonOfAFailedStartIncludesTheLogOfTheServer() {
+    let failure = EngineError(.cannotStart, "shop-1", "exited with code 127:\n  no libicu\n  at all")
+    let log: String = "12:00:00 warning: \(failure)\n12:00:01 info: another event\n  with details\n"
+    #expect(ServerFailures.lastReason(in: log) == "exited with code 127: no libicu at all")
+    #expect(ServerFailures.lastReason(in: "12:00:01 info: another event\n") == nil)
   }
 
   @Test func onlyAMarkThatTwoMachinesSeeIsRecordedAndItIsNeverReplaced() {
@@ -83,6 +90,10 @@ import Testing
         "Machine c lacks PostgreSQL 17, which machine b has, so it cannot run such a cluster",
         "Machine a has version 17.9 of PostgreSQL 17, but machine b has 17.10",
       ])
+    let cluster = ClusterRecord(
+      id: "c", region: "eu-west-1", identifier: "c", created: 0, engine: "postgresql", engineVersion: "17.10",
+      network: "127.1.1", port: 5432, backupLocation: "/backup", masterUsername: "master")
+    #expect(all.map { $0.hasEngine(of: cluster) } == [true, true, false])
   }
 
   @Test func aMachineWithoutAPeerIsNamed() {

@@ -82,6 +82,8 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
   var outage: ClosedRange<UInt64>?
 
   var hosts: [Host] = []
+  /// The recent failures of the instances that are not running yet.
+  var failedStarts: [FailedStart]?
   var storedReaders: [ScaledReader]?
   var scaledReaders: [ScaledReader] {
     get { storedReaders ?? [] }

@@ -4,6 +4,19 @@ extension FleetDriver {
   func differences(in catalog: Catalog, _ view: FleetView) -> [MachineComparison.Difference] {
     let reports: [MachineReport] = view.reports(ofMachinesIn: catalog)
     return MachineComparison(reports).differences(marks: catalog.destinationMarks ?? [:], now: view.now)
+      + catalog.clusters.flatMap { failedStarts(of: $0, view) }
+  }
+  private func failedStarts(of cluster: ClusterRecord, _ view: FleetView) -> [MachineComparison.Difference] {
+    guard let placement = cluster.placement, placement.activity == .running else { return [] }
+    let current: [ClusterPlacement.FailedStart] = placement.hosts.compactMap { host in
+      view.report(of: host)?.serverFailure.map { .init(of: host, reason: $0, time: view.now) }
+    }
+    return (current + (placement.failedStarts ?? [])).map { failed in
+      let name: String = cluster.instances.first { $0.id == failed.instance }?.identifier ?? failed.instance
+      return MachineComparison.Difference(
+        machine: failed.machine, topic: "start of \(failed.instance)",
+        message: "Machine \(failed.machine) cannot start instance \(name): \(failed.reason)", isComparison: false)
+    }
   }
 
   /// Posts an event for each difference that is not in `known`, and updates that set.

@@ -34,6 +34,12 @@ struct MachineComparison {
   func differences(marks: [String: String], now: UInt64) -> [Difference] {
     clocks + destinations(marks) + keys + options + missingEngines + olderEngines + certificates(now: now)
   }
+  /// Returns whether a machine cannot use a key, or has another one than most machines under the same reference.
+  func lacksKey(_ reference: String, on machine: String) -> Bool {
+    machines.first { $0.name == machine }?.facts.keys.contains { $0.reference == reference && $0.failure != nil }
+      == true
+      || dissent(aboutKey: reference).contains { $0.machine == machine && $0.isOutvoted }
+  }
 
   private static func dissent(among values: [(machine: String, value: String?)]) -> [Dissent] {
     let majority: (machine: String, value: String?)? = values.first { one in

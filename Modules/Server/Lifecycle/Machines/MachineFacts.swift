@@ -46,4 +46,30 @@ struct MachineFacts: Codable, Equatable, Sendable {
 // A machine of release 0.5.0 reports no facts, and counts as able to do everything.
 extension MachineReport {
   var hasWrongClock: Bool { facts?.hasWrongClock == true }
+
+  /// Returns whether the machine has the server that a cluster needs.
+  ///
+  /// The catalog does not record the series of a MySQL database, so only a failed start reveals a wrong one.
+  func hasEngine(of cluster: ClusterRecord) -> Bool {
+    facts?.engines?.contains { $0.name == cluster.engine && (cluster.majorVersion ?? Int($0.series)) == Int($0.series) }
+      ?? true
+  }
+  /// Returns the state of the backup destinations, or only of the one that has the backup at `location`.
+  func access(toBackupAt location: String? = nil) -> DestinationAccess {
+    let wanted: String? = location.map(Catalog.destination(ofBackupAt:))
+    let found: [MachineFacts.Destination] = (facts?.destinations ?? []).filter { wanted ?? $0.location == $0.location }
+    let unusable: [MachineFacts.Destination] = found.filter { !$0.isUsable }
+    guard unusable.isEmpty else { return unusable.contains(where: \.isSteady) ? .lost : .failing }
+    // A machine that has not looked yet, or never does, gets new work but is no reason to move running work.
+    return !found.isEmpty && found.allSatisfy(\.isSteady) ? .steady : .recent
+  }
+}
+
+/// Whether a machine can use a backup destination, and whether that has lasted.
+///
+/// Running work moves only from `lost` to `steady`, because machines notice a common outage at different times.
+enum DestinationAccess {
+  case steady, recent, failing, lost
+
+  var isUsable: Bool { self == .steady || self == .recent }
 }

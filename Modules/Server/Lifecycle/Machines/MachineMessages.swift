@@ -88,6 +88,8 @@ struct MachineReport: Codable, Equatable, Sendable {
     var ports: HostPorts?
     /// Why the last attempts to start it have failed.
     var failure: String?
+    /// Why the running host keeps failing to start its database server.
+    var serverFailure: String?
     /// Whether the host has ended without a graceful shutdown.
     var wasKilled = false
     /// How far the backup was complete when the host ended, if it ran the writer.

@@ -37,13 +37,21 @@ extension PlacementPlan {
     let possible: [MachineRecord] = catalog.machines.filter {
       view.accepts($0) && reachesWriter($0.name) && (collation == nil || $0.collation == collation)
     }
-    let fast: [MachineRecord] = possible.filter { !view.isSlow($0.name) }
-    let candidates: [MachineRecord] = fast.isEmpty ? possible : fast
-    guard !candidates.isEmpty else { return }
-    let staying = placement.hosts.filter { host in
+    guard !possible.isEmpty else { return }
+    removeFailingHosts(of: cluster, &placement, wanted: wanted.map(\.id), possible: possible)
+    func candidates(for instance: String) -> [MachineRecord] {
+      suitable(among: possible, for: cluster, instance: instance, placement)
+    }
+    var staying: [ClusterPlacement.Host] = placement.hosts.filter { host in
       guard wanted.contains(where: { $0.id == host.instance }), reachesWriter(host.machine) else { return false }
       guard collation == nil || catalog.machine(host.machine)?.collation == collation else { return false }
-      return mayStay(host, isWriter: host == writer || writer == nil, placement, candidates: candidates)
+      let others: [MachineRecord] = candidates(for: host.instance)
+      if host == writer, shouldMoveForBackup(host, of: cluster, to: others) { return false }
+      return mayStay(host, isWriter: host == writer || writer == nil, placement, candidates: others)
+    }
+    // If the reason for moving the writer has ended, its second host is no longer needed.
+    if let writer, staying.contains(writer) {
+      staying.removeAll { $0.instance == writer.instance && !writers.contains($0) }
     }
     // The writer keeps running until another instance can take over from it.
     let hasSuccessor = staying.contains { canTakeOver($0, from: writer, of: cluster) }
@@ -55,7 +63,9 @@ extension PlacementPlan {
     let isPromoting = writer == nil && staying.contains { view.report(of: $0)?.ports != nil }
     guard !isPromoting || !view.recentWriters.contains(cluster.network) else { return }
     for instance in wanted where !staying.contains(where: { $0.instance == instance.id }) {
-      guard let machine = best(of: candidates, zone: instance.zone, besides: placement.hosts) else { continue }
+      guard let machine = best(of: candidates(for: instance.id), zone: instance.zone, besides: placement.hosts) else {
+        continue
+      }
       hostCount += 1
       placement.hosts.append(.init(name: "h\(nonce)\(hostCount)", machine: machine.name, instance: instance.id))
       guard cluster.instances.contains(where: { $0.id == instance.id && $0.hasBeenAvailable }) else { continue }
@@ -87,9 +97,9 @@ extension PlacementPlan {
     guard let machine = catalog.machine(host.machine), machine.state == .active, !view.hasFailed(machine.name),
       view.report(of: machine.name)?.isStopping != true
     else { return false }
-    // A running host stays on a slow machine, but one that has yet to start, as after a pause, starts elsewhere.
+    // A running host stays on a slow or unsuitable machine. One that has yet to start, as after a pause, does not.
     let hasBegun: Bool = view.machines[host.machine]?.report?.hosts.contains { $0.name == host.name } == true
-    if !hasBegun, view.isSlow(host.machine), !candidates.contains(machine) { return false }
+    if !hasBegun, view.isSlow(host.machine) || view.accepts(machine), !candidates.contains(machine) { return false }
     guard !isWriter else { return true }
     // A reader leaves a machine that it shares with another instance, if a zone without a host of this cluster has a
     // machine that has been up for a minute. Only the last reader of the shared machine leaves. It stays if its current
@@ -149,6 +159,7 @@ extension PlacementPlan {
       placement.history = report.backup?.history ?? placement.history
     }
     placement.activity = .stopped
+    placement.failedStarts = nil
     placement.end = isComplete ? ends.max() : nil
   }
 }

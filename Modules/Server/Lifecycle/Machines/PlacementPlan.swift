@@ -20,10 +20,12 @@ struct PlacementPlan {
   let nonce: String
   var events: [Event] = []
   var hostCount = 0
+  var comparison: MachineComparison = MachineComparison([])
 
   /// Applies all decisions that are due to `catalog`, and describes them in `events`.
   mutating func decide() {
     registerMachines()
+    comparison = MachineComparison(view.reports(ofMachinesIn: catalog))
     assignEtcdMembers()
     let used = Set(view.machines.keys.flatMap { view.report(of: $0)?.used ?? [] })
     let departing = catalog.machines.filter(isDeparting).map(\.name)

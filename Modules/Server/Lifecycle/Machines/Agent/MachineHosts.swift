@@ -91,6 +91,7 @@
       var applied: MachineOrders.Host?
       var portsVersion: Files.Version?
       var startedAt: ContinuousClock.Instant = platform.now
+      var server: ServerFailures = ServerFailures()
       while true {
         let (order, isStopped) = state.withLock { ($0.orders[name], $0.isStopped) }
         var report =
@@ -101,7 +102,7 @@
             if !process(name).exists {
               publish(MachineReport.Host(name: name, network: order.network, isRunning: true, failure: report.failure))
               try start(order)
-              startedAt = platform.now
+              (startedAt, server) = (platform.now, ServerFailures(isNewProcess: true))
             } else if applied != order {
               try updateRunning(order)
             }
@@ -116,9 +117,11 @@
           let version = Files.version(of: HostPorts.path(in: process(name).directory))
           let isUnchanged = exchange(&portsVersion, with: version) == version && failures == 0
           let open: HostPorts? = (isUnchanged ? report.ports : nil) ?? ports(of: name)
+          server.update(in: process(name).directory, hasInstance: open?.hasInstance == true)
           publish(
             MachineReport.Host(
-              name: name, network: order.network, isRunning: true, ports: open, failure: report.failure))
+              name: name, network: order.network, isRunning: true, ports: open, failure: report.failure,
+              serverFailure: server.reason))
           // Only the clients of a starting host wait for its ports, because a running one relays to any instance.
           if failures == 0 {
             pause = open?.hasInstance == true ? 500 : platform.now < startedAt + .seconds(2) ? 20 : 100
