@@ -32,6 +32,16 @@ import Testing
     #expect(all[1].access().isUsable && !all[1].hasWrongClock)
   }
 
+  @Test func aLeaderWithoutTheDestinationYieldsOnlyToAMachineThatIsKnownToSeeIt() {
+    let lost = MachineFacts(destinations: [.init(location: "/share", lacksMark: true, isSteady: true)])
+    let steady = MachineFacts(destinations: [.init(location: "/share", isSteady: true)])
+    let resigns: [Bool] = [steady, seeing("1"), MachineFacts(), nil, lost].map { (other: MachineFacts?) in
+      let all: [MachineReport] = reports(lost, other, lost)
+      return LeaderChoice(on: all[0].machine, among: all).shouldResign
+    }
+    #expect(resigns == [true, false, false, false, false])
+  }
+
   @Test func theReasonOfAFailedStartIncludesTheLogOfTheServer() {
     let failure = EngineError(.cannotStart, "shop-1", "exited with code 127:\n  no libicu\n  at all")
     let log: String = "12:00:00 warning: \(failure)\n12:00:01 info: another event\n  with details\n"
@@ -96,13 +106,14 @@ import Testing
     #expect(all.map { $0.hasEngine(of: cluster) } == [true, true, false])
   }
 
-  @Test func aMachineWithoutAPeerIsNamed() {
+  @Test func aMachineWithoutAPeerIsNamedAndLeadsLast() {
     var options = LifecycleService.Options()
     let plain = MachineFacts(options: options.fingerprints)
     options.peers = ["eu-north-1": ["10.1.0.1"]]
     let peered = MachineFacts(options: options.fingerprints)
     let all: [MachineReport] = reports(plain, peered, peered)
     #expect(messages(all) == ["Machine a lacks the option --peer eu-north-1, which machine b has"])
+    #expect(all.map { LeaderChoice(on: $0.machine, among: all).rank } == [2, 0, 1])
     #expect(!StoredJSON.encode(peered).contains("10.1.0.1"))
   }
 

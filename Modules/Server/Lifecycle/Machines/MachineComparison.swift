@@ -40,6 +40,8 @@ struct MachineComparison {
       == true
       || dissent(aboutKey: reference).contains { $0.machine == machine && $0.isOutvoted }
   }
+  /// The machines that would behave differently from the others as the leader, or could not start one.
+  var deviatingMachines: Set<String> { Set((keys + options + missingEngines).map(\.machine)) }
 
   private static func dissent(among values: [(machine: String, value: String?)]) -> [Dissent] {
     let majority: (machine: String, value: String?)? = values.first { one in
