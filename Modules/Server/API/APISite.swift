@@ -30,7 +30,8 @@
       metrics = try await onThread(throwing: { try MetricsEndpoint(service) })
       self.service = service
       tasks = [
-        Task { await EnhancedMonitoring(service: service).run() }, Task { await service.audit.keepShipping() },
+        Task { await EnhancedMonitoring(service: service).run() },
+        Task { await service.audit.keepShipping { service.retentionTime } },
         Task { await APIContext(service: service).maintainMasterSecrets() },
         Task { await APIContext(service: service).maintainDuringWindows() },
       ]

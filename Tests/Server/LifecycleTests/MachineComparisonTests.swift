@@ -30,6 +30,7 @@ import Testing
     let all: [MachineReport] = reports(MachineFacts(options: ["--key": "1"], engines: [engine]), nil, nil)
     #expect(messages(all) == [])
     #expect(all[1].access().isUsable && !all[1].hasWrongClock)
+    #expect(MachineClocks.agreedTime(machines: [9, nil, nil], own: 9) == 9)
   }
 
   @Test func aLeaderWithoutTheDestinationYieldsOnlyToAMachineThatIsKnownToSeeIt() {
@@ -133,5 +134,12 @@ import Testing
     #expect(contradicted(20, 0, 1) == ["a"] && contradicted(20, 0, 20) == ["b"])
     #expect(contradicted(0, 20) == [] && contradicted(0, 20, 40) == [] && contradicted(0, 1, 2) == [])
     #expect(contradicted(0, 0, 20, 20) == [] && contradicted(0, 0, 20, 20, 20) == ["a", "b"])
+  }
+
+  @Test func retentionEndsOnlyAtATimeThatMostClocksHaveReached() {
+    #expect(MachineClocks.agreedTime(machines: [900, 10, 11], own: 900) == 11)
+    #expect(MachineClocks.agreedTime(machines: [900, 10], own: 900) == 10)
+    #expect(MachineClocks.agreedTime(machines: [10, 900, 900], own: 10) == 10)
+    #expect(MachineClocks.agreedTime(machines: [900], own: 900) == nil)
   }
 }

@@ -190,7 +190,9 @@ extension AuditTrail {
   }
 
   /// Stores new records every five seconds, until the task is cancelled.
-  package func keepShipping() async {
+  ///
+  /// Records expire by `retentionTime`, and are all kept while it returns nil.
+  package func keepShipping(retentionTime: @Sendable () -> UInt64? = { SystemClock.wallClock }) async {
     var nextMaintenance = Instant.zero
     repeat {
       do {
@@ -204,7 +206,7 @@ extension AuditTrail {
       nextMaintenance = SystemClock.now.advanced(byMilliseconds: isDone ? 21_600_000 : 60_000)
       // An error is ignored, because a destination may forbid deletion, and a failure only keeps expired records until
       // a later attempt.
-      try? await removeExpired()
+      if let now = retentionTime() { try? await removeExpired(now: now) }
     } while (try? await Task.sleep(for: .seconds(5))) != nil
   }
 }

@@ -40,4 +40,31 @@ struct MachineClocks {
     }
     return all.contains { lead(of: own, over: $0) != nil && support($0) > max(support(own), all.count / 2) }
   }
+
+  /// Returns the latest time that this process's clock and most of the machines' clocks have reached.
+  ///
+  /// `machines` has nil for a machine that does not report its time, which is assumed to agree.
+  static func agreedTime(machines: [UInt64?], own: UInt64) -> UInt64? {
+    let times: [UInt64] = machines.map { $0 ?? own }.sorted(by: >)
+    return times.count < 2 ? nil : min(own, times[times.count / 2])
+  }
+}
+
+extension Supervisor {
+  /// The time by which retention periods end, or nil if nothing may expire now.
+  ///
+  /// On several machines it comes from their latest reports, so it is right even before a jump has been noticed.
+  var retentionTime: UInt64? {
+    guard let fleet = store.fleet else { return platform.wallClock }
+    let recent: [MachineReports.Received] = fleet.reports.recent()
+    guard !recent.contains(where: { $0.report.machine.name == fleet.ownName && $0.report.hasWrongClock }) else {
+      return nil
+    }
+    return MachineClocks.agreedTime(machines: recent.map(\.wallClock), own: platform.wallClock)
+  }
+}
+
+extension LifecycleService {
+  /// The time by which retention periods end, or nil while the other machines contradict this machine's clock.
+  package var retentionTime: UInt64? { supervisor.retentionTime }
 }

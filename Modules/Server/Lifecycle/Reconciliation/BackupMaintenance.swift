@@ -75,8 +75,8 @@ struct BackupMaintenance {
 
   /// Removes a deleted cluster's backup and releases the cluster's holds, once the backup has expired and is unused.
   private func remove(_ backup: RetainedBackup, _ catalog: Catalog) throws {
-    let now = SystemClock.wallClock
-    guard backup.expires <= now, !catalog.snapshots.contains(where: { $0.backup.cluster == backup.cluster }),
+    guard let now = supervisor.retentionTime, backup.expires <= now,
+      !catalog.snapshots.contains(where: { $0.backup.cluster == backup.cluster }),
       !catalog.clusters.contains(where: { $0.pendingOrigin?.cluster == backup.cluster })
     else { return }
     func isOwn(_ hold: BackupSummary.Pin) -> Bool { hold.owner.contains(backup.cluster) }
