@@ -7,7 +7,7 @@
 
   @Suite(.serialized) struct ServiceSimulationTests {
     /// The default has each fault once as the first one.
-    private static let seeds: Range<UInt64> = {
+    static let seeds: Range<UInt64> = {
       func number(_ name: String) -> UInt64? { ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) } }
       let first = number("BOREALIS_SERVICE_SEED") ?? 0
       return first..<first + (number("BOREALIS_SERVICE_SEEDS") ?? UInt64(ServiceScenario.Fault.allCases.count))
@@ -29,21 +29,27 @@
     }
 
     @Test(arguments: ServiceBug.allCases) func plantedBugIsFound(bug: ServiceBug) async throws {
-      let (fault, finding): (ServiceScenario.Fault, String) =
-        switch bug {
-        case .answerBeforeCommit: (.leaderKilled, "lost request")
-        case .deleteClosedVolume: (.powerLoss, "lost volume")
-        case .serveWithoutLease: (.isolation, "stale read")
-        case .stopWriterWithoutLease, .ignoreOverload: (.overload, "needless restart")
-        case .disconnectWithoutLease: (.overload, "needless disconnection")
-        case .takeWriterBack: (.brokenLink, "needless restart")
-        case .restoreIntoView: (.hostsKilled, "failed request")
-        case .giveUpDuringFault: (.powerLoss, "failed request")
-        case .awaitDestination: (.leaderKilled, "no answer")
-        case .ignoreBrokenDisk: (.readOnlyDisk, "no commit")
-        case .leaveNodesStopped, .keepKeys: (.readOnlyDisk, "not quiet")
-        case .keepUnfitLeader, .hideBrokenLink: (.brokenLink, "wrong report")
-        }
+      switch bug {
+      case .answerBeforeCommit: try await find(bug, during: .leaderKilled, as: "lost request")
+      case .deleteClosedVolume: try await find(bug, during: .powerLoss, as: "lost volume")
+      case .serveWithoutLease: try await find(bug, during: .isolation, as: "stale read")
+      case .stopWriterWithoutLease, .ignoreOverload: try await find(bug, during: .overload, as: "needless restart")
+      case .disconnectWithoutLease: try await find(bug, during: .overload, as: "needless disconnection")
+      case .takeWriterBack: try await find(bug, during: .brokenLink, as: "needless restart")
+      case .restoreIntoView: try await find(bug, during: .hostsKilled, as: "failed request")
+      case .giveUpDuringFault: try await find(bug, during: .powerLoss, as: "failed request")
+      case .awaitDestination: try await find(bug, during: .leaderKilled, as: "no answer")
+      case .ignoreBrokenDisk: try await find(bug, during: .readOnlyDisk, as: "no commit")
+      case .leaveNodesStopped, .keepKeys: try await find(bug, during: .readOnlyDisk, as: "not quiet")
+      case .keepUnfitLeader, .hideBrokenLink: try await find(bug, during: .brokenLink, as: "wrong report")
+      case .ignoreMarks: try await find(bug, during: .missingShare, as: "misplaced backup")
+      case .hideDifferences: try await find(bug, during: .missingEngine, as: "wrong OK")
+      case .ignoreAbilities: try await find(bug, during: .missingEngine, as: "misplaced instance")
+      case .keepFailingHost: try await find(bug, during: .brokenServer, as: "no commit")
+      case .trustOwnClock: try await find(bug, during: .clockAhead, as: "lost backup")
+      }
+    }
+    private func find(_ bug: ServiceBug, during fault: ServiceScenario.Fault, as finding: String) async throws {
       for seed in stride(from: fault.rawValue, to: 400, by: ServiceScenario.Fault.allCases.count) {
         if try await run(seed, bug).violation?.hasPrefix(finding) == true { return }
       }

@@ -18,7 +18,8 @@ extension Catalog {
       !$0.utf8.starts(with: prefix) || $0.utf8.dropFirst(prefix.count).contains(UInt8(ascii: "/"))
     }
     let all: [String] = Set(others.map(Self.destination(ofBackupAt:)) + [current]).sorted()
-    return SharedDestinations(all.map { .init(location: $0, mark: destinationMarks?[$0]) })
+    let marks: [String: String]? = platform.plantedBug == .ignoreMarks ? nil : destinationMarks
+    return SharedDestinations(all.map { .init(location: $0, mark: marks?[$0]) })
   }
 
   /// Records the mark that most machines see for each directory that has none yet.

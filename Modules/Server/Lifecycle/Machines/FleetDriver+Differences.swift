@@ -2,6 +2,7 @@
 // of this blocks maintenance or an upgrade, which are often the remedy.
 extension FleetDriver {
   func differences(in catalog: Catalog, _ view: FleetView) -> [MachineComparison.Difference] {
+    guard platform.plantedBug != .hideDifferences else { return [] }
     let reports: [MachineReport] = view.reports(ofMachinesIn: catalog)
     return MachineComparison(reports).differences(marks: catalog.destinationMarks ?? [:], now: view.now)
       + catalog.clusters.flatMap { failedStarts(of: $0, view) }

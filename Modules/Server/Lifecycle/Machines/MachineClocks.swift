@@ -55,7 +55,7 @@ extension Supervisor {
   ///
   /// On several machines it comes from their latest reports, so it is right even before a jump has been noticed.
   var retentionTime: UInt64? {
-    guard let fleet = store.fleet else { return platform.wallClock }
+    guard let fleet = store.fleet, platform.plantedBug != .trustOwnClock else { return platform.wallClock }
     let recent: [MachineReports.Received] = fleet.reports.recent()
     guard !recent.contains(where: { $0.report.machine.name == fleet.ownName && $0.report.hasWrongClock }) else {
       return nil

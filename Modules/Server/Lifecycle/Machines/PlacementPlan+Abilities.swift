@@ -25,6 +25,7 @@ extension PlacementPlan {
     }
   }
   private func canStart(_ cluster: ClusterRecord, on machine: String) -> Bool {
+    guard platform.plantedBug != .ignoreAbilities else { return true }
     let key: String? = cluster.keyName.flatMap { catalog.keys?[$0] }
     return view.report(of: machine)?.hasEngine(of: cluster) != false
       && key.map { comparison.lacksKey($0, on: machine) } != true
@@ -53,7 +54,7 @@ extension PlacementPlan {
     }
     defer { placement.failedStarts = failed.isEmpty ? nil : failed }
     // An operation such as an upgrade restarts the servers itself.
-    guard cluster.commands.isEmpty else { return }
+    guard cluster.commands.isEmpty, platform.plantedBug != .keepFailingHost else { return }
     for host in placement.hosts {
       guard let report = view.report(of: host), let reason = report.serverFailure ?? report.failure,
         report.ports?.hasInstance != true, report.ports?.holdsVolume != true

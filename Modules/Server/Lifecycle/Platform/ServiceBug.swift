@@ -4,6 +4,16 @@ enum ServiceBug: CaseIterable, Sendable {
   case answerBeforeCommit
   /// An agent deletes a volume that its orders do not mention, such as that of a paused cluster.
   case deleteClosedVolume
+  /// The machines are not told the mark of the backup destination.
+  case ignoreMarks
+  /// The status does not report what the machines do not share.
+  case hideDifferences
+  /// An instance is placed on a machine that lacks its engine or its key.
+  case ignoreAbilities
+  /// An instance that cannot start stays on its machine.
+  case keepFailingHost
+  /// Backups expire by the leader's clock alone.
+  case trustOwnClock
   /// A host keeps answering as the writer after its writer lease has expired.
   case serveWithoutLease
   /// A host stops its database server when its writer lease expires.

@@ -22,18 +22,25 @@
     }
     private struct Ended: Error {}
 
-    private let world: ServiceWorld
-    private let users: SimulatedUsers
+    let world: ServiceWorld
+    let users: SimulatedUsers
 
     private init(_ world: ServiceWorld) { (self.world, users) = (world, SimulatedUsers(world)) }
 
     /// Runs one seed, whose remainder selects the first fault; blocks.
     static func run(seed: UInt64, bug: ServiceBug? = nil) throws -> (violation: String?, trace: [String]) {
+      try run(seed: seed, bug: bug) { try $0.run(first: Fault.allCases[Int(seed % UInt64(Fault.allCases.count))]) }
+    }
+    static func run(seed: UInt64, bug: ServiceBug?, _ body: @escaping @Sendable (ServiceScenario) throws -> Void) throws
+      -> (violation: String?, trace: [String])
+    {
       let world = try ServiceWorld(seed: seed, bug: bug)
       let (scenario, process) = (ServiceScenario(world), SimulatedProcess(on: nil, world))
       process.startThread("scenario") {
-        // An error only ends the scenario after a violation.
-        try? scenario.run(first: Fault.allCases[Int(seed % UInt64(Fault.allCases.count))])
+        do { try body(scenario) } catch { world.fail("\(error)") }
+        for event in world.violation == nil ? [] : scenario.users.leader?.supervisor?.log.events(since: 0) ?? [] {
+          world.note("event at \(event.time / 1_000_000 % 1_000_000_000): \(event.source): \(event.message)")
+        }
         process.end()
       }
       world.scheduler.run { !process.isAlive }
@@ -41,13 +48,13 @@
       return (world.violation, world.trace)
     }
 
-    private func any<Value>(_ values: [Value]) -> Value { values[world.chance.index(values.count)] }
-    private func step() throws {
+    func any<Value>(_ values: [Value]) -> Value { values[world.chance.index(values.count)] }
+    func step() throws {
       platform.sleep(milliseconds: 250)
       users.step()
       if world.violation != nil { throw Ended() }
     }
-    private func expect(_ failure: @autoclosure () -> String, within time: UInt64, _ isMet: () -> Bool) throws {
+    func expect(_ failure: @autoclosure () -> String, within time: UInt64, _ isMet: () -> Bool) throws {
       let deadline = world.now + time
       while !isMet() {
         if world.now > deadline { world.fail(failure()) }
@@ -55,12 +62,8 @@
       }
     }
 
-    private func run(first: Fault) throws {
-      defer {
-        for event in world.violation == nil ? [] : users.leader?.supervisor?.log.events(since: 0) ?? [] {
-          world.note("event at \(event.time / 1_000_000 % 1_000_000_000): \(event.source): \(event.message)")
-        }
-      }
+    /// Starts the machines, and creates the clusters `single`, `pair` and `paused`.
+    func begin() throws {
       for machine in world.machines { machine.startAgent() }
       let zones = ["a", "b", "c"]
       let unused = any(zones)
@@ -72,9 +75,12 @@
       }
       users.start()
       try awaitQuiet()
+    }
+    private func run(first: Fault) throws {
+      try begin()
       for (number, fault) in [first, any(Fault.allCases)].enumerated() {
         let clone = "clone\(number)"
-        try expect("no answer", within: 1000) { users.create(clone, zones: [any(zones)], from: "single") }
+        try expect("no answer", within: 1000) { users.create(clone, zones: [any(["a", "b", "c"])], from: "single") }
         if number == 1 { try expect("no answer", within: 1000) { users.delete("clone0") } }
         users.isChanging = true
         for _ in 0..<world.chance.below(16) { try step() }
@@ -83,7 +89,7 @@
       }
     }
 
-    private func writer(of cluster: String) -> SimulatedHost? {
+    func writer(of cluster: String) -> SimulatedHost? {
       world.hosts.first { $0.network.prefix == cluster && $0.commits }
     }
 
@@ -169,10 +175,14 @@
     }
 
     /// What `borealis machine list` shows.
-    private var status: ServiceStatus? { users.leader?.supervisor?.driver?.status(of: users.catalog) }
+    var status: ServiceStatus? { users.leader?.supervisor?.driver?.status(of: users.catalog) }
 
     private func checkReports(of fault: Fault, on victim: SimulatedMachine, and third: SimulatedMachine) {
       guard fault.pauseMax != nil else { return }
+      // No fault may appear as a difference, as a delayed report could for a clock.
+      if let wrong = machineFindings?.first(where: { $0.reason == HealthCheck.machineDiffers.reason }) {
+        world.fail("wrong report: \(wrong.message) during \(fault)")
+      }
       let expected =
         fault == .leaderKilled || fault == .hostsKilled
         ? [] : [victim.name] + (fault == .brokenLink ? [third.name] : [])
@@ -182,7 +192,7 @@
     }
 
     /// Returns what keeps the service from being in the requested state.
-    private var unfinishedWork: String? {
+    var unfinishedWork: String? {
       guard let supervisor = users.leader?.supervisor, let status else { return "there is no leader" }
       let catalog = supervisor.store.current
       guard catalog.cluster(id: "paused")?.placement?.activity == .stopped else { return "a cluster does not pause" }
@@ -205,13 +215,14 @@
         ? nil : "a volume is left over"
     }
     /// Waits until all requests are complete, and nothing has happened for five seconds.
-    private func awaitQuiet() throws {
+    func awaitQuiet() throws {
       var last = (changes: 0, since: world.now)
       try expect("not quiet: \(unfinishedWork ?? "the service keeps changing")", within: 150_000) {
         let changes = world.trace.count + Int(users.catalog.revision ?? 0)
         if changes != last.changes { last = (changes, world.now) }
         return world.now >= last.since + 5000 && unfinishedWork == nil
       }
+      checkPromises()
     }
   }
 #endif

@@ -30,7 +30,7 @@
     private var (hasReader, isStartingReader, isAsking, isStopping, isAlive) = (false, false, false, false, true)
     /// Whether the last promotion was canceled, so that its writer ends before it has had a client.
     private var wasCanceled = false
-    private var nextRead: UInt64 = 0
+    private var (nextRead, nextArchive): (UInt64, UInt64) = (0, 0)
     private var nodeReports: [UInt64] = [0, 0, 0]
     private var published: HostPorts?
 
@@ -125,14 +125,33 @@
       for other in others { other.policy.roll.hear(state, now: now) }
       if role.state == .following, !hasReader, !isStartingReader, others.contains(where: \.commits) {
         isStartingReader = true
-        compute(1000) { (self.hasReader, self.isStartingReader) = (self.epoch == nil, false) }
+        compute(1000) { [self] in (hasReader, isStartingReader) = (epoch == nil && startServer(), false) }
       }
+      if commits, world.now >= nextArchive { archive() }
       publishPorts()
       guard !isAsking, proposal != nil || lease.awaitsEvidence || world.now >= nextRead else { return }
       (isAsking, nextRead) = (true, world.now + (state.reachesQuorum && state.hearsWriter ? 5000 : 1000))
       readAssignment { [self] isRead in
         isAsking = false
         if isRead, let proposal = policy.decide(now: self.now) { swap(proposal.expected, for: proposal.appointment) }
+      }
+    }
+    /// Returns whether the database server starts, and logs a failure as a real host does.
+    private func startServer() -> Bool {
+      guard !machine.startsServers else { return true }
+      Files.append(
+        "instance: cannotStart: the server is missing or broken", to: directory + "/up.log", bytesMax: 1 << 20)
+      hasReader = false
+      return false
+    }
+    /// Continues the backup in whatever the path of the destination leads to, unless a mark is missing there.
+    private func archive() {
+      nextArchive = world.now + 2000
+      guard machine.sees(SharedDestinations(ofHostIn: directory).marks) else { return }
+      if machine.equipment.hasShare {
+        volume.hasBackup = true
+      } else if volume.hasBackup {
+        world.fail("misplaced backup: \(network.prefix) continues it on the disk of \(machine.name)")
       }
     }
     private func stepRole(hasFailed: Bool) {
@@ -169,7 +188,7 @@
         let opened = volume.epoch + 1
         (volume.epoch, volume.openedAt) = (opened, world.now)
         compute(hasReader ? 400 : 1200) { [self] in
-          guard machine.disk == .working else { return role.finish(failing: .engine, now: now) }
+          guard machine.disk == .working, startServer() else { return role.finish(failing: .engine, now: now) }
           note("writes in epoch \(opened)")
           (epoch, hasReader) = (opened, false)
           role.finish(now: now)
