@@ -407,6 +407,8 @@ PARTS = [
          needs_root=True),
     Part("service-operations", LONG, 330, 1800, aws("service_operations.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
+    Part("service-differences", LONG, 400, 1800, aws("service_differences.py"), alone=True, needs=("aws", "etcd"),
+         needs_root=True),
     Part("service-regions", LONG, 400, 2400, aws("service_regions.py"), alone=True, needs=(*AWS_MYSQL, "etcd"),
          needs_root=True),
     Part("service-changes", LONG, 330, 1800, aws("service_changes.py"), alone=True, needs=("aws", "etcd"),
