@@ -256,7 +256,7 @@ struct MachineCommand: ParsableCommand {
         "\(path) is the file of machine \(own.name), but \(setup.folder) configures this one as machine \(name); if "
           + "that machine has been removed, delete that directory and its data first")
     }
-    try setup.install(path, checksPeers: false)
+    try setup.install(path, isChecked: false)
     return setup
   }
 }

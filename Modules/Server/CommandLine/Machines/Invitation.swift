@@ -9,17 +9,8 @@ import Foundation
 ///
 /// It is stored as a line of JSON before the machine's bundle, where PEM parsers ignore it.
 struct Invitation: Codable, Equatable {
-  /// A machine, whose name is also that of its host and of its etcd member.
-  struct Machine: Codable, Equatable {
-    var name: String
-    var address: String
-    /// The zone of a machine that was added later, or nil for the first three, each of which has a zone with the
-    /// machine's own name.
-    var zone: String?
+  typealias Machine = InvitedMachines.Machine
 
-    var effectiveZone: String { zone ?? name }
-    func at(_ port: UInt16) -> String { TCPAddress(host: address, port: port).description }
-  }
   private static let mark = "borealis-invitation "
   /// The ports of the storage nodes, the host, etcd's client API, and the traffic between etcd members.
   static let (node, host, etcd, etcdPeers): (UInt16, UInt16, UInt16, UInt16) = (7400, 7401, 7402, 7403)
@@ -36,23 +27,20 @@ struct Invitation: Codable, Equatable {
   /// Whether the machines run `borealis serve` instead of one cluster; nil for no.
   var isService: Bool?
   var machines: [Machine]
+  /// The zones that a service calls a, b and c; nil for a cluster and in the files of releases up to 0.5.0.
+  var zones: [String]?
   /// The name of the machine that this invitation is for.
   var machine: String
 
   var own: Machine { machines.first { $0.name == machine } ?? Machine(name: machine, address: "") }
   /// The machines that run an etcd member: the first of each zone.
-  var etcdMachines: [Machine] {
-    machines.filter { one in machines.first { $0.effectiveZone == one.effectiveZone } == one }
+  var etcdMachines: [Machine] { invited.founders }
+  var invited: InvitedMachines {
+    get { InvitedMachines(machines, zones: zones) }
+    set { (machines, zones) = (newValue.machines, newValue.zones) }
   }
   /// The machine's identity for `borealis serve`, in which the zones are renamed to a, b and c; nil unless `isService`.
-  var identity: MachineIdentity? {
-    guard isService == true else { return nil }
-    func member(_ machine: Machine) -> MachineIdentity.Member {
-      let zone = zip(["a", "b", "c"], etcdMachines).first { $1.effectiveZone == machine.effectiveZone }?.0 ?? ""
-      return .init(name: machine.name, address: machine.address, zone: zone, isFounder: machine.zone == nil)
-    }
-    return MachineIdentity(service: cluster, own: member(own), members: machines.map(member))
-  }
+  var identity: MachineIdentity? { isService == true ? invited.identity(of: machine, in: cluster) : nil }
   var line: String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -75,7 +63,8 @@ struct Invitation: Codable, Equatable {
     }
     try ClusterFile.check(serverNames: serverNames ?? [])
     guard etcdMachines.count == 3, Set(machines.map(\.name)).count == machines.count,
-      Set(machines.map(\.address)).count == machines.count, machines.contains(where: { $0.name == machine })
+      Set(machines.map(\.address)).count == machines.count, machines.contains(where: { $0.name == machine }),
+      zones.map({ $0.sorted() == etcdMachines.map(\.effectiveZone).sorted() }) ?? true
     else {
       throw ControlError(
         "specify three machines with different names and addresses, for example a=10.0.0.1 b=10.0.0.2 c=10.0.0.3; "
@@ -167,4 +156,8 @@ struct Invitation: Codable, Equatable {
     try invitation.check()
     return (invitation, lines[(head + 1)...].joined(separator: "\n") + "\n")
   }
+}
+
+extension Invitation.Machine {
+  func at(_ port: UInt16) -> String { TCPAddress(host: address, port: port).description }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
+import BorealisLifecycle
 import BorealisMachines
 import BorealisService
 import BorealisSystem
@@ -106,7 +107,12 @@ struct CertsCommand: ParsableCommand {
     defer { Files.closeLocked(lock) }
     flock(lock, LOCK_EX)
     var keys = try KeyDirectory(directory)
-    if creates || renew || changesTrust || changesOptions { try change(&keys, given, named) }
+    if creates || renew || changesTrust || changesOptions {
+      try change(&keys, given, named)
+    } else if keys.hasWrongZones {
+      printToStderr(
+        "warning: an earlier release has written wrong zones into the machines' files; --renew repairs them")
+    }
     if list { show(keys) }
   }
 
@@ -122,7 +128,9 @@ struct CertsCommand: ParsableCommand {
     for name in revoke + remove { try keys.revoke(name) }
     keys.record.holders = keys.record.holders.filter { $1 == .machine ? present.contains($0) : !remove.contains($0) }
     _ = try ClusterAuthority(at: directory + "/authority.pem")
-    if let rotateAuthority { try keys.rotate(rotateAuthority) }
+    let wasExpired: Bool = try rotateAuthority != nil && keys.replaceExpiredAuthority()
+    if let rotateAuthority, !wasExpired { try keys.rotate(rotateAuthority) }
+    try keys.checkAuthorityIsValid()
     try keys.save()
     for name in remove { unlink(keys.file(of: name)) }
 
@@ -132,19 +140,40 @@ struct CertsCommand: ParsableCommand {
         "\(keys.file(of: name)): "
           + purpose(of: name, role, keys.record.cluster, isNew: before?.machines.contains { $0.name == name } != true))
     }
+    noteNewAddresses(given, in: before)
+    let changesMachines: Bool = changesOptions || keys.hasWrongZones
     let others = keys.record.holders.sorted { $0.key < $1.key }.filter { name, role in
       !named.contains { $0.name == name }
-        && (renew || changesTrust || role == .machine && (changesOptions || !given.isEmpty))
+        && (renew || changesTrust || role == .machine && (changesMachines || !given.isEmpty))
     }
     for (name, role) in others { try keys.publish(name, as: role, renewing: renew) }
-    guard renew || changesTrust || changesOptions, !others.isEmpty else { return }
+    guard renew || changesTrust || changesMachines, !others.isEmpty else { return }
+    if keys.hasWrongZones {
+      print("Repaired the zones, which an earlier release had changed when it removed a machine.")
+    }
     print("Rewrote \(others.map { $0.key + ".pem" }.joined(separator: ", ")) in \(directory).")
+    guard !wasExpired else {
+      return print(
+        "The authority had expired, so it was replaced in one step. Run `borealis join` with its file on every machine, "
+          + "restart all of them without waiting for each other, and replace the other bundles in use.")
+    }
     print("Run `borealis join` with its file on each machine, one at a time, and replace the other bundles in use.")
     let first = revoke.filter(present.contains)
     if !first.isEmpty { print("Begin with machine \(first.joined(separator: " and ")), which has a new certificate.") }
     if let rotateAuthority, rotateAuthority != .finish {
       print(
         "When all are installed, continue with --rotate-authority \(rotateAuthority == .start ? "switch" : "finish").")
+    }
+  }
+  private func noteNewAddresses(_ given: [Invitation.Machine], in before: Invitation?) {
+    guard let before, before.isService == true else { return }
+    for new in given {
+      guard let old = before.machines.first(where: { $0.name == new.name }), old.address != new.address else {
+        continue
+      }
+      printToStderr(
+        "warning: machine \(new.name) had the address \(old.address). A service accepts only the address with which a "
+          + "machine has first started; see \"Changing an address\" in the manual")
     }
   }
   private func purpose(of name: String, _ role: KeyDirectory.Role, _ cluster: Invitation?, isNew: Bool) -> String {
@@ -193,21 +222,9 @@ struct CertsCommand: ParsableCommand {
     if service { cluster.isService = true }
     cluster.key = try key.map(KeyName.normalized) ?? cluster.key
     cluster.serverNames = names.list ?? cluster.serverNames
-    for machine in given {
-      guard let i = cluster.machines.firstIndex(where: { $0.name == machine.name }) else {
-        cluster.machines.append(machine)
-        continue
-      }
-      cluster.machines[i].address = machine.address
-      if cluster.machines[i].zone != nil { cluster.machines[i].zone = zone ?? cluster.machines[i].zone }
-    }
-    for gone in cluster.machines where remove.contains(gone.name) {
-      cluster.machines.removeAll { $0 == gone }
-      guard cluster.machines.contains(where: { $0.effectiveZone == gone.effectiveZone }) else {
-        throw ControlError(
-          "\(gone.name) is the last machine of zone \(gone.effectiveZone); add another one first, or use --revoke")
-      }
-    }
+    for machine in given { cluster.invited.add(machine) }
+    if cluster.isService == true { _ = cluster.invited.fixZones(issued: []) }
+    for gone in remove { try cluster.invited.remove(gone) }
     cluster.machine = cluster.machines.first?.name ?? ""
     try cluster.check()
     return cluster
@@ -249,24 +266,30 @@ struct JoinCommand: ParsableCommand {
       have added, and restarts the etcd member if the authorities or the revocations have changed. To add or replace a \
       machine of a running cluster, use `borealis machine`.
 
-      The file of a service configures `borealis-serve@SERVICE` instead, which is all that a new or a replaced machine \
-      of a service needs.
+      The file of a service configures `borealis-serve@SERVICE` instead, and restarts nothing. It does not contain the \
+      options that you have added on the other machines, so add them on a new or a replaced machine too.
       """)
 
   @Argument(help: "The file that `borealis certs` created for this machine.") var file: String
   @OptionGroup var root: RootOption
-  @Flag(help: "Install the file even if it lacks known revocations, or a running machine does not work with it.")
+  @Flag(
+    help: """
+      Install the file even if it lacks known revocations, a running machine does not work with it, or it changes the \
+      name, the address or the zone of a service's machine.
+      """)
   var force = false
 
   func run() throws {
     let invitation = try Invitation.read(file).invitation
     let setup = MachineSetup(cluster: invitation.cluster, prefix: root.prefix)
     let wasInstalled = setup.isInstalled
-    try setup.install(file, checksPeers: !force)
+    try setup.install(file, isChecked: !force)
     let done = "Configured machine \(invitation.machine) of '\(setup.cluster)' in \(setup.folder)."
     if invitation.isService == true {
       let step = wasInstalled ? "restart" : "enable --now"
-      print("\(done) Delete \(file), and run:\n  systemctl \(step) borealis-serve@\(setup.cluster)")
+      let options: String =
+        wasInstalled ? "" : " add the same options to \(setup.folder)/environment as on the other machines,"
+      print("\(done) Delete \(file),\(options) and run:\n  systemctl \(step) borealis-serve@\(setup.cluster)")
     } else if wasInstalled {
       print(
         "\(done) Delete \(file). Running services use the new certificates now, and new options at their next start.")

@@ -1,7 +1,9 @@
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
+import BorealisLifecycle
 import BorealisMachines
+import BorealisService
 import BorealisSystem
 import Foundation
 
@@ -41,6 +43,8 @@ struct KeyDirectory {
   }
   let path: String
   var record = Record()
+  /// Whether the machines' files have wrong zones, which `record` has corrected, so that they must be published again.
+  private(set) var hasWrongZones: Bool = false
 
   private var recordFile: String { path + "/certificates.json" }
   private var current: String { path + "/authority.pem" }
@@ -74,6 +78,9 @@ struct KeyDirectory {
         certificate, name,
         invitation != nil ? .machine : certificate.name.hasPrefix("application ") ? .application : .host)
     }
+    guard record.cluster?.isService == true else { return }
+    let issued: [String] = record.issued.filter { $0.role == .machine }.map(\.name)
+    hasWrongZones = record.cluster?.invited.fixZones(issued: issued) == true
   }
   private mutating func note(_ certificate: Certificate, _ name: String, _ role: Role) {
     record.holders[name] = role
@@ -96,6 +103,27 @@ struct KeyDirectory {
       found.append((path, role, certificate))
     }
     return found
+  }
+
+  /// Throws if the authority that signs new certificates has expired.
+  func checkAuthorityIsValid() throws(ControlError) {
+    guard let signer = authorities.first?.certificate, signer.hasExpired else { return }
+    throw ControlError(
+      "the authority in \(current) expired on \(Certificate.date(signer.expiry)), so nothing was changed; unless this "
+        + "machine's clock is wrong, replace it with `borealis certs \(ShellWord.quoted(path)) --rotate-authority start`"
+    )
+  }
+  /// Performs all steps of a rotation if the authority has expired, and returns whether it had.
+  ///
+  /// No process can connect with its certificates, so there is nothing to keep working between the steps.
+  func replaceExpiredAuthority() throws -> Bool {
+    guard authorities.first?.certificate.hasExpired == true else { return false }
+    _ = try ClusterAuthority(at: next)
+    unlink(previous)
+    // The old authority is kept, because it only seems to have expired if this machine's clock is wrong.
+    if let text = Files.text(of: current) { try Files.write(text, to: path + "/authority.expired.pem", mode: 0o600) }
+    try Files.move(next, to: current)
+    return true
   }
 
   /// Revokes every certificate that was ever issued to a holder.
@@ -173,4 +201,8 @@ struct KeyDirectory {
     blocks += authorities.map(\.certificate.text) + lists
     try Files.write((invitation?.line ?? "") + blocks.joined(), to: file(of: name), mode: 0o600)
   }
+}
+
+extension Certificate {
+  var hasExpired: Bool { expiry < Int64(SystemClock.wallClock / 1_000_000_000) }
 }

@@ -56,8 +56,9 @@ struct MachineSetup {
   ///
   /// - Parameters:
   ///   - path: The file with this machine's invitation.
-  ///   - checksPeers: Whether to refuse a bundle with which this machine would lose its connections to the others.
-  func install(_ path: String, checksPeers: Bool) throws {
+  ///   - isChecked: Whether to refuse a file that changes the machine's identity, or with which it would lose its
+  ///     connections to the others.
+  func install(_ path: String, isChecked: Bool) throws {
     let (invitation, text) = try Invitation.read(path)
     try Files.makeDirectory(folder, mode: 0o700)
     // A truncated or expired bundle must not replace one that works.
@@ -77,9 +78,16 @@ struct MachineSetup {
     guard !isInstalled || Files.exists(MachineIdentity.path(in: folder)) == (invitation.isService == true) else {
       throw ControlError("a cluster and a service are both named '\(cluster)' on this machine; choose another --name")
     }
-    if checksPeers, let old = Files.text(of: bundle), old != text {
+    // A damaged `machine.json` is replaced.
+    if isChecked, invitation.isService == true, let installed = try? MachineIdentity(in: folder) {
+      try invitation.invited.checkKeeps(installed, as: invitation.machine, file: path)
+    }
+    if isChecked, let old = Files.text(of: bundle), old != text {
       try checkRevocations(of: path, text, against: old)
-      try checkPeers(of: invitation, accept: trial, from: path)
+      // A machine whose authority has expired has no connections to lose.
+      if !Certificate.all(in: old).prefix(2).contains(where: \.hasExpired) {
+        try checkPeers(of: invitation, accept: trial, from: path)
+      }
     }
     if let warning = certificates.map(\.expiry).min().flatMap(Certificate.warning) {
       printToStderr("warning: a certificate in \(path) \(warning); see `borealis certs --help`")
@@ -102,9 +110,7 @@ struct MachineSetup {
     var file = environment
     invitation.apply(
       to: &file, in: folder, etcdData: "\(prefix)/var/lib/borealis/\(cluster).etcd", hasRevocations: !lists.isEmpty)
-    if let identity = invitation.identity {
-      try Files.write(StoredJSON.encode(identity) + "\n", to: MachineIdentity.path(in: folder), mode: 0o644)
-    }
+    try invitation.identity?.save(in: folder)
     try save(file)
     guard invitation.isService != true else { return }
     guard Files.exists(restartMark) else { return }

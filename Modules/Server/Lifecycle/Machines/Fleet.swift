@@ -86,7 +86,9 @@ final class Fleet: Sendable {
     lose()
   }
   private func choice(within age: Duration) -> LeaderChoice {
-    LeaderChoice(on: reports.identity.own, among: reports.recent(age).map(\.report))
+    // The agent's identity counts, because `machine.json` may have changed since the agent or this process read it.
+    let own: MachineIdentity.Member = reports.all[ownName]?.report.machine ?? reports.identity.own
+    return LeaderChoice(on: own, among: reports.recent(age).map(\.report))
   }
 
   var hasEnded: Bool { state.withLock { $0.hasEnded } }

@@ -101,10 +101,7 @@ struct FleetDriver: Sendable {
     for machine in catalog.machines { view.machines[machine.name] = .init(silence: silence) }
     for (name, received) in fleet.reports.all {
       // Ignore an agent that uses the name of a registered machine with another address or zone.
-      let (own, known) = (received.report.machine, catalog.machine(name))
-      guard known.map({ $0.state == .removed || ($0.address, $0.zone) == (own.address, own.zone) }) ?? true else {
-        continue
-      }
+      guard catalog.machine(name)?.matches(received.report.machine) ?? true else { continue }
       view.machines[name] = .init(
         report: received.report, silence: received.silence, uptime: platform.now - received.since)
     }
@@ -150,14 +147,13 @@ struct FleetDriver: Sendable {
     let machines = catalog.machines.filter { $0.state != .removed }.map { machine in
       let report = responds(machine.name) ? received[machine.name]?.report : nil
       var problems = (report?.problems ?? []).map { "Machine \(machine.name): \($0)" }
-      if !responds(machine.name) { problems.append("Machine \(machine.name) does not respond") }
+      if !responds(machine.name) {
+        let last = received[machine.name].flatMap { $0.silence < FleetView.hostTimeout ? $0.report.machine : nil }
+        problems.append(last.flatMap(machine.reasonToIgnore) ?? "Machine \(machine.name) does not respond")
+      }
       for other in catalog.machines where other.state != .removed && view.isLinkBroken(machine.name, other.name) {
         if platform.plantedBug == .hideBrokenLink { break }
         problems.append("Machine \(machine.name) cannot reach machine \(other.name); repair the network between them")
-      }
-      if let other = report?.machine, (other.address, other.zone) != (machine.address, machine.zone) {
-        problems.append(
-          "The machine at \(other.address) is ignored, because \(machine.name) has another address or zone")
       }
       let ordered = placements.filter { $1.activity == .running }.flatMap(\.1.hosts).filter {
         $0.machine == machine.name
@@ -183,7 +179,9 @@ struct FleetDriver: Sendable {
       + starting.map { "instance \($0.record.identifier) is \($0.status.rawValue)" }
   }
   private func responds(_ machine: String) -> Bool {
-    (fleet.reports.all[machine]?.silence ?? platform.now - fleet.began) < FleetView.hostTimeout
+    guard let last = fleet.reports.all[machine] else { return platform.now - fleet.began < FleetView.hostTimeout }
+    return last.silence < FleetView.hostTimeout
+      && supervisor.store.current.machine(machine)?.matches(last.report.machine) != false
   }
   /// Returns the clusters that lack a copy of their volume.
   func degradedClusters(in catalog: Catalog) -> [ClusterRecord] {

@@ -10,7 +10,7 @@ package struct MachineIdentity: Codable, Equatable, Sendable {
     package let address: String
     /// The zone: `a`, `b` or `c`.
     package let zone: String
-    /// Whether the machine is one of the service's first three machines, which form the initial etcd cluster.
+    /// Whether the machine is the first of its zone in the list; these three machines form a new etcd cluster.
     package let isFounder: Bool
 
     package init(name: String, address: String, zone: String, isFounder: Bool) {

@@ -19,7 +19,11 @@ final class MachineReports: Sendable {
     var wallClock: UInt64? { sentAt.map { $0 &+ silence.nanoseconds } }
   }
 
-  let identity: MachineIdentity
+  var identity: MachineIdentity {
+    get { knownIdentity.withLock { $0 } }
+    set { knownIdentity.withLock { $0 = newValue } }
+  }
+  private let knownIdentity: Guarded<MachineIdentity>
   let link: any MachineLink
   let bundle: String
   /// Called on a connection's thread when a machine's report differs from its previous one.
@@ -37,7 +41,7 @@ final class MachineReports: Sendable {
     dial(addresses)
   }
   private init(_ identity: MachineIdentity, bundle: String, isListening: Bool) throws {
-    (self.identity, self.bundle) = (identity, bundle)
+    (knownIdentity, self.bundle) = (Guarded(identity), bundle)
     let own = address(identity.own.address, MachineIdentity.Port.machine)
     link = try platform.openLink(service: identity.service, bundle: bundle, listening: isListening ? own : nil)
     link.listen { [weak self] peer, report in self?.receive(report, from: peer) }

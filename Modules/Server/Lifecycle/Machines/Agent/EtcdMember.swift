@@ -7,7 +7,7 @@
   /// Runs this machine's etcd member, if the machine is meant to have one.
   ///
   /// Each of the three zones has one member. Until the leader's orders assign its zone's member, a machine runs one if
-  /// it has etcd data or is a *founder*, one of the service's first three machines. A member without data joins in
+  /// it has etcd data or is a *founder*, the first machine of its zone in its file. A member without data joins in
   /// place of its zone's former member.
   final class EtcdMember: RunningEtcdMember {
     private struct State: Sendable {
@@ -72,7 +72,7 @@
     private func supervise(_ known: State) {
       guard known.founders != [] else { return note("the reset of etcd has not finished") }
       let holder = known.machines?.first { $0.zone == own.zone && $0.hasEtcd }
-      let isAssigned: Bool? = known.founders?.contains(own) ?? holder.map { $0.name == own.name }
+      let isAssigned: Bool? = known.founders?.contains { $0.name == own.name } ?? holder.map { $0.name == own.name }
       guard isAssigned ?? (own.isFounder || Files.exists(data)) else {
         end()
         Files.removeAll(data)

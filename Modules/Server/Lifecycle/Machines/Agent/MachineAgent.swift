@@ -106,7 +106,7 @@
     package func stop() {
       state.withLock { $0.isStopping = true }
       changed.raise()
-      func others() -> [MachineReport] { reports.recent().map(\.report).filter { $0.machine != own } }
+      func others() -> [MachineReport] { reports.recent().map(\.report).filter { $0.machine.name != own.name } }
       _ = waitUntil(seconds: 60) {
         !hosts.isAnyOrderedToRun || Set(others().filter { !$0.isStopping }.map(\.machine.zone)).count < 2
       }
@@ -172,6 +172,7 @@
         var problems = files.apply(orders, id: new?.id)
         let record = orders.machines.first { $0.name == own.name }
         if new != nil {
+          reports.adoptZones(of: orders, folder: options.machine ?? "", log: log)
           reports.dial(orders.machines.filter { $0.state != .removed }.map(\.address))
           volumes.apply(orders, garbage: record?.garbage ?? [])
           hosts.apply(orders)

@@ -1,0 +1,135 @@
+#!/usr/bin/env python3
+"""Removes, readdresses and rebuilds the machines of a service as ChangingMachines.md says; needs root."""
+
+import json
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+from service_operations import attempt, findings
+from support.checks import equal, expect
+from support.ledger import ledgers
+from support.machines import Fleet, Machine, isolate, settle
+from support.scenarios import run_scenarios
+from support.system import run
+from support.waiting import wait_until
+
+
+def certs(fleet: Fleet, *arguments: str) -> str:
+    return run(fleet.binary, "certs", fleet.work / "keys", *arguments)
+
+
+def join(machine: Machine, *options: str) -> subprocess.CompletedProcess[str]:
+    words = [machine.binary, "join", machine.fleet.work / f"keys/{machine.name}.pem", "--root", machine.root, *options]
+    return subprocess.run(words, capture_output=True, text=True, check=False)
+
+
+def zone(machine: Machine) -> str:
+    return json.loads((machine.folder / "machine.json").read_text())["own"]["zone"]
+
+
+def restart(machine: Machine) -> None:
+    machine.fleet.route(avoiding=machine.name)
+    machine.stop()
+    machine.start()
+    await_health(machine.fleet)
+
+
+def await_health(fleet: Fleet) -> None:
+    wait_until("`borealis check` has no finding", lambda: not findings(fleet), 1)
+    settle(fleet)
+
+
+def shift_zones(fleet: Fleet) -> None:
+    """Rewrites the key directory as release 0.5.0 left it after the removal of a, with d at the end of the list."""
+
+    def shifted(invitation: dict) -> dict:
+        del invitation["zones"]
+        return invitation | {"machines": sorted(invitation["machines"], key=lambda one: one["name"])}
+
+    path = fleet.work / "keys/certificates.json"
+    record = json.loads(path.read_text())
+    path.write_text(json.dumps(record | {"cluster": shifted(record["cluster"])}))
+    for name in "bcd":
+        path = fleet.work / f"keys/{name}.pem"
+        head, bundle = path.read_text().split("\n", 1)
+        mark, text = head.split(" ", 1)
+        path.write_text(f"{mark} {json.dumps(shifted(json.loads(text)))}\n{bundle}")
+
+
+def removed_founder(fleet: Fleet) -> None:
+    """No zone changes when the first machine is removed, and the files of release 0.5.0 are repaired."""
+    with ledgers(fleet.create("orders")):
+        fleet.add("d", zone="a")
+        fleet.route(avoiding="a")
+        fleet.machine("remove", "a")
+        fleet.machines.pop("a").lose(with_disk=True)
+        certs(fleet, "--remove", "a")
+        b, c, d = machines = [fleet.machines[name] for name in "bcd"]
+        equal([join(machine).returncode for machine in machines], [0, 0, 0])
+        equal([zone(machine) for machine in machines], ["b", "c", "a"])
+        await_health(fleet)
+
+        shift_zones(fleet)
+        expect("from zone b to zone a" in join(b).stderr, "`join` has changed a zone")
+        for machine in b, c:
+            join(machine, "--force")
+            expect(zone(machine) != machine.name, "the file is not that of release 0.5.0")
+            (machine.directory / "etcd/kept").touch()
+            restart(machine)
+            equal(zone(machine), machine.name)
+            expect((machine.directory / "etcd/kept").exists(), "the data of etcd was deleted")
+        expect("Repaired the zones" in certs(fleet, "--renew"), "the key directory was not repaired")
+        equal([join(machine).returncode for machine in machines], [0, 0, 0])
+        equal([zone(machine) for machine in machines], ["b", "c", "a"])
+        restart(d)
+
+
+def new_address(fleet: Fleet) -> None:
+    """A machine with a new address is reported, and joins again under a new name."""
+    with ledgers(fleet.create("orders")):
+        machine, address = fleet.machines["a"], fleet.addresses["d"]
+        fleet.route(avoiding="a")
+        machine.stop()
+        run(*machine.command("sh", "-ec", f"ip address flush dev eth0; ip address add {address}/24 dev eth0"))
+        machine.address = address
+        certs(fleet, f"a={address}")
+        expect("changes the address of machine a" in join(machine).stderr, "`join` has changed an address")
+        equal(join(machine, "--force").returncode, 0)
+        machine.start()
+        wait_until("the address is reported", lambda: f"it has the address {address}" in fleet.listing())
+        expect("active, unavailable" in fleet.listing(), fleet.listing())
+
+        certs(fleet, f"d={address}", "--zone", "a", "--remove", "a")
+        machine.stop()
+        machine.directory.rename(machine.root / "old")
+        machine.name = "d"
+        fleet.machines["d"] = fleet.machines.pop("a")
+        equal(join(machine, "--force").returncode, 0)
+        machine.start()
+        wait_until("machine d has joined", lambda: "\n  d " in fleet.listing())
+        fleet.machine("remove", "a")
+        equal([join(fleet.machines[name]).returncode for name in "bc"], [0, 0])
+        await_health(fleet)
+
+
+def expired_authority(fleet: Fleet) -> None:
+    """An expired authority is replaced in one step, while machines still run with the old one."""
+    login, authority = fleet.create("orders"), fleet.work / "keys/authority.pem"
+    login.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (7)")
+    valid = run("openssl", "x509", "-in", authority)
+    expired = run("openssl", "x509", "-in", authority, "-key", authority, "-days", "-1")
+    for path in [*authority.parent.glob("*.pem"), *(one.folder / "bundle.pem" for one in fleet.machines.values())]:
+        path.write_text(path.read_text().replace(valid, expired))
+    refusal = attempt(fleet, "certs", authority.parent, "--renew").stderr
+    expect("--rotate-authority start" in refusal, refusal)
+    expect("in one step" in certs(fleet, "--rotate-authority", "start"), "the authority was not replaced")
+    equal([join(machine).stderr for machine in fleet.machines.values()], ["", "", ""])
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda machine: (machine.stop(), machine.start()), fleet.machines.values()))
+    await_health(fleet)
+    login.sees("SELECT n FROM t", "7")
+
+
+if __name__ == "__main__":
+    isolate()
+    run_scenarios(removed_founder, new_address, expired_authority, setup=Fleet)
