@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
 """Removes, readdresses and rebuilds the machines of a service as ChangingMachines.md says; needs root."""
 
+import datetime
 import json
+import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from service_operations import attempt, findings
 from support.checks import equal, expect
 from support.ledger import ledgers
+from support.login import DATABASE
 from support.machines import Fleet, Machine, isolate, settle
 from support.scenarios import run_scenarios
 from support.system import run
@@ -130,6 +133,65 @@ def expired_authority(fleet: Fleet) -> None:
     login.sees("SELECT n FROM t", "7")
 
 
+def late_machine(fleet: Fleet) -> None:
+    """A rebuild waits for the share, and a machine that returns afterwards joins and keeps its commits."""
+    a, b, c = fleet.machines.values()
+    with ledgers(fleet.create("orders")) as (ledger,):
+        ledger.advance()
+        began = datetime.datetime.now(datetime.UTC)
+        wait_until("rows are archived", lambda: fleet.cluster("orders").get("LatestRestorableTime", began) > began)
+    for machine in a, b, c:
+        machine.lose(with_disk=machine != c)
+    # The machines of a test see each other's files, so the old disk would pass for a service that still exists.
+    disk = c.root.rename(fleet.work / "disk")
+    for machine in a, b:
+        machine.power_on()
+        run(*machine.command("mount", "-t", "tmpfs", "local", fleet.work / "backups"))
+        equal(join(machine).returncode, 0)
+        machine.start()
+    wait_until("the rebuild is refused", lambda: "neither created nor rebuilt" in fleet.log())
+    for machine in a, b:
+        run(*machine.command("umount", "--lazy", fleet.work / "backups"))
+    fleet.front = "a"
+    fleet.log_in()
+    equal(fleet.cluster("orders")["DBClusterIdentifier"], "orders")
+
+    disk.rename(c.root)
+    c.power_on()
+    c.start()
+    wait_until("the last copy is reported", lambda: any("Machine c keeps" in event for event in fleet.events()))
+    wait_until("only the cluster has findings", lambda: {name for _, name in findings(fleet)} == {"orders"}, 1)
+    # The etcd member of c must work, because that of b is gone.
+    b.lose()
+    fleet.leader()
+    b.boot()
+
+    fleet.route(avoiding="c")
+    c.stop()
+    (volume,) = (c.directory / "volumes").iterdir()
+    saved = fleet.work / "saved"
+    run(fleet.binary, "salvage", volume, saved, "--engine", "postgresql")
+    definition = saved / "cluster.json"
+    definition.write_text(json.dumps(json.loads(definition.read_text()) | {"superuser": "rdsadmin"}))
+    c.start()
+    with subprocess.Popen([fleet.binary, "up", saved], stdout=subprocess.DEVNULL) as process:
+        try:
+            query = [fleet.binary, "sql", "--cluster", saved, "--database", DATABASE, "SELECT n FROM ledger"]
+            rows = wait_until("it runs", lambda: subprocess.run(query, capture_output=True, text=True).stdout, 1)
+        finally:
+            process.terminate()
+    # The last commit may have reached only the other two machines.
+    ledger.expect_kept(set(map(int, re.findall(r"\d+", rows))), "the salvaged cluster", list(ledger.acknowledged)[:-1])
+
+    source = {"SourceDBClusterIdentifier": "orders", "UseLatestRestorableTime": True}
+    fleet.rds.restore_db_cluster_to_point_in_time(DBClusterIdentifier="restored", **source)
+    fleet.add_instance("restored", "restored-1")
+    fleet.wait("restored")
+    fleet.delete("orders")
+    await_health(fleet)
+    ledger.verify(fleet.login("restored"), count=1)
+
+
 if __name__ == "__main__":
     isolate()
-    run_scenarios(removed_founder, new_address, expired_authority, setup=Fleet)
+    run_scenarios(removed_founder, new_address, expired_authority, late_machine, setup=Fleet)

@@ -149,7 +149,9 @@ extension Catalog {
   /// Marks a volume for deletion on all machines that store it.
   mutating func discard(_ placement: ClusterPlacement?) {
     guard let placement else { return }
-    for name in placement.machines + placement.leaving { discard(placement.volume, on: name) }
+    // No machine has a lost volume, but a disk that returns may have it, with commits that the backup lacks.
+    let holders: [String] = placement.isLost && !placement.isNew ? [] : placement.machines + placement.leaving
+    for name in holders { discard(placement.volume, on: name) }
     discardedVolumes = (discardedVolumes ?? []) + [placement.volume]
   }
   mutating func discard(_ volume: String, on machine: String) {

@@ -8,12 +8,14 @@ extension Catalog {
   func orders() -> [String: MachineOrders] {
     var common = MachineOrders(machines: machines, routes: clusters.flatMap(routes), nameLabel: nameLabel)
     common.names = endpointNames.map { [$0.address, $0.name] }
+    common.placedVolumes = []
     var all = Dictionary(machines.map { ($0.name, common) }) { first, _ in first }
     for cluster in clusters {
       guard let placement = cluster.placement else { continue }
       for host in placement.hosts { all[host.machine]?.hosts.append(order(for: host, of: cluster, placement)) }
-      guard placement.isNew || placement.activity != .stopped else { continue }
       let holders = placement.machines + placement.leaving
+      for name in holders { all[name]?.placedVolumes?.append(placement.volume) }
+      guard placement.isNew || placement.activity != .stopped else { continue }
       for name in holders {
         let others = placement.rebuilding.contains(name) ? holders.filter { $0 != name } : nil
         all[name]?.volumes.append(

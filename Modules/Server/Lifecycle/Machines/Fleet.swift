@@ -12,6 +12,8 @@ final class Fleet: Sendable {
   struct State: Sendable {
     /// The current replica.
     var replica: ServiceReplica?
+    /// The revision of the catalog that etcd named when this process became the leader.
+    var namedRevision: UInt64 = 0
     var hasEnded = false
     /// The orders of each machine, with an ID that changes whenever they do.
     var orders: [String: (id: String, orders: MachineOrders)] = [:]
@@ -42,7 +44,6 @@ final class Fleet: Sendable {
   /// For how long the previous leader had been silent when this one began, or zero at a start of the whole service.
   let timeWithoutLeader: Duration
   private let namedVersion: String?
-  private let namedRevision: UInt64
   /// The last version that was sent to the machines, whether or not it became current.
   private let publishing: Serialized<String> = Serialized("")
 
@@ -64,7 +65,7 @@ final class Fleet: Sendable {
       let isTakeover: Bool = expiredLease?.isEmpty == false && reports.recent().allSatisfy { $0.report.term > 0 }
       timeWithoutLeader = isTakeover ? LeaderLease.duration : .zero
       namedVersion = record.version
-      namedRevision = record.revision ?? 0
+      state.withLock { $0.namedRevision = record.revision ?? 0 }
     } catch {
       reports.link.close()
       throw error
@@ -77,6 +78,8 @@ final class Fleet: Sendable {
   private func keepLease(mayResign: Bool) {
     var unsuitableSince: ContinuousClock.Instant?
     while !hasEnded, lease.renew() {
+      // A machine that was isolated during a rebuild refuses the new, lower terms. The next leader exceeds its term.
+      if mayResign, reports.recent().contains(where: { $0.report.term > term }) { break }
       unsuitableSince = mayResign && choice(within: .seconds(1)).shouldResign ? unsuitableSince ?? platform.now : nil
       if let unsuitableSince, platform.now - unsuitableSince >= .seconds(2) { break }
       // A slow leader may renew its lease just in time, and still take minutes for each request.
@@ -113,43 +116,55 @@ final class Fleet: Sendable {
   func installReplica() throws -> Bool {
     for name in ["/clusters", "/restores"] { Files.removeAll(directory + name) }
     guard let replica = fetchReplica() else { return false }
+    try install(replica)
+    return replica.version == namedVersion && reports.recent().contains { $0.report.term > 0 }
+  }
+  /// Makes the service's files in its directory those of a replica, or deletes them for nil.
+  func install(_ replica: ServiceReplica?) throws {
     for name in ["/secrets", "/authority"] { try Files.makeDirectory(directory + name, mode: 0o700) }
     for name in ServiceReplica.fileNames
-    where Files.text(of: "\(directory)/\(name)", bytesMax: 1 << 30) != replica.files[name] {
-      guard let text = replica.files[name] else {
+    where Files.text(of: "\(directory)/\(name)", bytesMax: 1 << 30) != replica?.files[name] {
+      guard let text = replica?.files[name] else {
         unlink("\(directory)/\(name)")
         continue
       }
       try Files.write(text, to: "\(directory)/\(name)", mode: name == "ca.crt" ? 0o644 : 0o600)
     }
     state.withLock { $0.replica = replica }
-    return replica.version == namedVersion && reports.recent().contains { $0.report.term > 0 }
   }
   private func fetchReplica() -> ServiceReplica? {
-    func fetch(_ version: String?) -> ServiceReplica? {
-      guard let version else { return nil }
-      // A disk that cannot be written may never complete a read either.
-      let machines: [MachineReport] = reports.recent().map(\.report)
-      for report in machines.filter(\.canWrite) + machines.filter({ !$0.canWrite }) {
-        if case .replica(let found)? = try? reports.ask(report.machine.name, .fetch(version: version)) {
-          return found
-        }
-      }
-      return nil
-    }
-    if let found = fetch(namedVersion) { return found }
+    if let found = namedVersion.flatMap(fetch) { return found }
     // etcd names no version, or no machine has supplied it. Wait for more machines, and then fall back to the newest
     // replica. The caller detects an outdated result with `checkIsCurrent`.
     _ = waitUntil(seconds: 3) { reports.recent().count >= reports.recent().map(\.report.peers.count).max() ?? 0 }
-    return fetch(namedVersion) ?? fetch(reports.recent().compactMap(\.report.replica).max())
+    return namedVersion.flatMap(fetch) ?? newestReplica()
   }
+  private func fetch(_ version: String) -> ServiceReplica? {
+    // A disk that cannot be written may never complete a read either.
+    let machines: [MachineReport] = reports.recent().map(\.report)
+    for report in machines.filter(\.canWrite) + machines.filter({ !$0.canWrite }) {
+      if case .replica(let found)? = try? reports.ask(report.machine.name, .fetch(version: version)) { return found }
+    }
+    return nil
+  }
+  /// Returns the last replica of the latest generation among the machines that respond.
+  ///
+  /// Each machine's replica is fetched, because the versions of releases up to 0.5.0 do not show the generation.
+  func newestReplica() -> ServiceReplica? {
+    let versions: [String] = Set(reports.recent().compactMap(\.report.replica)).sorted()
+    return versions.compactMap(fetch).max { ($0.generation, $0.version) < ($1.generation, $1.version) }
+  }
+  var hasReplica: Bool { state.withLock { $0.replica != nil } }
+  /// Whether no leader has stored a catalog since etcd was created or reset.
+  var isEtcdNew: Bool { namedVersion == nil }
 
   /// Returns a warning if a catalog lacks acknowledged changes, or nil if it is current.
   ///
   /// - Throws: A `ControlError` if changes are missing and a machine that does not respond may still have them.
   func checkIsCurrent(_ catalog: Catalog) throws(ControlError) -> String? {
     let names = reports.recent().map(\.report.machine.name)
-    return try catalog.checkIsCurrent(namedRevision, responding: names, invited: reports.identity.members.map(\.name))
+    let named: UInt64 = state.withLock { $0.namedRevision }
+    return try catalog.checkIsCurrent(named, responding: names, invited: reports.identity.members.map(\.name))
   }
 
   /// Stores the service's files on machines of two zones and makes them current, unless they are unchanged.
@@ -161,13 +176,12 @@ final class Fleet: Sendable {
       var files = try Self.filesBesideCatalog(in: directory, previous: old)
       files["catalog.json"] =
         catalog ?? old?.files["catalog.json"] ?? Files.text(of: directory + "/catalog.json", bytesMax: 1 << 30)
-      guard files != old?.files else { return }
+      guard files != old?.files || old?.lacksGeneration == true else { return }
       // The new version must also exceed `namedVersion`, which etcd named when this process became the leader. That
       // version can be above `old.version` if the replica that it names was lost and the catalog came from the backup.
       // No number is used twice, because a machine that stores a failed attempt late would delete the other replica.
       let last = max(old?.version ?? "", namedVersion ?? "", attempted)
-      let number = (UInt64(last.prefix(16), radix: 16) ?? 0) + 1
-      let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)
+      let new: ServiceReplica = ServiceReplica(files: files, after: last)
       attempted = new.version
       try storeInTwoZones(new, keeping: old?.version)
       guard lease.renew(version: new.version, revision: revision) else {

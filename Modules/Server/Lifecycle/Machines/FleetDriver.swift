@@ -163,7 +163,8 @@ struct FleetDriver: Sendable {
         freeBytes: report?.freeBytes, totalBytes: report?.totalBytes,
         instances: max(ordered.count, report?.hosts.count(where: \.isRunning) ?? 0),
         volumes: placements.count { ($1.machines + $1.leaving).contains(machine.name) }, problems: problems,
-        findings: differences.filter { $0.machine == machine.name }.map(\.finding))
+        findings: differences.filter { $0.machine == machine.name }.map(\.finding)
+          + (report?.findingsForUnusedVolumes ?? []))
     }
     let degraded: [ClusterRecord] = countsClusters ? degradedClusters(in: catalog) : []
     return ServiceStatus(
@@ -305,7 +306,7 @@ extension FleetView.Copies {
 
 extension Catalog {
   /// Changes the state of a machine, or throws if no other machine could take over its work.
-  fileprivate mutating func set(_ state: MachineRecord.State, of name: String) throws(ControlError) {
+  mutating func set(_ state: MachineRecord.State, of name: String) throws(ControlError) {
     guard let machine = machine(name) else {
       throw ControlError("the service has no machine '\(name)'; `borealis machine list` shows their names")
     }

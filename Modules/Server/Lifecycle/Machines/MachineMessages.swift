@@ -65,6 +65,8 @@ struct MachineOrders: Codable, Equatable, Sendable {
 
   var machines: [MachineRecord] = []
   var volumes: [Volume] = []
+  /// All volumes that the catalog places on the machine, including closed ones; nil from release 0.5.0.
+  var placedVolumes: [String]?
   var hosts: [Host] = []
   var routes: [Route] = []
   /// The random label that marks this service's lines in the machine's hosts file.
@@ -141,6 +143,8 @@ struct MachineReport: Codable, Equatable, Sendable {
   /// The access keys, if an operator has edited them on this machine.
   var credentials: String?
   var problems: [String] = []
+  /// The paths of the volumes on the machine that the service does not use, or nil if there are none.
+  var unusedVolumes: [String]?
 }
 
 /// A catalog replica: one version of the service's files, in which encrypted files stay encrypted.
@@ -153,6 +157,8 @@ struct ServiceReplica: Codable, Sendable {
 
   private var format = 1
   /// A sequence number of 16 hexadecimal digits, a hyphen and a random part, so that versions sort as text.
+  ///
+  /// The first 8 digits are the service's generation.
   let version: String
   let files: [String: String]
 
@@ -196,6 +202,8 @@ enum MachineRequest: Codable, Sendable {
   /// Does the same with an encoded replica, which is much faster; it is sent only to the leader's own release.
   case storeText(term: UInt64, version: String, text: String, keeping: String?)
   case fetch(version: String)
+  /// Is refused unless the machine finds an object in the backup destination of the catalog.
+  case findProbe(location: String, name: String)
   case events([String])
   case control(host: String, line: String)
   case describe(host: String)

@@ -10,7 +10,7 @@ extension PlacementPlan {
 
   mutating func placeCopies(of cluster: ClusterRecord, _ placement: inout ClusterPlacement, departing: [String]) {
     guard !placement.isLost, !placement.isNew else { return }
-    for (index, old) in placement.machines.enumerated() where departing.contains(old) {
+    for (index, old) in placement.machines.enumerated() where departing.contains(old) && placement.lacksQuorum != true {
       // A machine is replaced only while the volume's other two machines respond, because they approve the new roster
       // and supply the data.
       guard placement.machines.allSatisfy({ $0 == old || view.report(of: $0) != nil }),
@@ -23,6 +23,7 @@ extension PlacementPlan {
       placement.notBefore = nil
     }
     guard placement.activity == .running else { return }
+    abandonImpossibleRebuilds(&placement)
     let states = placement.machines.map { view.report(of: $0)?.volumes[placement.volume] }
     for (machine, state) in zip(placement.machines, states) where state == .complete {
       placement.rebuilding.removeAll { $0 == machine }
@@ -70,9 +71,12 @@ extension PlacementPlan {
       if placement.maintenance != nil { postponeMaintenance(&placement) }
       guard exchange(&placement.lacksQuorum, with: true) == nil else { return }
       placement.isDegraded = true
+      let last: String = placement.machines.first { !missing.contains($0) } ?? ""
       post(
         "Machines \(missing[0]) and \(missing[1]) have lost their copies, so the cluster has failed. Mount one of their "
-          + "disks again, or restore the cluster with RestoreDBClusterToPointInTime", "failure", of: cluster)
+          + "disks again, or restore the cluster with RestoreDBClusterToPointInTime. Machine \(last) keeps the last copy "
+          + "in volumes/\(placement.volume) until you delete the cluster, and `borealis salvage` can save commits from "
+          + "it that the backup lacks", "failure", of: cluster)
     } else if missing.count == placement.machines.count, placement.leaving.isEmpty {
       placement.lacksQuorum = nil
       placement.isLost = true

@@ -31,8 +31,11 @@ protocol Platform: ClusterProcesses, MachineEquipment, ServiceBackups, Sendable 
   #if Router && Etcd
     func startGateway(_ reports: MachineReports, changed: any Signal) -> any RunningGateway
     func startEtcdMember(
-      in directory: String, variables: [String], _ reports: MachineReports, log: @escaping MachineAgent.Log
+      in directory: String, variables: [String], generation: UInt32?, _ reports: MachineReports,
+      log: @escaping MachineAgent.Log
     ) throws -> any RunningEtcdMember
+    /// Removes the etcd members that have never started, except those of the machines with the given addresses.
+    func removeUnstartedEtcdMembers(of reports: MachineReports, except addresses: [String]) throws
   #endif
 }
 

@@ -46,9 +46,13 @@ struct SystemPlatform: Platform {
       MachineGateway(reports, changed: changed)
     }
     func startEtcdMember(
-      in directory: String, variables: [String], _ reports: MachineReports, log: @escaping MachineAgent.Log
+      in directory: String, variables: [String], generation: UInt32?, _ reports: MachineReports,
+      log: @escaping MachineAgent.Log
     ) throws -> any RunningEtcdMember {
-      try EtcdMember(in: directory, variables: variables, reports, log: log)
+      try EtcdMember(in: directory, variables: variables, generation: generation, reports, log: log)
+    }
+    func removeUnstartedEtcdMembers(of reports: MachineReports, except addresses: [String]) throws {
+      try EtcdMember.removeUnstartedMembers(of: reports, except: addresses)
     }
   #endif
 }

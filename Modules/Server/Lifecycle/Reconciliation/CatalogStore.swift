@@ -35,7 +35,16 @@ final class CatalogStore: Sendable {
     var found: (catalog: Catalog, backup: CatalogBackup, warnings: [String])
     do {
       let continuesService: Bool = try fleet?.installReplica() == true && platform.plantedBug != .awaitDestination
-      found = try Self.open(path, layout, options, readsBackup: !continuesService)
+      do {
+        if fleet?.hasReplica == false { try fleet?.checkIsShared(layout.catalogArchive()) }
+        found = try Self.open(path, layout, options, readsBackup: !continuesService)
+      } catch let outdated as CatalogBackup.Outdated {
+        try fleet?.replaceReplica(after: outdated)
+        found = try Self.open(path, layout, options, readsBackup: true)
+      }
+      if let fleet, fleet.isEtcdNew, !found.catalog.machines.isEmpty {
+        found.warnings += [fleet.removeAbsentEtcdMembers()].compactMap(\.self)
+      }
       if let warning = try fleet?.checkIsCurrent(found.catalog) { found.warnings.append(warning) }
       try fleet?.publish(catalog: folder.sealed(Self.text(of: found.catalog)), revision: found.catalog.revision)
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
@@ -53,6 +62,7 @@ final class CatalogStore: Sendable {
       try change { catalog in
         if hosts != nil { catalog.nameLabel = catalog.nameLabel ?? label }
         if fleet != nil { catalog.storedMachines = catalog.machines }
+        if let fleet, fleet.isEtcdNew { catalog.adoptEtcdMembers(of: fleet.reports.recent().map(\.report)) }
         catalog.nameTemplate = options.endpointNames
         catalog.storageLimit = options.storageLimit?.value
       }

@@ -6,6 +6,7 @@ import BorealisSystem
 ///
 ///     catalogs/SERVICE/GENERATION-REVISION-TIME   a `CatalogCopy`; a new one is written before the old one is deleted
 ///     heartbeats/SERVICE/TIME                     an object that a running service replaces regularly
+///     probes/MACHINE/TIME                         an object that the other machines look for before a service begins
 struct CatalogArchive: Sendable {
   static let heartbeatSeconds = 20
 
@@ -37,11 +38,24 @@ struct CatalogArchive: Sendable {
     try write([10], prefix: "heartbeats/\(service)/", replacing: names("heartbeats/\(service)/"))
   }
 
+  /// Stores a new object, and deletes it after `body` has been called with its name.
+  func withProbe<Value>(of machine: String, _ body: (_ name: String) -> Value) throws -> Value {
+    let prefix: String = "probes/\(machine)/"
+    let name: String = try write([10], prefix: prefix, replacing: names(prefix))
+    // The next probe replaces one that cannot be deleted now.
+    defer { try? call { try await $0.delete(name) } }
+    return body(name)
+  }
+  func checkHasProbe(_ name: String) throws {
+    guard try names("probes/").contains(name) else { throw ControlError("\(place.address) has no \(name)") }
+  }
+
   /// Stores an object whose name ends with the current time, and then deletes the last three objects of `old`.
   ///
   /// `old` lists the objects that the new one replaces, oldest first. The limit of three bounds the number of requests
   /// on a destination that forbids deletions, where that list keeps growing.
-  func write(_ bytes: [UInt8], prefix: String, replacing old: [String]) throws {
+  @discardableResult
+  func write(_ bytes: [UInt8], prefix: String, replacing old: [String]) throws -> String {
     let name = prefix + hexadecimal(platform.wallClock, digits: 16)
     try call { sink in
       try await sink.write(name, bytes)
@@ -49,11 +63,18 @@ struct CatalogArchive: Sendable {
       // read.
       for other in old.suffix(3) where other != name { try? await sink.delete(other) }
     }
+    return name
   }
   private func names(_ prefix: String) throws -> [String] { try call { try await $0.listAll(prefix).map(\.name) } }
 
   private func call<Value: Sendable>(_ body: @escaping @Sendable (any BackupSink) async throws -> Value) throws -> Value
   {
     try platform.access(place, body)
+  }
+}
+
+extension ServiceDirectory {
+  func catalogArchive() throws -> CatalogArchive {
+    CatalogArchive(place: try BackupDestination(saved: backupLocation(of: "service")))
   }
 }

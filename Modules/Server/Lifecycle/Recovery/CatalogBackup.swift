@@ -8,6 +8,8 @@ import BorealisSystem
 /// The file `service.json` holds the identity under which a directory stores its copies of the catalog. A new directory
 /// takes over a lost service by adopting its identity with a higher generation number.
 final class CatalogBackup: Sendable {
+  /// The error of `open` if the machines' catalog is from before a rebuild, which has reached `generation`.
+  struct Outdated: Error { let generation: UInt32 }
   private struct Progress {
     /// The highest catalog revision (the number of a change) that this service can have stored.
     ///
@@ -22,13 +24,17 @@ final class CatalogBackup: Sendable {
   private let identity: ServiceIdentity
   private let directory: String
   private let keyring: Keyring?
+  /// Whether the service runs on several machines, whose services all have the same directory.
+  private let isShared: Bool
   /// Held while the destination is accessed.
   private let progress: Serialized<Progress>
   private let failure = Guarded<(problem: String?, takeover: String?)>((nil, nil))
 
   private init(
-    _ archive: CatalogArchive, _ identity: ServiceIdentity, in directory: String, _ keyring: Keyring?, revision: UInt64
+    _ archive: CatalogArchive, _ identity: ServiceIdentity, in directory: String, _ keyring: Keyring?, revision: UInt64,
+    isShared: Bool
   ) {
+    self.isShared = isShared
     (self.archive, self.identity, self.directory, self.keyring) = (archive, identity, directory, keyring)
     progress = Serialized(Progress(revision: revision))
   }
@@ -78,6 +84,13 @@ final class CatalogBackup: Sendable {
       failure.withLock { $0.takeover = reason }
       throw ControlError(reason)
     }
+    // A second catalog would keep the first service from being rebuilt.
+    if isShared, old.isEmpty, try !archive.copies().isEmpty {
+      throw ControlError(
+        "\(address) has the catalog of another service, which was not there when this one began. To rebuild that "
+          + "service, stop all machines and move \(directory) away on each; to keep this one, specify another --backup-to"
+      )
+    }
     let prefix = CatalogArchive.prefix(identity, revision: revision)
     if !isStored || old.last?.hasPrefix(prefix) != true {
       let copy = try CatalogCopy(
@@ -101,7 +114,7 @@ extension CatalogBackup {
   static func open(_ layout: ServiceDirectory, _ options: LifecycleService.Options, local: Catalog?, reads: Bool) throws
     -> (backup: CatalogBackup, newer: CatalogCopy.Contents?)
   {
-    let archive = CatalogArchive(place: try BackupDestination(saved: layout.backupLocation(of: "service")))
+    let archive: CatalogArchive = try layout.catalogArchive()
     let key = options.keys[LifecycleService.Options.defaultKey]
     let keyring = try key.map { try KeyName.keyring($0, others: options.otherKeys) }
     let known = try ServiceIdentity.load(from: layout.path)
@@ -130,7 +143,9 @@ extension CatalogBackup {
     let wasDowngraded = known != nil && local.map { $0.revision == nil && layout.unlistedClusters($0).isEmpty } == true
     let newer = try local == nil || stored > own && !wasDowngraded ? copy?.contents(keyring) : nil
     if known == nil { try identity.save(in: layout.path) }
-    return (CatalogBackup(archive, identity, in: layout.path, keyring, revision: max(own, stored)), newer)
+    let backup = CatalogBackup(
+      archive, identity, in: layout.path, keyring, revision: max(own, stored), isShared: options.machine != nil)
+    return (backup, newer)
   }
 
   /// Returns the catalog copy of the service that a directory without `service.json` takes over, if there is one.
@@ -148,18 +163,24 @@ extension CatalogBackup {
     }
     let matching = copies.count > 1 ? copies.filter { $0.directory == layout.path } : copies
     guard matching.count == 1 || copies.isEmpty else {
-      let services = copies.map { "\($0.service.id) in \($0.directory)" }.joined(separator: ", ")
+      let services: [String] = copies.map { copy in
+        let clusters: [String]? = (try? copy.contents(keyring))?.catalog.clusters.map(\.identifier)
+        let names: String? = clusters.map { $0.isEmpty ? "no clusters" : $0.prefix(5).joined(separator: ", ") }
+        return "\(copy.service.id) in \(copy.directory), with \(names ?? "another key")"
+      }
       throw ControlError(
-        "the backup destination has the catalogs of several services (\(services)); specify the directory of the one "
-          + "to rebuild, or another --backup-to for a new service")
+        "the backup destination has the catalogs of several services (\(services.joined(separator: "; "))). To rebuild "
+          + "one of them, move the folders of the others out of \(layout.backupLocation(of: "service/catalogs"))"
+          + (matching.isEmpty ? ", or specify its directory" : "") + ". For a new service, specify another --backup-to")
     }
     return matching.first
   }
 
   private static func checkIsOwn(_ copy: CatalogCopy, _ identity: ServiceIdentity, in directory: String, isShared: Bool)
-    throws(ControlError)
+    throws
   {
     guard copy.service.generation <= identity.generation else {
+      if isShared { throw Outdated(generation: copy.service.generation) }
       throw ControlError(
         "this service was rebuilt from its backup in \(copy.directory), so \(directory) is outdated; use the rebuilt "
           + "service, and stop the clusters in \(directory)/clusters with `borealis down`")

@@ -76,11 +76,14 @@
       SimulatedLink(of: self, on: own)
     }
     func openEtcd(_ endpoints: [String], bundle: String) -> any ClusterStore { SimulatedEtcd(machine: own) }
-    func startEtcdMember(in: String, variables: [String], _: MachineReports, log: @escaping MachineAgent.Log)
+    func startEtcdMember(
+      in: String, variables: [String], generation: UInt32?, _: MachineReports, log: @escaping MachineAgent.Log
+    )
       -> any RunningEtcdMember
     {
       SimulatedEtcd(machine: own)
     }
+    func removeUnstartedEtcdMembers(of reports: MachineReports, except addresses: [String]) {}
     func startGateway(_ reports: MachineReports, changed: any Signal) -> any RunningGateway {
       let gateway = SimulatedGateway(reports, on: own, changed: changed)
       self.gateway = gateway

@@ -16,6 +16,8 @@
       var process: EtcdProcess?
       var problem: String?
       var isStopped = false
+      /// The generation of the service to which the data belongs, or nil once the member has been started.
+      var generation: UInt32?
       /// The members of a new etcd cluster, from a reset until the next orders; empty while the old members stop.
       var founders: [MachineIdentity.Member]?
       /// The consecutive exits soon after a start, and the consecutive reads that the member has not served.
@@ -33,12 +35,17 @@
     private let changing: Guarded<Void> = Guarded(())
     private var own: MachineIdentity.Member { reports.identity.own }
 
-    init(in directory: String, variables: [String], _ reports: MachineReports, log: @escaping MachineAgent.Log) throws {
+    /// Starts the member; `generation` is that of the machine's newest catalog replica, if it has one.
+    init(
+      in directory: String, variables: [String], generation: UInt32?, _ reports: MachineReports,
+      log: @escaping MachineAgent.Log
+    ) throws {
       data = directory + "/etcd"
       program = try installedProgram("etcd")
       self.variables = variables
       self.reports = reports
       self.log = log
+      state.withLock { $0.generation = generation }
       _ = WorkerThread("etcd member") { [self] in run() }
       let store = try EtcdStore(endpoints: [EtcdProcess.endpoint(on: own.address)], bundle: reports.bundle)
       _ = WorkerThread("etcd probe") { [self] in probe(store) }
@@ -84,12 +91,16 @@
         }
         return
       }
+      let isNew: Bool = known.founders != nil || !Files.exists(data + "/member")
+      let use = EtcdData(
+        zone: own.zone, generation: isNew ? nil : known.generation, among: reports.recent().map(\.report))
+      guard use != .wait else { return }
       let exits: Int = known.exits + (known.process == nil ? 0 : 1)
       state.withLock { $0.exits = exits }
       do {
         // etcd keeps exiting if its data is damaged or its member was replaced. After three exits in quick
         // succession, this machine therefore tries to join as a new member, without its data.
-        try start(discardingData: exits >= 3, known)
+        try start(discardingData: exits >= 3 || use == .discard, mayKeepData: use == .keep, known)
         if exits >= 3 { note("the etcd member keeps exiting: \(known.process?.lastLines.last?.suffix(300) ?? "")") }
       } catch { note("the etcd member cannot start: \(error)") }
     }
@@ -110,7 +121,7 @@
       if shouldReport { log(problem) }
     }
 
-    private func start(discardingData: Bool, _ known: State) throws {
+    private func start(discardingData: Bool, mayKeepData: Bool, _ known: State) throws {
       var settings = ["ETCD_DATA_DIR=\(data)"]
       if let founders = known.founders {
         let members: [String] = founders.map { "\($0.name)=\(EtcdProcess.peerURL(on: $0.address))" }
@@ -124,12 +135,21 @@
         if (try? others.members()) != nil {
           Files.removeAll(data)
           settings += try others.admit(own.name, on: own.address, replacing: inZone, limit: 3)
-        } else if !own.isFounder {
+        } else if !own.isFounder || !mayKeepData {
           throw ControlError("the other two members do not respond")
         }
       }
       let process: EtcdProcess = try EtcdProcess(at: program, variables: variables, settings: settings)
-      state.withLock { ($0.process, $0.startedAt) = (process, .now) }
+      state.withLock { ($0.process, $0.startedAt, $0.generation) = (process, .now, nil) }
+    }
+
+    /// Removes the members that have never started, except those of the machines with the given addresses.
+    static func removeUnstartedMembers(of reports: MachineReports, except addresses: [String]) throws {
+      let cluster: EtcdMembership = try EtcdMembership(endpoints: reports.etcdEndpoints, bundle: reports.bundle)
+      let unstarted: [String] = try cluster.members().filter { $0.name == nil }.flatMap { $0.peerURLs ?? [] }
+      let absent: [String] = unstarted.filter { !addresses.map(EtcdProcess.peerURL).contains($0) }
+      // With a limit of 0, no member is added in their place.
+      if !absent.isEmpty { _ = try cluster.replace(absent, by: "", at: "", limit: 0) }
     }
   }
 

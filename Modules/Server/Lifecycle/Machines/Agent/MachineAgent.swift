@@ -71,7 +71,8 @@
       volumes = try MachineVolumes(in: path, reports, changed: changed, log: log)
       hosts = try MachineHosts(in: path, program: options.program, reports, changed: changed)
       gateway = platform.startGateway(reports, changed: changed)
-      etcd = try platform.startEtcdMember(in: path, variables: etcdVariables, reports, log: log)
+      etcd = try platform.startEtcdMember(
+        in: path, variables: etcdVariables, generation: files.generation, reports, log: log)
       let lease = try LeaderLease(reports)
       reports.link.serve { [self] peer, request in
         answer(request, of: peer)
@@ -154,6 +155,7 @@
         report.credentials = files.editedCredentials
         report.hosts = hosts.reports
         (report.volumes, report.collected) = volumes.report
+        report.unusedVolumes = volumes.unused
         report.used = gateway.usedNetworks
         report.problems += hosts.problems + volumes.problems + [etcd.problem].compactMap(\.self)
         survey.complete(&report, others: reports.recent())
@@ -210,6 +212,8 @@
         try files.store(StoredJSON.encode(replica), as: replica.version, keeping: current)
       case .storeText(_, let version, let text, let current): try files.store(text, as: version, keeping: current)
       case .fetch(let version): return .replica(try files.replica(version))
+      case .findProbe(let location, let name):
+        try CatalogArchive(place: BackupDestination(saved: location)).checkHasProbe(name)
       case .events(let lines): EventLog.append(lines, in: directory)
       case .control(let host, let line): return .lines(try hosts.deliver(line, to: host))
       case .describe(let host): return try hosts.describe(host)

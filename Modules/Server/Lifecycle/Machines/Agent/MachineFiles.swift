@@ -32,6 +32,8 @@
 
     private var versions: [String] { Files.names(in: replicas).filter { !$0.contains(".") }.sorted() }
     var newestReplica: String? { versions.last }
+    /// The generation of the newest replica, or nil if there is none that can be read.
+    var generation: UInt32? { newestReplica.flatMap { try? replica($0) }?.generation }
 
     /// Stores a replica durably, and deletes all earlier ones except `current`, the version that is still in effect.
     func store(_ text: String, as version: String, keeping current: String?) throws {

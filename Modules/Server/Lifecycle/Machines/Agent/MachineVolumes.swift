@@ -11,6 +11,8 @@
       var orders: [String: MachineOrders.Volume] = [:]
       /// The volumes that the machine is to delete.
       var garbage: [String] = []
+      /// The folders that were neither placed on the machine nor to be deleted when the last orders arrived.
+      var unused: [String] = []
       var etcd: [String] = []
       var threads: [String: any Signal] = [:]
       var states: [String: MachineReport.Volume] = [:]
@@ -49,9 +51,20 @@
         if case .failed(let reason) = state { "the storage nodes of \(name) do not run: \(reason)" } else { nil }
       }.sorted()
     }
+    /// The paths of the volumes that the catalog does not know, as on a disk from before a rebuild.
+    ///
+    /// Only an operator deletes them, because they may have commits that exist nowhere else.
+    var unused: [String]? {
+      let paths: [String] = state.withLock { $0.unused }.map { "\(folder)/\($0)" }.filter {
+        Files.exists($0 + "/node.json")
+      }
+      return paths.isEmpty ? nil : paths
+    }
 
     func apply(_ orders: MachineOrders, garbage: [String]) {
+      let unused: Set<String>? = orders.placedVolumes.map { Set(Files.names(in: folder)).subtracting($0 + garbage) }
       state.withLock { state in
+        state.unused = unused?.sorted() ?? []
         guard !state.isStopped else { return }
         state.orders = Dictionary(orders.volumes.map { ($0.name, $0) }) { first, _ in first }
         state.garbage = garbage
