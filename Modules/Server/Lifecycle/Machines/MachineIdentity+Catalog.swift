@@ -23,7 +23,7 @@ extension MachineReports {
   /// Adopts the zones of the leader's orders, and repairs `machine.json` in `folder` if it has others; blocks.
   func adoptZones(of orders: MachineOrders, folder: String, log: (String) -> Void) {
     let (old, new): (MachineIdentity, MachineIdentity) = (identity, identity.withZones(of: orders.machines))
-    guard new != old else { return }
+    guard new != old, platform.plantedBug != .keepWrongZone else { return }
     identity = new
     let path: String = MachineIdentity.path(in: folder)
     do {

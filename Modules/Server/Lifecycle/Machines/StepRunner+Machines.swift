@@ -63,7 +63,7 @@ extension StepRunner {
 
   private func recoverVolume(_ driver: FleetDriver) throws {
     if try copyPrimaryAgain() { return }
-    guard let found = try ClusterBackup(of: record, supervisor).lastCommit() else {
+    guard let (commit, time) = try platform.lastCommit(for: self) else {
       guard record.phase != .created else {
         throw ControlError("all copies are lost, and \(record.backupLocation) has no backup that can be restored")
       }
@@ -76,12 +76,12 @@ extension StepRunner {
       current.isRecovering = true
       current.replication?.sourceAddress = nil
     }
-    try createVolume(from: ArchivedCommit(found: found, cluster: record.id), isCopied: true, driver)
-    try update { $0.placement?.outage = found.point.described.time ... .max }
+    try createVolume(from: commit, isCopied: true, driver)
+    try update { $0.placement?.outage = time ... .max }
     post(
       "All copies of the cluster were lost, so it is restored from its backup, whose last commit is from "
-        + "\(utc(found.point.described.time)). Any later commits are lost", "recovery")
-    warnIfDamaged(found)
+        + "\(utc(time)). Any later commits are lost", "recovery")
+    if let archived = commit as? ArchivedCommit { warnIfDamaged(archived.found) }
   }
 
   private func startHosts(_ views: ClusterViews) throws {

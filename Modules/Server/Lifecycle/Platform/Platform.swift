@@ -28,6 +28,9 @@ protocol Platform: ClusterProcesses, MachineEquipment, ServiceBackups, Sendable 
   /// Starts a leader, which takes the lease only if etcd still has the value `expiredLease`.
   func startLeader(program: String, arguments: [String], expiredLease: String) throws -> any LeaderProcess
   func startNodes(_ options: NodeServer.Options) throws -> any RunningNodes
+  /// Reads a volume's roster from the nodes at `others`, for the machine whose nodes have the address `listening`.
+  func openRoster(of volume: String, at others: [String], for listening: String, zone: String, bundle: String) throws
+    -> any VolumeRoster
   #if Router && Etcd
     func startGateway(_ reports: MachineReports, changed: any Signal) -> any RunningGateway
     func startEtcdMember(
@@ -81,6 +84,14 @@ protocol RunningNodes: Sendable {
   /// Whether a node has failed or could not be opened; blocks.
   var hasStoppedNode: Bool { get }
   func stop()
+}
+
+/// Gives a machine its zone's copies of a volume, as `StoredRoster` does; all calls block.
+protocol VolumeRoster {
+  /// Adds the machine with new storage nodes, which replace its old nodes if its disk was lost.
+  func join(in path: String) throws
+  /// Moves the segments from the other machines of the zone to this one, and returns whether that is complete.
+  func takeOver(etcd: [String]) throws -> Bool
 }
 
 /// The listeners of all endpoints on this machine, which `MachineGateway` implements.

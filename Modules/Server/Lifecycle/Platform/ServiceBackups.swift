@@ -11,6 +11,8 @@ protocol ServiceBackups {
   ) throws -> Value
   /// Finds the commit with which a restored or cloned cluster begins.
   func commit(of origin: ClusterRecord.Origin, for runner: StepRunner) throws -> any RestorableCommit
+  /// Finds the commit from which a lost volume is restored, if the cluster's backup has one.
+  func lastCommit(for runner: StepRunner) throws -> (commit: any RestorableCommit, time: UInt64)?
   /// Returns the time of the last commit in a backup, if it has one.
   func lastCommitTime(in backup: ClusterBackup) throws -> UInt64?
   /// Waits until the cluster of a directory has archived its commits.
@@ -54,6 +56,10 @@ extension SystemPlatform {
   }
   func commit(of origin: ClusterRecord.Origin, for runner: StepRunner) throws -> any RestorableCommit {
     ArchivedCommit(found: try runner.resolve(origin), cluster: runner.record.id)
+  }
+  func lastCommit(for runner: StepRunner) throws -> (commit: any RestorableCommit, time: UInt64)? {
+    guard let found = try ClusterBackup(of: runner.record, runner.supervisor).lastCommit() else { return nil }
+    return (ArchivedCommit(found: found, cluster: runner.record.id), found.point.described.time)
   }
   func lastCommitTime(in backup: ClusterBackup) throws -> UInt64? { try backup.lastCommit()?.point.described.time }
   func awaitArchive(of directory: String) throws { _ = try BackupSource(directory, named: nil, for: .latest) }

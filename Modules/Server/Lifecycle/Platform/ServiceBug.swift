@@ -26,6 +26,12 @@ enum ServiceBug: CaseIterable, Sendable {
   case restoreIntoView
   /// A new leader and each change of the catalog wait for the backup destination.
   case awaitDestination
+  /// An agent keeps the zone of its file, although the catalog records another one.
+  case keepWrongZone
+  /// A leader starts a new service in a backup directory that no other machine sees.
+  case trustMountPoint
+  /// A leader gives up if the only catalog replica is from before a rebuild.
+  case keepOutdatedReplica
   /// An agent does not report that it cannot write to its disk.
   case ignoreBrokenDisk
   /// A leader stays although its machine cannot write, or reaches fewer machines than another one.

@@ -41,6 +41,11 @@ struct SystemPlatform: Platform {
     return try ChildProcess(leader, failing: SystemError.self)
   }
   func startNodes(_ options: NodeServer.Options) throws -> any RunningNodes { try NodeServer(options) }
+  func openRoster(of volume: String, at others: [String], for listening: String, zone: String, bundle: String) throws
+    -> any VolumeRoster
+  {
+    try StoredRoster(of: volume, at: others, for: listening, zone: zone, bundle: bundle)
+  }
   #if Router && Etcd
     func startGateway(_ reports: MachineReports, changed: any Signal) -> any RunningGateway {
       MachineGateway(reports, changed: changed)

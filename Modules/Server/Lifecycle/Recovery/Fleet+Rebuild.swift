@@ -10,7 +10,7 @@ extension Fleet {
   /// A leader without a replica starts a new service if the destination has no catalog. The mount point of a share that
   /// is not mounted has none either, and can be recognized only because no other machine sees what is written to it.
   func checkIsShared(_ archive: CatalogArchive) throws {
-    guard !archive.place.location.contains("://") else { return }
+    guard !archive.place.location.contains("://"), platform.plantedBug != .trustMountPoint else { return }
     let isShared: Bool = try archive.withProbe(of: ownName) { name in
       waitUntil(seconds: 3) {
         reports.recent().map(\.report).filter { $0.machine.zone != reports.identity.own.zone }.contains { other in
@@ -31,6 +31,7 @@ extension Fleet {
   /// Without a replica, the service is rebuilt again. As for every rebuild, that needs empty machines in two zones, so
   /// that old machines which merely get their power back never take the backup away from their successors.
   func replaceReplica(after outdated: CatalogBackup.Outdated) throws {
+    if platform.plantedBug == .keepOutdatedReplica { throw outdated }
     let replica: ServiceReplica? = newestReplica().flatMap { $0.generation >= outdated.generation ? $0 : nil }
     let machines: [MachineReport] = reports.recent().map(\.report)
     guard replica != nil || Set(machines.filter { $0.replica == nil }.map(\.machine.zone)).count >= 2 else {

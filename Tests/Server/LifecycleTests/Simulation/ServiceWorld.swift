@@ -34,6 +34,8 @@
 
     var destination = Health.working
     var isEtcdSilent = false
+    /// Whether a machine has been isolated for longer than a host holds its clients.
+    var hasLongIsolation: Bool = false
     /// How many times less an overload delays etcd and the leader than the agents, which run the storage nodes.
     var priority: UInt64 = 1
     /// The pairs of machines without a route; TCP fails in both directions even if packets are lost in only one.

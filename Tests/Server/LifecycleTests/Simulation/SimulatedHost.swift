@@ -31,7 +31,7 @@
     /// Whether the last promotion was canceled, so that its writer ends before it has had a client.
     private var wasCanceled = false
     private var (nextRead, nextArchive): (UInt64, UInt64) = (0, 0)
-    private var nodeReports: [UInt64] = [0, 0, 0]
+    private var nodeReports: [String: UInt64] = [:]
     private var published: HostPorts?
 
     init(in directory: String, on machine: SimulatedMachine) throws {
@@ -109,10 +109,10 @@
     private func tick() {
       after(epoch != nil && reachableHosts.count == 1 ? 400 : 100, tick)
       let now = now
-      for (index, other) in world.machines.enumerated() where reachesNodes(on: other) {
-        nodeReports[index] = other.nodesReportedAt + 1200
+      for other in world.machines where reachesNodes(on: other) {
+        nodeReports[other.name] = other.nodesReportedAt + 1200
       }
-      state.reachesQuorum = nodeReports.count { world.now < $0 } >= 2
+      state.reachesQuorum = nodeReports.values.count { world.now < $0 } >= 2
       let isFenced = epoch != nil && epoch != volume.epoch
       let proposal = policy.decide(now: now)
       lease.tick(policy.roll, nodesAgree: state.reachesQuorum && !isFenced, now: now)
@@ -160,8 +160,10 @@
       var inputs = rules.inputs(policy.roll, lease, now: now)
       (inputs.hasWriter, inputs.hasFailed) = (epoch != nil && !hasFailed, hasFailed)
       let served = role.served
-      // No fault lasts as long as clients are held.
-      if rules.clients == .cutOff, inputs.hasWriter, role.state == .writing, served == volume.assignment {
+      // No other fault lasts as long as clients are held.
+      if rules.clients == .cutOff, !world.hasLongIsolation, inputs.hasWriter, role.state == .writing,
+        served == volume.assignment
+      {
         world.fail("needless disconnection: \(network.prefix) closes the clients of a writer that is still assigned")
       }
       switch role.step(inputs, now: now) {

@@ -99,6 +99,23 @@
       openVolumes.insert(name)
       return Handle { [self] in openVolumes.remove(name) }
     }
+    func openRoster(of volume: String, at others: [String], for: String, zone: String, bundle: String) throws
+      -> any VolumeRoster
+    {
+      sleep(milliseconds: random(in: 100...2000))
+      let sources: [SimulatedMachine] = world.machines.filter { serves(volume, $0, at: others) }
+      guard sources.count >= 2 else { throw ControlError("too few storage nodes respond") }
+      return Roster()
+    }
+    /// Returns whether this process reaches a volume's storage nodes on a machine that has one of the addresses.
+    private func serves(_ volume: String, _ other: SimulatedMachine, at addresses: [String]) -> Bool {
+      addresses.contains { $0.hasPrefix(other.name + ":") } && other.storesData && world.connects(other, own)
+        && other.process?.openVolumes.contains(volume) == true
+    }
+    private struct Roster: VolumeRoster {
+      func join(in path: String) {}
+      func takeOver(etcd: [String]) -> Bool { true }
+    }
     private struct Handle: RunningNodes, Tunnel {
       var hasStoppedNode = false
       let onStop: @Sendable () -> Void
@@ -191,6 +208,10 @@
       try useDestination(for: 50...600)
       return Commit(leader: self)
     }
+    func lastCommit(for runner: StepRunner) throws -> (commit: any RestorableCommit, time: UInt64)? {
+      try useDestination(for: 50...600)
+      return (Commit(leader: self), wallClock)
+    }
     func lastCommitTime(in backup: ClusterBackup) throws -> UInt64? {
       try useDestination()
       return wallClock
@@ -205,10 +226,7 @@
         try leader.useDestination(for: 200...3000)
         try leader.writing { try RestoreTarget.checkIsEmpty(directory) }
         let isOpen = waitUntil(seconds: 10) {
-          leader.world.machines.allSatisfy {
-            $0.storesData && $0.process?.openVolumes.contains(file.identifier) == true
-              && leader.world.connects($0, leader.own)
-          }
+          leader.world.machines.count { leader.serves(file.identifier, $0, at: file.nodes ?? []) } == 3
         }
         guard isOpen else { throw ControlError("a storage node does not respond") }
         try leader.writing { try file.save(in: directory) }

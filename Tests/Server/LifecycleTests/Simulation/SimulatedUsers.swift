@@ -11,6 +11,8 @@
     var lastCommits: [String: UInt64] = [:]
     var lastAnswer: UInt64 = 0
     var isChanging = false
+    /// Whether every volume must stay on three machines, which it cannot if disks are lost.
+    var countsCopies: Bool = true
     /// The catalog of the last leader that was reached.
     private(set) var catalog = Catalog()
     private let world: ServiceWorld
@@ -97,7 +99,7 @@
         if let failure = cluster.failure { world.fail("failed request: \(cluster.id): \(failure)") }
         guard let volume = needed[cluster.id] ?? cluster.placement?.volume, cluster.phase == .created else { continue }
         let copies = world.machines.count { Files.exists("\($0.directory)/volumes/\(volume)/node.json") }
-        if copies == 3 { needed[cluster.id] = volume }
+        if copies == 3, countsCopies { needed[cluster.id] = volume }
         if needed[cluster.id] != nil, copies < 3 { world.fail("lost volume: \(cluster.id) is on \(copies) machines") }
       }
     }

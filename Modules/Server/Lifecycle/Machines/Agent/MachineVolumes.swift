@@ -16,7 +16,7 @@
       var etcd: [String] = []
       var threads: [String: any Signal] = [:]
       var states: [String: MachineReport.Volume] = [:]
-      /// The number of consecutive failures of `takeOver` for each volume.
+      /// The number of consecutive failures of `VolumeRoster.takeOver` for each volume.
       var takeoverFailures: [String: Int] = [:]
       /// The volumes that have not been checked for stopped nodes since the disk was repaired.
       var unchecked: Set<String> = []
@@ -144,11 +144,11 @@
           if !order.isNew, !Files.exists(path + "/node.json") {
             guard let others = order.rebuildFrom else { return .missing }
             Files.removeAll(path)
-            try join(editor(of: order, others), at: listening, in: path)
+            try roster(of: order, others).join(in: path)
           }
           var options = NodeServer.Options(
             path, listening: listening, zone: own.zone, security: .mutualTLS(bundle: reports.bundle))
-          options.keyProvider = Self.keyProvider
+          options.keyProvider = StoredRoster.keyProvider
           options.isOneOfMany = true
           options.requiredFiles = requiredFiles
           options.scrubPeriod = order.isScrub ? Self.scrubPeriod : nil
@@ -158,7 +158,7 @@
       } catch { return .failed("\(error)") }
       guard let others = order.rebuildFrom else { return .open }
       do {
-        let isComplete = try takeOver(editor(of: order, others), at: listening)
+        let isComplete = try roster(of: order, others).takeOver(etcd: state.withLock { $0.etcd })
         state.withLock { $0.takeoverFailures[order.name] = nil }
         return isComplete ? .complete : .open
       } catch {
@@ -171,39 +171,9 @@
       }
     }
 
-    // MARK: Copies from other machines
-
-    // Returns nil for an unsupported key, which the storage nodes then report as unavailable.
-    private static let keyProvider: @Sendable (String) -> (any KeyProvider)? = { try? KeyName.provider($0) }
-
-    private func editor(of order: MachineOrders.Volume, _ others: [String]) throws -> FleetEditor {
-      try FleetEditor(
-        cluster: order.name, nodes: others + [address(own.address, order.port)],
-        security: .mutualTLS(bundle: reports.bundle),
-        keyProvider: Self.keyProvider)
-    }
-    /// Adds this machine to a volume's roster with new storage nodes, which replace the machine's old nodes if its disk
-    /// was lost.
-    private func join(_ editor: FleetEditor, at listening: String, in path: String) throws {
-      if editor.machines.contains(where: { $0.address == listening && !$0.isRemoved }) {
-        return try editor.replace(listening, in: path)
-      }
-      try editor.add(nil, at: listening, zone: own.zone, in: path)
-    }
-    /// Moves a volume's segments from the other machines of this zone to this one, and returns whether that is
-    /// complete.
-    private func takeOver(_ editor: FleetEditor, at listening: String) throws -> Bool {
-      let members = editor.machines.filter { $0.zone == own.zone && !$0.isRemoved }
-      guard members.contains(where: { $0.address == listening && $0.disk != nil }) else { return false }
-      let others = members.filter { $0.address != listening }
-      for other in others where !other.isDraining { try editor.setDraining(true, other) }
-      let etcd = state.withLock { $0.etcd }
-      if !others.isEmpty, editor.etcdEndpoints != etcd { try editor.setEtcdEndpoints(etcd) }
-      for other in others {
-        guard try editor.remainingGroups(on: other) == 0 else { return false }
-        try editor.remove(other)
-      }
-      return true
+    private func roster(of order: MachineOrders.Volume, _ others: [String]) throws -> any VolumeRoster {
+      try platform.openRoster(
+        of: order.name, at: others, for: address(own.address, order.port), zone: own.zone, bundle: reports.bundle)
     }
 
     /// Gives the space that closed nodes have reserved for their logs back to the file system.
