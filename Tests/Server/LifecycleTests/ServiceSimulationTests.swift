@@ -42,7 +42,7 @@
       case .keepWrongZone: try await find(bug, in: .removeWithEarlierRelease, as: "not healthy")
       case .trustMountPoint: try await find(bug, in: .rebuildWithoutShare, as: "empty service")
       case .keepOutdatedReplica: try await find(bug, in: .rebuildTwice, as: "no leader")
-      case .ignoreBrokenDisk: try await find(bug, during: .readOnlyDisk, as: "no commit")
+      case .ignoreBrokenDisk: try await find(bug, during: .readOnlyDisk, as: "wrong report")
       case .leaveNodesStopped, .keepKeys: try await find(bug, during: .readOnlyDisk, as: "not quiet")
       case .keepUnfitLeader, .hideBrokenLink: try await find(bug, during: .brokenLink, as: "wrong report")
       case .ignoreMarks: try await find(bug, during: .missingShare, as: "misplaced backup")
