@@ -180,22 +180,26 @@ public final class LifecycleService: Sendable {
   }
   /// Returns the location for the backup of a new cluster.
   func backupLocation(ofCluster id: String) -> String { supervisor.layout.backupLocation(of: id) }
-  /// Throws `.invalidValue` unless the backup of a cluster can restore `point`.
+  /// Returns the commit that `point` selects in the backup of a cluster, or throws `.invalidValue`.
   ///
   /// `isInPlace` is for a backtrack, which can use only the current backup history. A new history begins when a lost
   /// cluster is restored from its backup.
+  @discardableResult
   func checkRestorable(_ point: PointInTime, of cluster: ClusterRecord, isInPlace: Bool = false)
-    async throws(LifecycleError)
+    async throws(LifecycleError) -> CommitMark
   {
     let backup = ClusterBackup(of: cluster, supervisor)
-    if case .time(let time) = point, time < cluster.firstAvailable ?? .max {
+    let first: UInt64? = cluster.firstRestorableTime(latest: supervisor.backupStatus(of: cluster.id)?.latest)
+    if case .time(let time) = point, time < first ?? .max {
       throw LifecycleError(
         .invalidValue, .cluster,
         "Cluster \(cluster.identifier) had no database at that time. Specify a time after its earliest restorable time."
       )
     }
     do {
-      _ = try await onThread(throwing: { try isInPlace ? backup.resolveInCurrent(point) : backup.resolve(point) })
+      return try await onThread(throwing: {
+        CommitMark(try isInPlace ? backup.resolveInCurrent(point) : backup.resolve(point))
+      })
     } catch {
       throw LifecycleError(.invalidValue, .cluster, "Cluster \(cluster.identifier) cannot be restored: \(error)")
     }

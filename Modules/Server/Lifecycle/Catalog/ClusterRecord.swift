@@ -30,6 +30,8 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
     ///
     /// It is false for a clone, which keeps reading its unchanged pages from the backup.
     var isCopied: Bool
+    /// The commit to restore, which takes precedence over a time in `point`.
+    var commit: CommitMark?
   }
   /// How far the creation of the database has come.
   enum Phase: String, Codable, Sendable {
@@ -129,7 +131,11 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   var continuesSource: Bool?
   var phase = Phase.new
   /// The time at which the database first had its master user; no earlier time can be restored.
+  ///
+  /// It comes from the writer's clock, because it is compared with commit times.
   var firstAvailable: UInt64?
+  /// The backup histories from which the cluster was recovered after a loss, the oldest first.
+  var formerHistories: [String]?
   var deletion: Deletion?
   package var isDeleting: Bool { deletion != nil }
   /// The one-time operations that have not finished, in the order of their requests.
@@ -151,6 +157,10 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   var startingPoint: Origin? { replication?.sourceAddress == nil ? origin : nil }
   /// Whether the cluster is neither a restore nor a clone, and its database has not been created yet.
   var hasNoData: Bool { phase != .created && origin == nil }
+  /// Returns `firstAvailable`, or 0 if a clock that was ahead has recorded it; `latest` is the last restorable time.
+  func firstRestorableTime(latest: UInt64?) -> UInt64? {
+    firstAvailable.map { $0 > max(latest ?? 0, platform.wallClock) + Duration.seconds(60).nanoseconds ? 0 : $0 }
+  }
   /// The major version of a PostgreSQL cluster; nil for other engines.
   var majorVersion: Int? { engine == "postgresql" ? Int(engineVersion.prefix { $0 != "." }) : nil }
   /// The address of the writer endpoint.

@@ -23,6 +23,8 @@ public struct SnapshotRecord: Codable, Equatable, Sendable {
   /// The tags of the snapshot.
   public package(set) var annotations = Annotations()
 
+  /// The commit to capture, until the snapshot is available; if it is nil, `created` selects the commit.
+  var commit: CommitMark?
   /// The resource ID of the snapshot of which this is a copy.
   var original: String?
   /// The identifier of the backup history that contains the snapshot, or nil until the snapshot is available.
@@ -46,8 +48,8 @@ struct BackupReference: Codable, Equatable, Sendable {
   var location: String
 
   /// Returns the origin of a cluster that begins with the data at a point of this backup.
-  func origin(at point: PointInTime, isCopied: Bool) -> ClusterRecord.Origin {
-    ClusterRecord.Origin(cluster: cluster, backupLocation: location, point: point, isCopied: isCopied)
+  func origin(at point: PointInTime, commit: CommitMark? = nil, isCopied: Bool) -> ClusterRecord.Origin {
+    ClusterRecord.Origin(cluster: cluster, backupLocation: location, point: point, isCopied: isCopied, commit: commit)
   }
 }
 

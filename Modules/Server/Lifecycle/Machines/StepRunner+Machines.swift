@@ -72,6 +72,7 @@ extension StepRunner {
         current.placement?.isLost = false
       }
     }
+    try noteRecovery(from: found)
     try update { current in
       current.isRecovering = true
       current.replication?.sourceAddress = nil

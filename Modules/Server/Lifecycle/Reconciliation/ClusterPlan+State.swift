@@ -117,8 +117,9 @@ extension ClusterPlan {
       return target.record.created...target.record.created
     }
     let backup = seen.status?.backup
-    guard let first = target.record.firstAvailable, var earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
-      let latest = backup?.latest ?? seen.storedWindow?.upperBound
+    guard var earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
+      let latest = backup?.latest ?? seen.storedWindow?.upperBound,
+      let first = target.record.firstRestorableTime(latest: latest)
     else { return nil }
     if earliest <= target.record.placement?.outage?.upperBound ?? 0 { earliest = seen.startBeforeOutage ?? earliest }
     // The oldest restorable time keeps advancing as commits leave the retention period. The reported window is at least

@@ -44,8 +44,13 @@ extension StepRunner {
       if let driver = supervisor.driver { try awaitOrders(driver) }
       let digest: String = try steps(of: deployment).publish(
         upgradingTo: deployment.upgrade.flatMap { Self.major(of: $0.version) })
+      // Green must begin with a commit at which the publications and their slots exist.
+      let commit: CommitMark? = try LatestCommit(cluster: record.id, supervisor: supervisor).mark()
       try supervisor.change { catalog in
-        catalog.update(cluster: deployment.green) { $0.origin?.point = .time(SystemClock.wallClock) }
+        catalog.update(cluster: deployment.green) { green in
+          green.origin?.point = .time(SystemClock.wallClock)
+          green.origin?.commit = commit
+        }
         catalog.update(deployment: deployment.id) { ($0.phase, $0.digests) = (.copying, [digest]) }
       }
     case .copying: try follow(deployment)

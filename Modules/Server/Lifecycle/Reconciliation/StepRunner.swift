@@ -131,7 +131,9 @@ struct StepRunner {
     // that the attempt left in the source's backup then still marks the commit to restore. The hold keeps that commit
     // even if the origin is a snapshot that has since been deleted.
     if let held = try backup.point(heldBy: record.id) { return held }
-    guard case .snapshot(let id) = origin.point else { return try backup.resolve(origin.point) }
+    guard case .snapshot(let id) = origin.point else {
+      return try origin.commit.map(backup.resolve(marked:)) ?? backup.resolve(origin.point)
+    }
     let history = supervisor.store.current.snapshots.first { $0.id == id }?.history
     let source = try BackupSource(origin.backupLocation, named: history, keys: target.sourceKeys)
     return (source, try source.resolve(origin.point))
@@ -173,9 +175,12 @@ struct StepRunner {
     }
     // The new password is archived first, so that no restore to a later time lacks it. An error is ignored, because a
     // stalled backup must not make the cluster unavailable, and the cluster reports that problem itself.
-    try? platform.awaitArchive(of: directory)
+    let isArchived: Bool = (try? platform.awaitArchive(of: directory)) != nil
+    let asksWriter: Bool = isFirst && isArchived && record.placement != nil
+    let status: ClusterStatus? = asksWriter ? ClusterObservation(process: process.observe()).status : nil
+    let now: UInt64 = status?.backup?.latest ?? platform.wallClock
     try update { current in
-      if isFirst { (current.phase, current.firstAvailable) = (.created, platform.wallClock) }
+      if isFirst { (current.phase, current.firstAvailable) = (.created, now) }
       // The password may have been changed again in the meantime.
       if current.pendingPassword == password { (current.pendingPassword, current.pendingOverlapSeconds) = (nil, nil) }
     }
@@ -232,13 +237,16 @@ struct StepRunner {
     guard let snapshot = supervisor.store.current.snapshots.first(where: { $0.id == id }) else { return }
     var history: String?
     if !snapshot.isEmpty {
-      let (source, point) = try ClusterBackup(of: record, supervisor).resolve(.time(snapshot.created))
+      let backup: ClusterBackup = ClusterBackup(of: record, supervisor)
+      let (source, point) = try snapshot.commit.map(backup.resolve(marked:)) ?? backup.resolve(.time(snapshot.created))
       // After the deletion, no volume is left from which the final snapshot could be repaired.
       if record.deletion != nil { try blocking { try await source.history.verifyObjects(of: point, source.places) } }
       try source.replaceSnapshot(id, at: point)
       history = source.history.identifier
     }
-    try supervisor.change { $0.update(snapshot: id) { ($0.history, $0.status) = (history, .available) } }
+    try supervisor.change {
+      $0.update(snapshot: id) { ($0.history, $0.status, $0.commit) = (history, .available, nil) }
+    }
     supervisor.log.add("Manual cluster snapshot created", "backup", of: snapshot)
   }
 }

@@ -85,6 +85,7 @@ extension StepRunner {
   }
 
   private func restore(_ found: ClusterBackup.Found) throws {
+    try noteRecovery(from: found)
     // `sourceAddress` names the primary that this cluster copied if it was once a secondary. It is cleared, because the
     // restored cluster must start as a primary.
     try update { current in

@@ -116,7 +116,7 @@ extension LifecycleService {
     _ cluster: ClusterRecord, finalSnapshot: String?, snapshotTags: [String: String], backupRetention: Duration,
     edit: @escaping @Sendable (inout Catalog, ClusterRecord) throws -> Void
   ) async throws(LifecycleError) -> ClusterRecord {
-    try await submit { [self] catalog in
+    let request: @Sendable (inout Catalog, CommitMark?) throws -> ClusterRecord = { [self] catalog, commit in
       var cluster = try catalog.changeable(cluster)
       guard !cluster.hasDeletionProtection else {
         throw LifecycleError(
@@ -128,7 +128,7 @@ extension LifecycleService {
         throw cluster.stateError("still has the instance \(instance.identifier). Delete its instances first.")
       }
       if let finalSnapshot {
-        _ = try addSnapshot(finalSnapshot, of: cluster, Annotations(tags: snapshotTags), to: &catalog)
+        _ = try addSnapshot(finalSnapshot, of: cluster, at: commit, Annotations(tags: snapshotTags), to: &catalog)
       }
       for index in catalog.globalClusters.indices {
         catalog.globalClusters[index].members.removeAll { $0 == cluster.id }
@@ -139,9 +139,12 @@ extension LifecycleService {
         || cluster.placement?.lacksQuorum == true
         || supervisor.layout.hasLostDirectory(cluster)
       let isOnlyCopy = hasFailed && cluster.phase == .created && finalSnapshot == nil
-      cluster.deletion = .init(backupExpires: isOnlyCopy ? .max : SystemClock.wallClock + seconds * 1_000_000_000)
+      let expires: UInt64 = seconds == 0 ? 0 : SystemClock.wallClock + seconds * 1_000_000_000
+      cluster.deletion = .init(backupExpires: isOnlyCopy ? .max : expires)
       return try catalog.store(cluster, then: edit)
     }
+    guard finalSnapshot != nil else { return try await submit { try request(&$0, nil) } }
+    return try await submit(atLatestCommitOf: cluster, isFinal: true, request)
   }
 
   /// Waits until a cluster, its instances, its endpoints and its snapshots have no change in progress.

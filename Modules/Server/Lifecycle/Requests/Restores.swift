@@ -50,10 +50,13 @@ extension LifecycleService {
     _ identifier: String, fromDeleted id: String, at time: UInt64?, settings: ClusterSettings
   ) async throws(LifecycleError) -> ClusterRecord {
     let deleted = try catalog.deletedCluster(id: id)
-    if let time { try await checkRestorable(.time(time), of: deleted.record) }
+    let commit: CommitMark =
+      if let time { try await checkRestorable(.time(time), of: deleted.record) } else {
+        try await endOfBackup(of: deleted.record).commit
+      }
     return try await submit { [self] catalog in
       _ = try catalog.deletedCluster(id: id)
-      let origin = deleted.record.backup.origin(at: .time(time ?? deleted.lastCommit), isCopied: true)
+      let origin = deleted.record.backup.origin(at: .time(time ?? deleted.lastCommit), commit: commit, isCopied: true)
       return try addCluster(
         identifier, in: deleted.record.region, like: deleted.record, origin: origin, settings, to: &catalog)
     }
@@ -68,23 +71,31 @@ extension LifecycleService {
     let isEmpty =
       if case .time(let time) = point { current.hasNoData && time + 1_000_000_000 > current.created } else { false }
     let isEnd: Bool = point == .latest && current.placement?.lacksQuorum == true
-    let point = isEnd ? try await endOfBackup(of: current) : isEmpty ? .latest : point.absolute
-    if point != .latest { try await checkRestorable(point, of: current) }
-    return try await submit { [self] catalog in
+    let end: (point: PointInTime, commit: CommitMark)? = isEnd ? try await endOfBackup(of: current) : nil
+    let point: PointInTime = end?.point ?? (isEmpty ? .latest : point.absolute)
+    let request: @Sendable (inout Catalog, CommitMark?) throws -> ClusterRecord = { [self] catalog, commit in
       var source = try catalog.restorable(source)
       let backupOwner = try point == .latest ? ownerOfLatestBackup(of: source, in: catalog) : source
       source.pendingPassword = backupOwner.pendingPassword
-      let origin =
-        point == .latest && backupOwner.hasNoData ? nil : backupOwner.backup.origin(at: point, isCopied: isCopied)
+      let origin: ClusterRecord.Origin? =
+        point == .latest && backupOwner.hasNoData
+        ? nil : backupOwner.backup.origin(at: point, commit: commit, isCopied: isCopied)
       return try addCluster(identifier, in: source.region, like: source, origin: origin, settings, to: &catalog)
     }
+    guard point != .latest else { return try await submit(atLatestCommitOf: source, request) }
+    let commit: CommitMark = if let end { end.commit } else { try await checkRestorable(point, of: current) }
+    return try await submit { try request(&$0, commit) }
   }
 
   /// Returns the last archived commit of a cluster that can archive no more.
-  private func endOfBackup(of cluster: ClusterRecord) async throws(LifecycleError) -> PointInTime {
+  private func endOfBackup(of cluster: ClusterRecord) async throws(LifecycleError) -> (
+    point: PointInTime, commit: CommitMark
+  ) {
     let backup = ClusterBackup(of: cluster, supervisor)
     do {
-      if let time = try await onThread(throwing: { try platform.lastCommitTime(in: backup) }) { return .time(time) }
+      if let found = try await onThread(throwing: { try backup.lastCommit() }) {
+        return (.time(found.point.described.time), CommitMark(found))
+      }
     } catch { throw LifecycleError(.unavailable, .cluster, "The backup cannot be read: \(error)") }
     throw cluster.stateError("has lost its volume before any commit was backed up.")
   }
@@ -101,7 +112,7 @@ extension LifecycleService {
     (cluster.databaseName, cluster.backupRetentionDays) = (source.databaseName, source.backupRetentionDays)
     (cluster.origin, cluster.keyName) = (origin, source.keyName)
     // The new cluster's directory is created later. `.latest` is replaced with the time of this request, so that the
-    // commits made in between are not included.
+    // commits made in between are not included even if the origin has no `commit`, or an earlier release ignores it.
     if origin?.point == .latest { cluster.origin?.point = .time(cluster.created) }
     try settings.apply(to: &cluster, in: catalog)
     if let name = cluster.keyName, catalog.keys?[name] == nil {
@@ -126,7 +137,8 @@ package struct DeletedCluster: Sendable {
   /// milliseconds, so that they stay restorable when a client truncates them to milliseconds.
   package var restorableTimes: (earliest: UInt64, latest: UInt64) {
     let period = (Duration.days(record.backupRetentionDays) - .seconds(600)).nanoseconds
-    let (start, latest) = (max(record.firstAvailable ?? 0, SystemClock.wallClock - period), lastCommit / 1_000_000)
+    let first: UInt64 = record.firstRestorableTime(latest: lastCommit) ?? 0
+    let (start, latest) = (max(first, SystemClock.wallClock - period), lastCommit / 1_000_000)
     return (min(start / 1_000_000 + 1, latest) * 1_000_000, latest * 1_000_000)
   }
 }

@@ -4,12 +4,15 @@ import BorealisSystem
 extension LifecycleService {
   /// Takes a snapshot of a cluster, which is kept until it is deleted, even if the cluster is deleted first.
   ///
-  /// The snapshot is created in the background, but it contains the data as of the time of this call.
+  /// The snapshot is created in the background, but it contains the data as of this call. On several machines, the
+  /// call waits for a failover or a start that is in progress.
   @discardableResult
   public func createSnapshot(_ identifier: String, of cluster: ClusterRecord, annotations: Annotations = Annotations())
     async throws(LifecycleError) -> SnapshotRecord
   {
-    try await submit { [self] in try addSnapshot(identifier, of: $0.changeable(cluster), annotations, to: &$0) }
+    try await submit(atLatestCommitOf: cluster) { [self] catalog, commit in
+      try addSnapshot(identifier, of: catalog.changeable(cluster), at: commit, annotations, to: &catalog)
+    }
   }
 
   /// Copies an available snapshot, by default within its Region; the copy shares the data of the original.
@@ -69,11 +72,12 @@ extension LifecycleService {
 
   /// Adds the request for a snapshot of a cluster; blocks.
   func addSnapshot(
-    _ identifier: String, of cluster: ClusterRecord, _ annotations: Annotations, to catalog: inout Catalog
+    _ identifier: String, of cluster: ClusterRecord, at commit: CommitMark?, _ annotations: Annotations,
+    to catalog: inout Catalog
   ) throws(LifecycleError) -> SnapshotRecord {
     let backupOwner = try ownerOfLatestBackup(of: cluster, in: catalog)
     var snapshot = try catalog.newSnapshot(identifier, in: cluster.region, source: cluster, time: Catalog.requestTime)
-    (snapshot.annotations, snapshot.isEmpty) = (annotations, backupOwner.hasNoData)
+    (snapshot.annotations, snapshot.isEmpty, snapshot.commit) = (annotations, backupOwner.hasNoData, commit)
     try snapshot.scrubDays()
     snapshot.primaryBackup = backupOwner.id == cluster.id ? nil : backupOwner.backup
     snapshot.source.pendingPassword = backupOwner.pendingPassword
