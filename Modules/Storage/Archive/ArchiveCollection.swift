@@ -13,7 +13,7 @@ package struct ArchiveCollection: Sendable {
   /// The data that is kept in addition to the objects that snapshots and holds need.
   package enum Kept: Sendable {
     /// Every commit from the time `since` on; the window starts later if it would exceed `budget` bytes.
-    case window(since: UInt64, budget: UInt64)
+    case window(since: UInt64, now: UInt64 = .max, budget: UInt64)
     /// The state at the end of the newest base backup.
     case newestBase
     case nothing
@@ -80,10 +80,10 @@ package struct ArchiveCollection: Sendable {
     let hasUsableBase: Bool =
       newestEnd.flatMap(all.plan(to:)) != nil || plantedBug == .fullDestinationDeletesDamagedBase
     switch kept {
-    case .window(let start, let budget):
-      obsolete.subtract(all.needed(upTo: head, since: start, budget: budget))
+    case .window(let start, let now, let budget):
+      obsolete.subtract(all.needed(upTo: head, since: start, now: now, budget: budget))
       if let withUnusable, budget > 0 || !hasUsableBase {
-        obsolete.subtract(withUnusable.needed(upTo: head, since: start, budget: budget))
+        obsolete.subtract(withUnusable.needed(upTo: head, since: start, now: now, budget: budget))
       }
     case .newestBase:
       for case let map? in [all, hasUsableBase ? nil : withUnusable] {

@@ -152,7 +152,15 @@ extension ArchiveMap {
   /// These are the newest base backup that was completed at or before `start`, and everything after it. If they exceed
   /// `budget` bytes, the restorable window begins at a later base backup. The newest base backup and its log are
   /// included regardless of the budget.
-  package func needed(upTo head: ArchivePosition, since start: UInt64, budget: UInt64) -> Set<String> {
+  ///
+  /// A base backup whose time is too early, because the clock was behind, does not replace the log before it. Times
+  /// after `now` come from a clock that was ahead, and keep nothing.
+  package func needed(upTo head: ArchivePosition, since start: UInt64, now: UInt64 = .max, budget: UInt64)
+    -> Set<String>
+  {
+    func isRecent(_ step: Step) -> Bool {
+      [step.layer.firstTime, step.layer.lastTime].contains { start < $0 && $0 <= now }
+    }
     var (needed, bytes, isRestorable): (Set<String>, UInt64, Bool) = ([], 0, false)
     for (number, stretch) in stretches(upTo: head).enumerated() {
       // The newest stretch keeps its log even without a base backup, because its first base backup may still be in
@@ -170,7 +178,7 @@ extension ArchiveMap {
         if isRestorable, bytes > budget { return needed }
         needed.formUnion(more)
         (isRestorable, steps) = (true, steps[..<first])
-        if base.time <= start { break }
+        if base.time <= start, !steps.contains(where: isRecent) { break }
       }
     }
     return needed

@@ -110,6 +110,7 @@ package enum ArchiveName {
   package static let holds = "holds/"
   package static let trash = "trash/"
   package static let checkpoints = "checkpoints/"
+  package static let clock: String = "clock/"
   package static let damaged: String = "damaged/"
   package static let repairs: String = "repairs/"
   package static let scrubs: String = "scrubs/"

@@ -149,13 +149,13 @@ extension ArchiveMap.Stretch {
   /// The restorable times from `start` on, or nil if there are none.
   fileprivate func window(head: ArchivePosition?, since start: UInt64) -> ClosedRange<UInt64>? {
     // A `lastTime` of 0 means that there is no timestamp to restore to, as with the first commit of a volume.
-    guard let base = bases.first, let last = steps.last, last.layer.lastTime > 0 else { return nil }
+    guard let base = bases.first, let startTime, let last = steps.last, last.layer.lastTime > 0 else { return nil }
     // The commit at the head is still the volume's current state, so it stays restorable even if it precedes `start`.
     let isHead = ArchivePosition(last.upTo, run: last.layer.through.run) == head
     let end = isHead ? max(start, last.layer.lastTime) : last.layer.lastTime
     guard end >= start else { return nil }
     // Times are shown in milliseconds, so the start is rounded up to keep the displayed time within the window.
-    let first = base.time + 999_999 - (base.time + 999_999) % 1_000_000
+    let first = startTime + 999_999 - (startTime + 999_999) % 1_000_000
     return max(start, last.upTo == base.end ? last.layer.lastTime : min(first, last.layer.lastTime))...end
   }
 }

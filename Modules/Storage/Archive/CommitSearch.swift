@@ -4,6 +4,9 @@ import BorealisCore
 ///
 /// This is a pure state machine. Its driver reads the commits of the log file `wanted` and passes them to `take`, until
 /// `wanted` is nil.
+///
+/// After the clock has been set back, several parts of the log can span the same time. The backup's `ClockJump` records
+/// tell whether the clock really showed that time in each of them, or skipped it.
 package struct CommitSearch: Sendable {
   package enum Moment: Sendable {
     case latest
@@ -18,20 +21,52 @@ package struct CommitSearch: Sendable {
   private struct Candidate: Sendable {
     var steps: ArraySlice<ArchiveMap.Step>
     let earliest: LSN
+    /// The time up to which the clock ran before the next file began.
+    let reach: UInt64
+    /// The end of the log when the clock was set back, if the candidate is the commit that was the last one then.
+    let end: LSN?
+    /// Whether the target is before the stretch or after the backup, so that only a wrong clock can have skipped it.
+    let isOutside: Bool
+  }
+  private struct Match: Sendable {
+    let commit: ArchivedCommit
+    let run: UInt32
+    /// The jump after the commit that skipped the target, if any.
+    let jump: ClockJump?
   }
   private let moment: Moment
   private let plantedBug: PlantedBug?
+  private let jumps: [ClockJump]
   private var candidates: [Candidate] = []
+  private var matches: [Match] = []
   /// The gap-free ranges of the log that have a base backup, newest first.
   package let stretches: [ArchiveMap.Stretch]
   /// The matching commits, each with its archiver run.
   ///
-  /// There is none if the target cannot be restored, and there can be several if the clock was set back.
-  package private(set) var found: [(commit: ArchivedCommit, run: UInt32)] = []
+  /// There is none if the target cannot be restored, and there can be several if the clock showed the time twice.
+  package var found: [(commit: ArchivedCommit, run: UInt32)] { best.map { ($0.commit, $0.run) } }
+  /// The jump that skipped the target, if the clock never showed that time while the cluster was running.
+  package var skippingJump: ClockJump? { best.first?.jump }
+  /// The matches that skipped the least time; real downtime is shorter than a false jump that spans it.
+  private var best: [Match] {
+    let least: UInt64? = matches.map(skippedTime).min()
+    var seen: Set<LSN> = []
+    return matches.filter { skippedTime($0) == least && seen.insert($0.commit.lsn).inserted }
+  }
+  /// Returns the length of a match's jump, or 0 if the target has really passed there.
+  private func skippedTime(_ match: Match) -> UInt64 {
+    guard let jump = match.jump, case .time(let time, _) = moment else { return 0 }
+    // An error of the clock and its correction have about the same length, so a much shorter jump is downtime.
+    let setBack: UInt64? = jumps.filter { $0.to <= time && time <= $0.from }.map { $0.from - $0.to }.min()
+    return jump.to - jump.from < (setBack ?? 0) / 2 ? 0 : jump.to - jump.from
+  }
 
   package init(for moment: Moment, in map: ArchiveMap, upTo head: ArchivePosition?) {
     let all = map.stretches(upTo: head)
     (self.moment, plantedBug, stretches) = (moment, map.plantedBug, all.filter { !$0.bases.isEmpty })
+    jumps = map.clockJumps
+    let lastTime: UInt64 =
+      all.first.map { max($0.steps.last?.layer.lastTime ?? 0, $0.completeTime(by: map.checkpoint)) } ?? 0
     for (number, stretch) in stretches.enumerated() {
       let places: [Int] =
         switch moment {
@@ -46,9 +81,27 @@ package struct CommitSearch: Sendable {
               stretch.steps.last == all.first?.steps.last ? complete ?? 0 : 0, stretch.completeTime(by: map.checkpoint))
           )
         }
-      let earliest = stretch.bases[0].end
-      candidates += places.map {
-        Candidate(steps: stretch.steps[...$0].drop { $0.upTo < earliest }, earliest: earliest)
+      let (earliest, steps) = (stretch.bases[0].end, stretch.steps)
+      var isOutside: Bool = false
+      if case .time(let time, let complete) = moment {
+        isOutside = time < stretch.startTime ?? 0 || time > max(lastTime, complete ?? 0)
+      }
+      func candidate(_ index: Int, reach: UInt64, end: LSN? = nil) -> Candidate {
+        Candidate(
+          steps: steps[...index].drop { $0.upTo < earliest }, earliest: earliest, reach: reach, end: end,
+          isOutside: isOutside)
+      }
+      candidates += places.map { index in
+        candidate(
+          index, reach: max(steps[index].layer.lastTime, steps[min(index + 1, steps.count - 1)].layer.firstTime))
+      }
+      // The log alone does not show for how long the clock ran after the last commit before it was set back.
+      guard case .time(let time, _) = moment else { continue }
+      for jump in jumps where jump.to <= time && time <= jump.from {
+        guard let index = steps.firstIndex(where: { $0.layer.after.lsn < jump.lsn && jump.lsn <= $0.upTo }) else {
+          continue
+        }
+        candidates.append(candidate(index, reach: jump.from, end: jump.lsn))
       }
     }
     candidates.removeAll(where: \.steps.isEmpty)
@@ -61,10 +114,21 @@ package struct CommitSearch: Sendable {
     guard let step = candidates.first?.steps.last else { return }
     candidates[0].steps.removeLast()
     let inChain = commits.filter { $0.lsn <= step.upTo }
-    var commit = inChain.last(where: isAtOrBeforeTarget)
+    var commit = inChain.last { commit in candidates[0].end.map { commit.lsn <= $0 } ?? isAtOrBeforeTarget(commit) }
     if plantedBug == .timeRoundsUp, case .time = moment { commit = inChain.first { !isAtOrBeforeTarget($0) } ?? commit }
-    if let commit, commit.lsn >= candidates[0].earliest { found.append((commit, step.layer.through.run)) }
+    if let commit, commit.lsn >= candidates[0].earliest, candidates[0].end == nil || isAtOrBeforeTarget(commit) {
+      let match = Match(commit: commit, run: step.layer.through.run, jump: jump(after: commit, in: candidates[0]))
+      if match.jump == nil || !candidates[0].isOutside { matches.append(match) }
+    }
     if commit != nil || candidates[0].steps.isEmpty { candidates.removeFirst() }
+  }
+  /// Returns the largest forward jump that follows a commit and skips the target.
+  private func jump(after commit: ArchivedCommit, in candidate: Candidate) -> ClockJump? {
+    guard case .time(let time, _) = moment, commit.time < time else { return nil }
+    return jumps.filter { jump in
+      jump.from < time && time < jump.to && jump.to <= candidate.reach
+        && (commit.time <= jump.from || commit.lsn <= jump.lsn)
+    }.max { $0.to - $0.from < $1.to - $1.from }
   }
   private func isAtOrBeforeTarget(_ commit: ArchivedCommit) -> Bool {
     switch moment {

@@ -21,7 +21,7 @@ package struct LogArchiver: Sendable {
     fileprivate let limits: ArchiveLimits
     fileprivate var payloads: [UInt8] = []
     fileprivate var records: [Record] = []
-    fileprivate var commits: [ArchivedCommit] = []
+    package fileprivate(set) var commits: [ArchivedCommit] = []
 
     package var size: Int { payloads.count + 40 * records.count + 16 * commits.count }
     /// Whether the log file has reached its target size, which shows that the log is growing fast.
@@ -53,7 +53,7 @@ package struct LogArchiver: Sendable {
   /// The largest decrease in commit time, in nanoseconds, for which the clock does not count as set back.
   ///
   /// A larger decrease starts a new log file, because the commit times within a file must not decrease.
-  private static let clockJitter: UInt64 = 1_000_000_000
+  private static let clockJitter: UInt64 = ClockWatch.jitter
 
   private var log: DurableLog
   private var cut: Cut

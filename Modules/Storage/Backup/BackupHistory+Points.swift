@@ -112,14 +112,20 @@ struct Timeline {
     // commits of a stopped or deleted cluster therefore stay restorable.
     let newest = max(head == nil ? record?.time ?? 0 : complete ?? 0, all.first?.steps.last?.layer.lastTime ?? 0)
     let reference = min(newest, SystemClock.wallClock)
-    start = (retention?.nanoseconds ?? map.checkpoint?.retention).map { reference - min(reference, $0) } ?? 0
+    let (period, jumps) = (retention?.nanoseconds ?? map.checkpoint?.retention, map.clockJumps)
+    start = period.map { jumps.retentionStart(at: reference, retention: $0) } ?? 0
   }
 
-  /// Returns the commits that `moment` selects: none if it is not restorable, and several if the clock was set back.
+  /// Returns the commits that `moment` selects: none if it is not restorable, and several if a time occurred twice.
   private func search(_ moment: CommitSearch.Moment) async throws(BackupError) -> [ArchivedPoint] {
     var search = CommitSearch(for: moment, in: map, upTo: head)
     while let layer = search.wanted { search.take(try await history.commits(of: layer)) }
-    return search.found.map { ArchivedPoint(commit: $0.commit, run: $0.run) }
+    let found: [ArchivedPoint] = search.found.map { ArchivedPoint(commit: $0.commit, run: $0.run) }
+    // If the log ends in the future, the commits since the jump may have been made before or after the target.
+    guard let jump = search.skippingJump, jump.to > SystemClock.wallClock,
+      stretches.first?.steps.last?.layer.lastTime ?? 0 >= jump.to
+    else { return found }
+    return try await found + self.search(.latest)
   }
   func commit(at moment: CommitSearch.Moment) async throws(BackupError) -> ArchivedPoint {
     guard !stretches.isEmpty else {
@@ -148,7 +154,8 @@ struct Timeline {
     if found.count == 1, !isExpired { return found[0] }
     if found.count > 1, !isExpired {
       let both = found.map { "LSN \($0.commit.lsn)" }.joined(separator: " or ")
-      throw BackupError(.notRestorable, "\(asked) is ambiguous because the clock was set back; specify \(both)")
+      throw BackupError(
+        .notRestorable, "\(asked) is ambiguous because the clock was set back; specify \(both), or another time")
     }
     let ranges = try await windows().map { "from \($0.from) to \($0.to)" }.joined(separator: ", and ")
     var advice = isExpired ? ". Earlier commits are outside the retention period, unless a snapshot names them" : ""
@@ -222,8 +229,8 @@ extension PointInTime {
 extension ArchiveMap.Stretch {
   /// The first and the last point that can be restored, or nil if there is no base backup.
   var window: RestoreWindow? {
-    guard let base = bases.first, let last = steps.last else { return nil }
-    let from = roundedUp(base.time)
+    guard let base = bases.first, let startTime, let last = steps.last else { return nil }
+    let from = roundedUp(startTime)
     return RestoreWindow(
       from: RestorePoint(
         lsn: base.end, time: last.upTo == base.end ? last.layer.lastTime : min(from, last.layer.lastTime)),

@@ -15,6 +15,7 @@ struct ArchiverContext: Sendable {
   let notify: @Sendable (BackupNotice) -> Void
   /// The status from which `LogArchiverHost.status` is derived, on any thread.
   let status: Guarded<BackupStatus>
+  let clock: ArchiverClock
   /// The time until which the last verification of the backup counts as recent.
   ///
   /// After that time, the status shows no restorable window, because objects may have been lost unnoticed.
@@ -28,10 +29,15 @@ struct ArchiverContext: Sendable {
     let machines = (volume.access.transport as? any FormatLevelSource)?.formatLevel ?? FormatLevel.first
     return max(machines, volume.metadata.formatLevel, settings.raisedFormatLevel.withLock { $0 })
   }
-  /// The time at which the retention period begins.
+  /// The time at which the retention period begins, which a recent jump of the clock has not advanced.
   var retentionStart: UInt64 {
-    let now = SystemClock.wallClock
-    return now - min(now, settings.window.nanoseconds)
+    let (now, jumps) = clock.read()
+    return jumps.retentionStart(at: now, retention: settings.window.nanoseconds)
+  }
+  /// The time against which the expiry of holds is judged.
+  var expiryTime: UInt64 {
+    let (now, jumps) = clock.read()
+    return jumps.expiryTime(at: now, retention: settings.window.nanoseconds)
   }
   /// The manifest of this volume's history.
   var manifest: HistoryManifest {

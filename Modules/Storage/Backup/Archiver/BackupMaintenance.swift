@@ -72,9 +72,11 @@ final class BackupMaintenance {
     undeleted = nil
     // The restorable window is shortened if its objects exceed this many bytes.
     let budget = isFull ? 0 : settings.place.sink.capacity.map { $0 / 2 } ?? .max
+    let start: UInt64 = context.retentionStart
     var map = try await collector(of: run).collect(
-      upTo: head, keeping: .window(since: context.retentionStart, budget: budget), from: found)
+      upTo: head, keeping: .window(since: start, now: SystemClock.wallClock, budget: budget), from: found)
     if isFull { return try await startOverIfStuck(run) }
+    try await context.clock.deleteJumps(before: start, in: run.history)
     // A joined file makes its inputs obsolete, and the next collection deletes them.
     let span = settings.window.nanoseconds / 10
     while case let small = map.joinable(in: run.number, span: span, sizes: layerSizes), !small.isEmpty {
@@ -124,7 +126,7 @@ final class BackupMaintenance {
   }
   private func collector(of run: ArchiverRun) -> Collector {
     Collector(
-      history: run.history, runs: run.lineage.runs, progress: progress,
+      history: run.history, runs: run.lineage.runs, progress: progress, context: context,
       willDelete: { self.willDelete($0) }, didFailToDelete: { self.undeleted = $0 })
   }
   private func willDelete(_ names: Set<String>) {

@@ -232,7 +232,11 @@ final class BackupVerification {
     // backup gap has stored its first log file. Until then, the head is the end of the log before the gap, so a plan
     // that restores the head does not restore the latest commits.
     let plan = current.archived.run == 0 ? nil : report.plan
-    (restorableHead, isBaseExpired) = (plan.map { _ in current.archived }, plan != nil && report.isBaseExpired)
+    // A base backup from a clock that was ahead would otherwise not be replaced before that time has come.
+    let isFromFuture: Bool = plan?.base.time ?? 0 > SystemClock.wallClock + Duration.seconds(3600).nanoseconds
+    (restorableHead, isBaseExpired) = (
+      plan.map { _ in current.archived }, plan != nil && report.isBaseExpired || isFromFuture
+    )
     (verifiedRun, verifiedBase) = (current.number, plan?.base)
     if let plan { space.measure(plan, in: report.usable) }
     let remedy = "the latest commits cannot be restored until a new base backup is complete"

@@ -44,6 +44,7 @@ final class CheckpointWriter {
       // deletions, the call below throws before a new checkpoint is written, so that checkpoints do not accumulate.
       if old.count > 1 { try await run.history.delete(old[0].name) }
     }
+    try await context.clock.storeJumps(in: run.history)
     try await run.history.write(new.name, ArchiveCheckpoint.contents)
     checkpoints = old + [new]
     for checkpoint in old { try await run.history.delete(checkpoint.name) }

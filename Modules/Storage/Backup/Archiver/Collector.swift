@@ -9,6 +9,7 @@ struct Collector {
   /// The archiver runs of this volume.
   let runs: [UInt32]
   let progress: ArchiverProgress
+  let context: ArchiverContext
   /// Receives the objects that the collection deletes, before it deletes the first of them.
   let willDelete: (Set<String>) -> Void
   let didFailToDelete: (String) -> Void
@@ -38,7 +39,7 @@ struct Collector {
       switch step {
       case .readPins:
         let found = if let known = knownPins.take() { known } else { try await pins() }
-        collection.spare(found, now: SystemClock.wallClock)
+        collection.spare(found, now: context.expiryTime)
       case .announce(let name, let list):
         // The announcement bypasses the spool, because other processes must see it.
         try await BackupHistory(history.number, in: history.place.unspooled).write(name, list.encoded)
@@ -60,7 +61,7 @@ struct Collector {
   func freedBytes(upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept) async throws(BackupError) -> UInt64
   {
     var collection = try await plan(upTo: head, keeping: kept, from: nil)
-    collection.spare(try await pins(), now: SystemClock.wallClock)
+    collection.spare(try await pins(), now: context.expiryTime)
     return collection.freedBytes
   }
 

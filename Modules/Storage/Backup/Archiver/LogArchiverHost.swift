@@ -43,7 +43,8 @@ package actor LogArchiverHost {
     let status = BackupStatus(
       place: settings.isOn ? settings.place.address : nil, windowSeconds: settings.window.nanoseconds / 1_000_000_000)
     let context = ArchiverContext(
-      volume: volume, settings: settings, emit: onEvent, notify: onNotice, status: Guarded(status))
+      volume: volume, settings: settings, emit: onEvent, notify: onNotice, status: Guarded(status),
+      clock: ArchiverClock(volume))
     self.context = context
     jobs = ArchiverJobs(context)
     progress = ArchiverProgress(context, jobs)
@@ -295,6 +296,7 @@ package actor LogArchiverHost {
         (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0)
       }
     }
+    context.clock.resume(former == nil ? ArchiveMap([:]) : map)
     let number = UInt32.random(in: 1...UInt32.max)
     let hadBase = wasManifestLost || !checkpoints.isEmpty || !map.allBases.isEmpty
     let isResumed = hadBase && !isAfterGap && !lineage.runs.isEmpty
@@ -325,11 +327,18 @@ package actor LogArchiverHost {
     var due = SystemClock.now
     let buffer: Guarded<[UInt8]> = Guarded([])
     while !Task.isCancelled, !machine.isLost, let current = progress.run, current.number != progress.abandonedRun {
-      let (seenAt, vdl, now) = (SystemClock.wallClock, volume.vdl, SystemClock.now)
+      let (seenAt, vdl, now) = (context.clock.read().now, volume.vdl, SystemClock.now)
+      if context.clock.takeSetBack() {
+        // A commit with the new time lets restores find the times from now on, even if no client commits. If it fails,
+        // the writer has ended or cannot commit, and the next commit serves the same purpose.
+        try? await context.write(current.lineage)
+        due = now
+        continue
+      }
       for batch in volume.takeDurableBatches() { machine.add(batch) }
       for answer in inbox.take() { machine.receive(answer, vdl: vdl) }
       let isWanted = progress.wanted > current.archived.lsn && machine.reached >= progress.wanted
-      if let cut = machine.take(isDue: isWanted || isHandingOver || now >= due) {
+      if let cut = machine.take(isDue: isWanted || isHandingOver || now >= due || context.clock.hasUnstoredJumps) {
         context.status.withLock { [backlog = machine.backlog] in $0.backlogBytes = UInt64(backlog + cut.size) }
         guard try await store(cut, in: current, reusing: buffer) else { return }
         due = now.advanced(byNanoseconds: settings.interval.nanoseconds)
@@ -365,11 +374,13 @@ package actor LogArchiverHost {
     }
     if cut.size >= LogArchiver.layerBytes / 8 { buffer.withLock { $0 = bytes } }
     if context.compresses { maintenance.recordUncompressedSize(cut.size, of: cut.layer) }
+    context.clock.check(cut.commits)
     space.pendingLogBytes = UInt64(bytes.count)
     defer { space.pendingLogBytes = 0 }
     try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
       guard current.number != progress.abandonedRun else { return }
       try space.checkCapacity(for: bytes.count, cut.layer.name)
+      try await context.clock.storeJumps(in: current.history)
       try await current.history.write(cut.layer.name, bytes)
       await space.refreshFreeBytes()
     }
