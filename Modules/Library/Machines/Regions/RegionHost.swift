@@ -302,7 +302,9 @@ public final class RegionHost: Sendable {
     (report.epoch, report.vdl, report.extentPages) = (view.epoch?.value ?? 0, view.vdl.value, view.extentPages)
     report.secondaries = view.secondaries.reduce(into: [:]) { all, one in
       let (position, since) = (one.value.position, view.caughtUpAt[one.key] ?? 0)
-      let lag = position.map { $0.lsn >= view.vdl.value ? 0 : now - min(now, max($0.time, since)) }
+      // A time in the future comes from a wrong clock. It is ignored, because it would give a lag of zero.
+      let known: UInt64 = [position?.time ?? 0, since].filter { $0 <= now }.max() ?? 0
+      let lag: UInt64? = position.map { $0.lsn >= view.vdl.value ? 0 : now - known }
       all[one.key] = RegionReport.Secondary(
         isConnected: one.value.isConnected, isComparing: one.value.isComparing,
         lagMilliseconds: lag.flatMap { $0 == now ? nil : Double($0) / 1e6 }, bytesSent: one.value.bytesSent)
