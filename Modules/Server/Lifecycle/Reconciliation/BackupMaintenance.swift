@@ -8,6 +8,8 @@ import BorealisSystem
 /// This work needs only the backups, so it continues after a cluster has been deleted.
 struct BackupMaintenance {
   let supervisor: Supervisor
+  /// The time up to which backups may have expired, if that is earlier than the clock shows.
+  var expiryLimit: UInt64 = .max
 
   /// Does everything that is possible now, and returns the failures by the resource ID that they concern.
   func run() -> [String: String] {
@@ -22,7 +24,7 @@ struct BackupMaintenance {
     }
     // The most recently deleted clusters come first. If a clone was deleted after its source, removing the clone's
     // backup thus releases its hold on the source's backup before that backup is considered for removal.
-    for backup in catalog.retainedBackups.reversed() {
+    for backup in catalog.retainedBackups.reversed() where backup.expires <= expiryLimit {
       do { try remove(backup, supervisor.store.current) } catch { failures[backup.cluster] = "\(error)" }
     }
     return failures

@@ -217,8 +217,9 @@ final class Supervisor: Sendable {
   }
   private func maintainBackups() {
     var reported: [String: String] = [:]
+    let clock: ExpiryClock? = store.fleet == nil ? ExpiryClock(in: layout.path) : nil
     while !isStopped {
-      let failures = BackupMaintenance(supervisor: self).run()
+      let failures = BackupMaintenance(supervisor: self, expiryLimit: clock?.time() ?? .max).run()
       for (id, reason) in failures where reported[id] == nil && !isStopped {
         let snapshot = store.current.snapshots.first { $0.id == id }
         log.add(
