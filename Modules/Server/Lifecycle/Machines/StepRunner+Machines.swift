@@ -72,7 +72,7 @@ extension StepRunner {
         current.placement?.isLost = false
       }
     }
-    try noteRecovery(from: found)
+    if let archived = commit as? ArchivedCommit { try noteRecovery(from: archived.found) }
     try update { current in
       current.isRecovering = true
       current.replication?.sourceAddress = nil
