@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from support.checks import equal, expect
 from support.clock import Clock
-from support.login import Login
+from support.login import POSTGRESQL, Login
 from support.machines import Fleet, Machine, isolate
 from support.scenarios import run_scenarios
 from support.service import SHOP, Service, open_copy, refused, restore_snapshot
@@ -189,6 +189,45 @@ def one_machine(binary: str) -> None:
         equal(open_copy(service, "back").sql("SELECT 1"), "1")
 
 
+def regions(binary: str) -> None:
+    """A secondary Region can be restored to a time after the primary's clock was corrected."""
+    service = Service(binary)
+    path, world = service.work / "clock", {"GlobalClusterIdentifier": "world"}
+    service.environment |= Clock(path).environment
+    with service:
+        service.rds.create_global_cluster(Engine=POSTGRESQL, **world)
+        login = service.create("shop", **world)
+        login.sql("CREATE TABLE t (n int PRIMARY KEY); INSERT INTO t VALUES (1)")
+        away = service.client("rds", "eu-north-1")
+        service.create("away", rds=away, MasterUsername=None, MasterUserPassword=None, DatabaseName=None, **world)
+        service.wait("shop")
+        secondary = service.directory / "clusters" / service.cluster("away", away)["DbClusterResourceId"]
+        service.stop()
+        wait_until("the secondary has stopped", lambda: service.stop_cluster(secondary))
+        # The primary keeps the renamed file, and the processes that start again get a new one.
+        primary_clock = Clock(path.rename(service.work / "primary.clock"))
+        Clock(path)
+        service.start()
+        service.wait("away", rds=away)
+        reader = service.login("away", "ReaderEndpoint", away)
+        primary_clock.set(2 * DAY)
+        insert(login, 2)
+        reader.sees(ROWS, "1 2")
+        future = now() + datetime.timedelta(days=1)
+        wait_until("the row is archived", lambda: service.cluster("shop").get("LatestRestorableTime", future) > future)
+        primary_clock.set(0)
+        insert(login, 3)
+        after = now()
+        insert(login, 4)
+        reader.sees(ROWS, "1 2 3 4")
+        away.restore_db_cluster_to_point_in_time(
+            SourceDBClusterIdentifier="away", DBClusterIdentifier="copy", RestoreToTime=after
+        )
+        service.add_instance("copy", "copy-1", away)
+        service.wait("copy", rds=away)
+        equal(service.login("copy", rds=away).sql(ROWS), "1 2 3")
+
+
 if __name__ == "__main__":
     isolate()
-    run_scenarios(different_clocks, corrected_clock, one_machine)
+    run_scenarios(different_clocks, corrected_clock, one_machine, regions)
