@@ -414,7 +414,7 @@ PARTS = [
          needs_root=True),
     Part("service-changes", LONG, 330, 1800, aws("service_changes.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
-    Part("service-identity", LONG, 300, 2400, aws("service_identity.py"), alone=True, needs=("aws", "etcd"),
+    Part("service-identity", LONG, 600, 2400, aws("service_identity.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
     Part("service-plugins", LONG, 150, 1200, aws("service_plugins.py").replace("$BOREALIS", "$BUILD/CustomCommand"),
          alone=True, needs=("aws", "etcd"), needs_root=True, builds=("CustomCommand",)),

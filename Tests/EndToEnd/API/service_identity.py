@@ -4,13 +4,14 @@
 import datetime
 import json
 import re
+import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from service_operations import attempt, findings
 from support.checks import equal, expect
 from support.ledger import ledgers
-from support.login import DATABASE
+from support.login import DATABASE, Login
 from support.machines import Fleet, Machine, isolate, settle
 from support.scenarios import run_scenarios
 from support.system import run
@@ -192,6 +193,71 @@ def late_machine(fleet: Fleet) -> None:
     ledger.verify(fleet.login("restored"), count=1)
 
 
+def create_archived(fleet: Fleet) -> Login:
+    """Creates the cluster `orders` with one row, and waits until its backup has that row."""
+    login = fleet.create("orders")
+    login.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (7)")
+    ended = datetime.datetime.now(datetime.UTC)
+    wait_until("the row is archived", lambda: fleet.cluster("orders").get("LatestRestorableTime", ended) > ended)
+    return login
+
+
+def boot_empty(fleet: Fleet, *machines: Machine) -> None:
+    for machine in machines:
+        machine.lose(with_disk=machine.root.exists())
+    for machine in machines:
+        machine.boot()
+    fleet.front = machines[0].name
+
+
+def isolated_machine(fleet: Fleet) -> None:
+    """A machine that has kept running without a network joins the service that was rebuilt meanwhile."""
+    create_archived(fleet)
+    # The machines see each other's files, so those of the last leader would pass for a service that still exists.
+    leader = fleet.leader()
+    other, old = (machine for machine in fleet.machines.values() if machine != leader)
+    old.connect(False)
+    boot_empty(fleet, leader, other)
+    fleet.log_in()
+    old.connect(True)
+    wait_until("only the cluster has findings", lambda: {name for _, name in findings(fleet)} == {"orders"}, 1)
+    # The etcd member of the old machine must work without the leader's.
+    fleet.leader().lose()
+    fleet.leader()
+    equal(len(list((old.directory / "volumes").iterdir())), 1)
+
+
+def outdated_machines(fleet: Fleet) -> None:
+    """The machines from before a rebuild refuse to lead, until the operator lets them rebuild the service again."""
+    login, machines = create_archived(fleet), list(fleet.machines.values())
+    for machine in machines:
+        machine.lose()
+    disks = [machine.root.rename(fleet.work / f"disk-{machine.name}") for machine in machines]
+    boot_empty(fleet, *machines)
+    fleet.log_in()
+    login.sees("INSERT INTO t VALUES (8); SELECT sum(n) FROM t", "15")
+    ended = datetime.datetime.now(datetime.UTC)
+    wait_until("the row is archived", lambda: fleet.cluster("orders").get("LatestRestorableTime", ended) > ended)
+    for machine in machines:
+        machine.lose(with_disk=True)
+    for machine, disk in zip(machines, disks, strict=True):
+        disk.rename(machine.root)
+        machine.boot()
+    volumes = list(fleet.work.glob("?/s/volumes/*"))
+    wait_until("the leader refuses", lambda: "have only the catalog from before" in fleet.log())
+    for machine in machines[:2]:
+        machine.stop()
+        shutil.rmtree(machine.directory / "replicas")
+        machine.start()
+    fleet.route()
+    wait_until("the old volumes are reported", lambda: all(str(path) in fleet.listing() for path in volumes), 1)
+    for path in volumes:
+        shutil.rmtree(path)
+    await_health(fleet)
+    login.sees("SELECT sum(n) FROM t", "15")
+
+
 if __name__ == "__main__":
     isolate()
-    run_scenarios(removed_founder, new_address, expired_authority, late_machine, setup=Fleet)
+    rebuilds = late_machine, isolated_machine, outdated_machines
+    run_scenarios(removed_founder, new_address, expired_authority, *rebuilds, setup=Fleet)
