@@ -33,7 +33,12 @@ extension Simulation {
     var writes = drawWrites()
     if options.logsCopyDeltas { writes = drawMoves(on: writer) + writes.dropFirst() }
     if options.hotChanges > 0 {
-      if writer.points.isEmpty, let process = writer.writer { writer.points.append(process.machine.openReadPoint()) }
+      if writer.points.isEmpty, let process = writer.writer {
+        writer.points.append(process.machine.openReadPoint())
+        // The logs of a world can be so small that a permanent read point would fill them.
+        let end: Instant = now.advanced(byMilliseconds: 900)
+        if options.world != nil { queue.push(.closePoint(writer.peer, writer.points[0]), at: end) }
+      }
       for _ in 0..<options.hotChanges { writes.append(drawWrite(0, bytes: Int(clientChance.within(1...16)))) }
     }
     _ = commit(writes, on: writer, isAwaited: !options.commitsLater || !clientChance.chance(1, in: 3))
