@@ -77,8 +77,10 @@ package struct ArchiveCollection: Sendable {
     // A damaged base backup still provides most pages, so it is given up for space only if an intact one restores
     // the same commits. The base backup of an old snapshot does not, because the log after it has been deleted.
     let newestEnd: ArchivePosition? = withUnusable?.endOfNewestBase(upTo: head)
-    let hasUsableBase: Bool =
-      newestEnd.flatMap(all.plan(to:)) != nil || plantedBug == .fullDestinationDeletesDamagedBase
+    // Neither does a base backup whose end is in a lost log file, because no window or collection counts on it.
+    let isReplaced: Bool =
+      newestEnd.flatMap(all.plan(to:)) != nil && all.stretches(upTo: newestEnd).first?.bases.isEmpty == false
+    let hasUsableBase: Bool = isReplaced || plantedBug == .fullDestinationDeletesDamagedBase
     switch kept {
     case .window(let start, let now, let budget):
       obsolete.subtract(all.needed(upTo: head, since: start, now: now, budget: budget))

@@ -15,6 +15,11 @@ import Testing
     #expect(missing.isEmpty)
   }
 
+  @Test("a full destination keeps a damaged base backup if the end of the older one is in a lost log file")
+  func olderBaseInLostLog() async {
+    #expect(await DamageSimulation.run(seed: 171_549_473_371_059).violation == nil)
+  }
+
   @Test func aSeedAlwaysGivesTheSameRun() async {
     for seed: UInt64 in [0, 1, 2, 3, 4, 5, .max] {
       let (first, second) = (await DamageSimulation.run(seed: seed), await DamageSimulation.run(seed: seed))
