@@ -10,14 +10,14 @@ import Foundation
 package struct TemporaryClone {
   package let directory: String
 
-  /// Calls `body` while the clone runs, and removes the clone afterwards.
+  /// Calls `body` while the clone runs, and removes the clone afterwards; `given` replaces the temporary directory.
   package static func with<T>(
     _ source: BackupSource, at point: ArchivedPoint, readers: Int, program path: String = ToolProgram.path,
-    adjusting adjust: (inout ClusterFile) throws -> Void = { _ in }, _ body: (TemporaryClone) throws -> T
+    in given: String? = nil, adjusting adjust: (inout ClusterFile) throws -> Void = { _ in },
+    _ body: (TemporaryClone) throws -> T
   ) throws -> T {
-    let directory = FileManager.default.temporaryDirectory.appending(
-      path: "borealis-past-\(UUID().uuidString.prefix(8))"
-    ).path
+    let name: String = "borealis-past-\(UUID().uuidString.prefix(8))"
+    let directory: String = given ?? FileManager.default.temporaryDirectory.appending(path: name).path
     var file = ClusterFile(identifier: "past", readers: readers, size: InstanceClass.localSmall.name)
     file.replication = "single"
     file.backupTo = ClusterFile.noBackup

@@ -20,6 +20,8 @@ package struct EngineUpgrade {
   private let onProgress: (String) -> Void
   /// The path of the `borealis` executable that runs the clone for the rehearsal.
   package var program = ToolProgram.path
+  /// The directory of that clone, which must not exist, or nil for a temporary one.
+  package var rehearsalDirectory: String?
 
   package init(_ directory: String, to version: Int, onProgress: @escaping (String) -> Void) {
     self.directory = directory
@@ -37,7 +39,9 @@ package struct EngineUpgrade {
     onProgress("rehearsing the upgrade from PostgreSQL \(from) to \(version) on a clone")
     let source = try BackupSource(directory, named: nil, for: .latest)
     do {
-      let results = try TemporaryClone.with(source, at: source.resolve(.latest), readers: 1, program: program) { file in
+      let results = try TemporaryClone.with(
+        source, at: source.resolve(.latest), readers: 1, program: program, in: rehearsalDirectory
+      ) { file in
         file.disableActionsOfOriginal()
       } _: { clone in
         try perform(EngineOperation.upgrade(to: version, snapshot: nil), in: clone.directory, prefix: "rehearsal: ")

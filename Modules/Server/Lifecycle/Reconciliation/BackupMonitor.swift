@@ -108,6 +108,8 @@ final class BackupMonitor: Sendable {
       sources = try BackupSource.existing(at: backup.location, keys: supervisor.store.current.allKeys)
       entry.histories = entry.histories.filter { known in sources.contains { $0.history.identifier == known.key } }
     } catch { entry.failure = "\(error)" }
+    // The next examination repeats this after an error.
+    try? UpgradeArtifacts(supervisor: supervisor).listSnapshots(in: sources, ofCluster: backup.cluster)
     for source in sources where source.history.identifier != entry.runningHistory {
       do {
         let isDone: Bool = try source.scrubIfDue(entry.schedule) { .now < deadline && !supervisor.isStopped }

@@ -52,7 +52,8 @@ extension StepRunner {
       if command == .detach { catalog.globalClusters[index].members = others }
     }
     guard let failure else { return }
-    post("The \(command.title) was not carried out: \(failure)", "failure")
+    let isUpgraded: Bool = command == .upgrade(to: supervisor.store.current.cluster(id: record.id)?.engineVersion ?? "")
+    post("The \(command.title) was not \(isUpgraded ? "completed" : "carried out"): \(failure)", "failure")
   }
 
   /// Backtracks at most once, because a repetition would undo the commits made since the first backtrack.
@@ -82,45 +83,6 @@ extension StepRunner {
       return seen.status?.underWay == nil || supervisor.isStopped
     }
     return seen
-  }
-
-  /// Upgrades PostgreSQL, and returns the reason of a failure, or nil.
-  private func upgrade(to version: String) throws -> String? {
-    let major = Int(version.prefix { $0 != "." }) ?? 0
-    if awaitChanges().engineVersion?.hasPrefix("\(major).") != true {
-      let name = "preupgrade-\(record.identifier)-to-\(major)-\(SystemClock.wallClock / 1_000_000_000)"
-      var upgrade = EngineUpgrade(directory, to: major) { _ in }
-      upgrade.program = supervisor.options.program
-      post("The upgrade to version \(version) is being rehearsed on a clone", "maintenance")
-      do {
-        let (catalog, id) = (supervisor.store.current, Catalog.newID(for: name))
-        // Check before the upgrade that the catalog would accept the snapshot that is added below.
-        _ = try catalog.newSnapshot(name, in: record.region, source: record, time: 0)
-        let report = try upgrade.run(snapshot: id)
-        // `upgrade.run` has taken a snapshot just before the upgrade. Add it to the catalog with the time of the commit
-        // that it captures, advanced to the next microsecond because the API reports whole microseconds.
-        let source = try BackupSource(directory, named: nil)
-        let time = try source.resolve(.snapshot(id)).described.time / 1000 * 1000 + 1000
-        var snapshot = try catalog.newSnapshot(name, id: id, in: record.region, source: record, time: time)
-        (snapshot.status, snapshot.history) = (.available, source.history.identifier)
-        try supervisor.change { [snapshot] in $0.snapshots.append(snapshot) }
-        post(
-          "Database cluster major version has been upgraded. The downtime was \(report.milliseconds) ms", "maintenance")
-      } catch { return "\(error)" }
-    }
-    // Setting up the master user includes changes to PostgreSQL's predefined roles. It is repeated here, because
-    // pg_upgrade does not keep such changes.
-    try process.perform(ManagedOperation.masterUser(name: record.masterUsername, password: nil, database: nil))
-    let catalog = supervisor.store.current
-    var refusal: (any Error)?
-    try update { cluster in
-      cluster.engineVersion = version
-      do { if let change = cluster.upgrade { try cluster.setGroups(of: change, in: catalog) } } catch {
-        refusal = error
-      }
-    }
-    if let refusal { post("The parameter groups of the new version were not applied: \(refusal)", "failure") }
-    return nil
   }
 
   private func detach() throws {

@@ -78,6 +78,7 @@ final class Supervisor: Sendable {
   func startBackupMaintenance() {
     run { [self] in maintainBackups() }
     run { [self] in backups.run(for: self) }
+    run { [self] in UpgradeArtifacts(supervisor: self).removeAbandonedRehearsals() }
   }
   /// Ends the workers, stops the clusters too if `withClusters` is set, and unlocks the service's directory.
   ///
