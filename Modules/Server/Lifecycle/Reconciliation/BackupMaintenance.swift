@@ -81,10 +81,15 @@ struct BackupMaintenance {
       !catalog.snapshots.contains(where: { $0.backup.cluster == backup.cluster }),
       !catalog.clusters.contains(where: { $0.pendingOrigin?.cluster == backup.cluster })
     else { return }
-    func isOwn(_ hold: BackupSummary.Pin) -> Bool { hold.owner.contains(backup.cluster) }
+    var volumes: [String] = []
+    // On several machines, a restored cluster's hold for its window names the volume and not the resource ID.
+    func isOwn(_ hold: BackupSummary.Pin) -> Bool {
+      hold.owner.contains(backup.cluster) || volumes.contains { hold.owner == "the window of \($0)" }
+    }
     // Check the backup itself, because snapshots and clones from the command line are not in the catalog.
     for source in try BackupSource.existing(at: backup.location, keys: catalog.allKeys) {
       let summary = try source.summary()
+      volumes.append(summary.cluster)
       guard summary.snapshots.isEmpty, summary.holds.allSatisfy({ isOwn($0) || $0.expires ?? .max < now }) else {
         return
       }
