@@ -21,6 +21,8 @@ final class Fleet: Sendable {
     var orderedVersion: String?
     /// For each machine, the signal that wakes the thread that sends to it, and the events that are yet to be sent.
     var senders: [String: (signal: any Signal, events: [String])] = [:]
+    /// The events from before the first orders, with which the first senders begin.
+    var earlyEvents: [String] = []
     /// When each running cluster last had a client, keyed by its cluster network.
     var lastUse: [String: ContinuousClock.Instant] = [:]
     /// When each cluster last had a writer, keyed by its cluster network.

@@ -20,6 +20,7 @@ struct FleetDriver: Sendable {
     }
     supervisor.log.onLine.current = { line in
       fleet.state.withLock { state in
+        if state.senders.isEmpty, state.earlyEvents.count < 1000 { state.earlyEvents.append(line) }
         for name in state.senders.keys where name != fleet.ownName && state.senders[name]?.events.count ?? 0 < 1000 {
           state.senders[name]?.events.append(line)
         }
@@ -28,7 +29,9 @@ struct FleetDriver: Sendable {
     supervisor.post("Machine \(fleet.ownName) is the leader of the service", "notification")
     var scalers = ReaderScalers()
     var differences: Set<[String]> = []
+    var interruptions = InterruptionEvents()
     while !fleet.hasEnded, !supervisor.isStopped {
+      post(&interruptions)
       var problems: [String] = []
       let demands = scalers.demands(in: supervisor.store.current) { supervisor.observation(of: $0)?.status }
       do { try round(demands) } catch { problems.append("The placement could not be stored: \(error)") }
@@ -225,9 +228,10 @@ struct FleetDriver: Sendable {
       state.orderedVersion = version
       for name in state.orders.keys.sorted() where state.senders[name] == nil {
         let signal = platform.makeSignal()
-        state.senders[name] = (signal, [])
+        state.senders[name] = (signal, name == fleet.ownName ? [] : state.earlyEvents)
         platform.startThread("machine orders") { send(to: name, signal) }
       }
+      if !state.senders.isEmpty { state.earlyEvents = [] }
       for sender in state.senders.sortedValues { sender.signal.raise() }
     }
   }

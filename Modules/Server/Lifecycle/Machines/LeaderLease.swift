@@ -77,7 +77,7 @@ final class LeaderLease: Sendable {
       held.withLock { $0 = (record, new) }
       return record
     }
-    throw ControlError("another machine has become the leader")
+    throw ControlError(LeaderFailure.lostRace)
   }
 
   /// Renews the lease, makes the replica `version` current if one is given, and returns false if the lease is lost.

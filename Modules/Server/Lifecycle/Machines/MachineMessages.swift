@@ -133,6 +133,9 @@ struct MachineReport: Codable, Equatable, Sendable {
   var orders: String?
   /// The version of the newest `ServiceReplica` on the machine.
   var replica: String?
+  /// Why the machine's last leader process has failed, unless that was long ago or a leader has worked since.
+  var leaderFailure: String?
+  var interruption: Interruption?
 
   var hosts: [Host] = []
   var volumes: [String: Volume] = [:]

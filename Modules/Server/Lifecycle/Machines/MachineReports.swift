@@ -62,18 +62,6 @@ final class MachineReports: Sendable {
     return zones.map { address($0.address, MachineIdentity.Port.etcd) }
   }
 
-  /// What keeps the service from having a leader, as far as the reports tell.
-  var reasonsForNoLeader: String {
-    let reports: [MachineReport] = recent().map(\.report)
-    let silent = Set(all.keys + identity.members.map(\.name)).subtracting(reports.map(\.machine.name)).sorted()
-    let failing: [String] = reports.filter { $0.hasEtcdProblem == true }.map(\.machine.name)
-    var text: String = "It needs the machines of two zones with their etcd members."
-    if !silent.isEmpty { text += " These machines do not respond: \(silent.joined(separator: ", "))." }
-    if !failing.isEmpty { text += " etcd does not work on these machines: \(failing.joined(separator: ", "))." }
-    if failing.count >= 2 { text += " If two of them have lost their disks, run `borealis machine reset-etcd DIR`." }
-    return text
-  }
-
   func dial(_ machines: [String]) { for host in machines { link.dial(address(host, MachineIdentity.Port.machine)) } }
 
   func receive(_ sent: MachineReport, from peer: PeerID) {

@@ -76,6 +76,12 @@ protocol DeletingStore: ClusterStore {
 protocol LeaderProcess: Sendable {
   func signal(_ number: Int32) -> Bool
   func waitForExit(milliseconds: UInt64)
+  /// How the process has ended, unless it still runs or has exited successfully.
+  var abnormalEnding: String? { get }
+}
+
+extension LeaderProcess {
+  var abnormalEnding: String? { nil }
 }
 
 /// The storage nodes of one volume on this machine, which `NodeServer` implements.

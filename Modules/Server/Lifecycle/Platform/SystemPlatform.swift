@@ -68,6 +68,7 @@ extension NodeServer: RunningNodes {
 
 extension ChildProcess: LeaderProcess {
   func waitForExit(milliseconds: UInt64) { _ = waitForEnd(milliseconds: milliseconds) }
+  var abnormalEnding: String? { ending.flatMap { $0 == .exited(0) ? nil : $0.description } }
 }
 
 extension ServiceLink: MachineLink {

@@ -30,7 +30,16 @@ final class Supervisor: Sendable {
   private let maintenance = platform.makeSignal()
 
   /// Opens a service's directory and catalog, as the leader if it has several machines; blocks.
-  init(directory: String, _ options: LifecycleService.Options, expiredLease: String?) throws(LifecycleError) {
+  convenience init(directory: String, _ options: LifecycleService.Options, expiredLease: String?) throws(LifecycleError)
+  {
+    do { try self.init(opening: directory, options, expiredLease) } catch {
+      if expiredLease != nil { LeaderFailure(in: directory).record(error) }
+      throw error
+    }
+  }
+  private init(opening directory: String, _ options: LifecycleService.Options, _ expiredLease: String?)
+    throws(LifecycleError)
+  {
     let fleet: Fleet? = try Self.lead(directory, options, expiredLease)
     var isOpen = false
     defer { if !isOpen { fleet?.end() } }

@@ -24,6 +24,7 @@
       var isStopping = false
       var hasStopped = false
       var leaderProcess: (any LeaderProcess)?
+      var interruption: Interruption?
     }
 
     package let directory: String
@@ -38,6 +39,7 @@
     private let ordered = platform.makeSignal()
     private let probe: DiskProbe
     private let survey: MachineSurvey
+    private let leaderFailure: LeaderFailure
     private let files: MachineFiles
     private let volumes: MachineVolumes
     private let hosts: MachineHosts
@@ -67,6 +69,7 @@
       self.log = log
       probe = DiskProbe(in: path)
       survey = MachineSurvey(in: path, options)
+      leaderFailure = LeaderFailure(in: path)
       files = try MachineFiles(in: path, hostsFile: options.hostsFile)
       volumes = try MachineVolumes(in: path, reports, changed: changed, log: log)
       hosts = try MachineHosts(in: path, program: options.program, reports, changed: changed)
@@ -74,6 +77,7 @@
       etcd = try platform.startEtcdMember(
         in: path, variables: etcdVariables, generation: files.generation, reports, log: log)
       let lease = try LeaderLease(reports)
+      state.withLock { [found = probe.interruption] in $0.interruption = found }
       reports.link.serve { [self] peer, request in
         answer(request, of: peer)
       } forUsers: { [self] request in
@@ -123,6 +127,7 @@
       volumes.stop()
       leader?.waitForExit(milliseconds: 10_000)
       etcd.stop()
+      probe.noteShutdown()
       reports.link.close()
       Files.closeLocked(lock)
     }
@@ -141,7 +146,9 @@
           report.term = state.term
           report.orders = state.applied
           report.problems = state.problems
+          report.interruption = state.interruption
         }
+        report.leaderFailure = leaderFailure.reason
         if let problem = probe.problem {
           report.hasDiskProblem = true
           report.problems.append("it cannot write, so it gets no instances until its disk is repaired: \(problem)")
@@ -197,7 +204,10 @@
           guard term >= state.term else { return false }
           state.term = term
           state.leader = peer
-          if case .orders(_, let id, let orders) = request { state.pending = (id, orders) }
+          guard case .orders(_, let id, let orders) = request else { return true }
+          state.pending = (id, orders)
+          if state.interruption?.term == nil { state.interruption?.term = term }
+          leaderFailure.clear()
           return true
         }
         guard isCurrent else { return .refused("another machine has become the leader") }
@@ -255,7 +265,10 @@
           if error == .outcomeUnknown { throw LifecycleError.outcomeUnknown("The leader has failed.") }
         }
       } while await Self.sleep(milliseconds: 50, until: deadline)
-      return .refused("The service has no leader, so nothing was changed. \(reports.reasonsForNoLeader)")
+      // Only a leader authenticates HTTP requests, so their senders do not get the texts of errors.
+      let isHTTP: Bool = if case .http = request { true } else { false }
+      let reasons: MissingLeader = MissingLeader(reports, quotesErrors: !isHTTP)
+      return .refused("The service has no leader, so nothing was changed. \(reasons)")
     }
     private static func sleep(milliseconds: Int, until deadline: ContinuousClock.Instant) async -> Bool {
       (try? await Task.sleep(for: .milliseconds(milliseconds))) != nil && platform.now < deadline
@@ -267,6 +280,7 @@
       var yieldsUntil: ContinuousClock.Instant = platform.now
       while !state.withLock({ $0.isStopping }) {
         platform.sleep(milliseconds: 500)
+        leaderFailure.observe(state.withLock { $0.leaderProcess })
         // No leader is started while the lease cannot be read. `EtcdMember` reports the problems of etcd.
         let text = try? lease.read()
         if text != seen.text { seen = (text, platform.now) }
@@ -277,7 +291,8 @@
         let delay = (text?.isEmpty == true ? .zero : LeaderLease.duration) + .seconds(rank) * 1.5
         guard let text, platform.now - seen.since >= delay else { continue }
         state.withLock { state in
-          _ = state.leaderProcess?.signal(SIGKILL)
+          _ = state.leaderProcess.take()?.signal(SIGKILL)
+          leaderFailure.noteStart()
           do {
             state.leaderProcess = try platform.startLeader(
               program: options.program, arguments: arguments, expiredLease: text)
