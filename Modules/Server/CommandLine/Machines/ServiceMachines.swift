@@ -68,11 +68,15 @@ extension LeaderClient {
     print(table(header, rows.map { $0.map(printable) }).joined(separator: "\n"))
     for problem in status.machines.flatMap(\.problems) + (status.peerProblems ?? []) { print(printable(problem)) }
     for finding in status.machines.flatMap({ $0.findings ?? [] }) { print(printable(finding.message)) }
-    let more = status.degraded.count > 10 ? " and \(status.degraded.count - 10) more" : ""
-    print(
-      status.degraded.isEmpty
-        ? "Every cluster has all its copies."
-        : "These clusters lack a copy: \(status.degraded.prefix(10).joined(separator: ", "))\(more).")
+    let lists: [(title: String, clusters: [String])] = [
+      ("These clusters lack a copy", status.degraded),
+      ("These clusters have not confirmed their copies recently", status.unconfirmed ?? []),
+    ].filter { !$0.clusters.isEmpty }
+    for (title, clusters) in lists {
+      let more: String = clusters.count > 10 ? " and \(clusters.count - 10) more" : ""
+      print("\(title): \(clusters.prefix(10).joined(separator: ", "))\(more).")
+    }
+    if lists.isEmpty { print("Every cluster has all its copies.") }
   }
 
   /// Changes the state of a machine, and waits until it has no instances (`draining`) or has been removed (`removing`).

@@ -27,7 +27,7 @@ export function health({ findings, state, status }) {
   return status.isPaused ? badge("idle", "Paused") : badge("ok", "Healthy");
 }
 
-function machinesCard({ machines, degraded }) {
+function machinesCard({ machines, degraded, unconfirmed = [] }) {
   const rows = machines.map(({ record, responds, isLeader, freeBytes, totalBytes, instances, volumes }) => [
     [h("strong", record.name), h("div.muted", isLeader ? `${record.address}, leader` : record.address)],
     responds ? badge(record.state === "active" ? "ok" : "idle", capitalized(record.state)) : badge("critical", "Lost"),
@@ -43,6 +43,8 @@ function machinesCard({ machines, degraded }) {
     machines.flatMap(({ problems }) => problems.map(problem)),
     machines.flatMap(({ findings }) => (findings ?? []).map(({ message }) => problem(message))),
     degraded.length > 0 && problem(`These clusters lack a copy: ${degraded.join(", ")}`),
+    unconfirmed.length > 0 &&
+      h("p.notice", `These clusters have not confirmed their copies recently: ${unconfirmed.join(", ")}`),
   );
 }
 

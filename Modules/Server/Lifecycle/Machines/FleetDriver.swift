@@ -171,7 +171,9 @@ struct FleetDriver: Sendable {
     }
     let degraded: [ClusterRecord] = countsClusters ? degradedClusters(in: catalog) : []
     return ServiceStatus(
-      machines: machines, degraded: degraded.map(\.identifier), changes: countsClusters ? changes(in: catalog) : nil,
+      machines: machines, degraded: degraded.map(\.identifier),
+      unconfirmed: countsClusters ? clusters(withCopies: .unconfirmed, in: catalog).map(\.identifier) : nil,
+      changes: countsClusters ? changes(in: catalog) : nil,
       peerProblems: supervisor.peers.problems)
   }
   private func changes(in catalog: Catalog) -> [String] {
@@ -186,16 +188,6 @@ struct FleetDriver: Sendable {
     guard let last = fleet.reports.all[machine] else { return platform.now - fleet.began < FleetView.hostTimeout }
     return last.silence < FleetView.hostTimeout
       && supervisor.store.current.machine(machine)?.matches(last.report.machine) != false
-  }
-  /// Returns the clusters that lack a copy of their volume.
-  func degradedClusters(in catalog: Catalog) -> [ClusterRecord] {
-    let responding: Set<String> = Set(catalog.machines.map(\.name).filter(responds))
-    return catalog.clusters.filter { cluster in
-      guard let placement = cluster.placement else { return false }
-      let seen = placement.activity == .running ? supervisor.observation(of: cluster.id)?.status : nil
-      return placement.isDegraded || placement.isLost || !responding.isSuperset(of: placement.machines)
-        || seen.map { $0.redundancy != nil && !FleetView.Copies($0).areComplete } == true
-    }
   }
 
   // MARK: Orders

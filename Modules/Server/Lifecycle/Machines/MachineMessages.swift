@@ -192,6 +192,8 @@ package struct ServiceStatus: Codable, Equatable, Sendable {
   package let machines: [MachineStatus]
   /// The identifiers of the clusters that lack a copy of their volume.
   package let degraded: [String]
+  /// The other clusters whose copies have not been counted recently, or nil if the leader runs release 0.5.0.
+  package var unconfirmed: [String]?
   /// The machines that are stopping and the instances that are starting, or nil if the leader runs release 0.4.0.
   var changes: [String]?
   /// Why the services of other Regions cannot be reached.

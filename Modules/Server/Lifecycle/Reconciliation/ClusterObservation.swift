@@ -15,6 +15,8 @@ struct ClusterObservation: Sendable {
     case running(ClusterStatus)
   }
   var process: Process
+  /// When the observation began.
+  var time: ContinuousClock.Instant = platform.now
   var file: ClusterFile?
   var network: ManagedNetwork?
   /// Whether no process runs the cluster, and its directory has lost `cluster.json` or its volume.
