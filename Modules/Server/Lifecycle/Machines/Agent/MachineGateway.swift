@@ -21,6 +21,8 @@
       var lastUse: [String: ContinuousClock.Instant] = [:]
       var problems: [String] = []
       var balancer = GatewayBalancer()
+      /// The starts and resumes, by cluster network.
+      var starts = ClusterStarts()
     }
     /// The time without a report after which a machine gets no new clients.
     private static let routingTimeout = Duration.milliseconds(1500)
@@ -58,6 +60,7 @@
       }
       let servers: [EngineAddress] = gateway.clients.compactMap(\.server)
       let former: [EngineAddress: MachineOrders.Route] = table.withLock { $0.routes }
+      let machines: [MachineReport] = reports.recent(Self.routingTimeout).map(\.report)
       let known = table.withLock { table in
         for (name, ranges) in found {
           table.resolved[name] =
@@ -69,6 +72,8 @@
           $0[.init(machine: names[$1.host] ?? "", port: $1.port), default: 0] += 1
         }
         table.routes = routes ?? table.routes
+        if let orders { table.starts.update(routes: orders.routes, now: .now) }
+        table.starts.noteServing(among: machines)
         return table
       }
       gateway.disconnect { client in
@@ -146,12 +151,18 @@
       if wasIdle { changed.raise() }
       let machines = reports.recent(routingTimeout).map(\.report)
       let zone: String = reports.identity.own.zone
+      // A host without a writer would refuse the client after a few seconds, so the client of a resume waits here.
+      let (isStarting, isRecent): (Bool, Bool) = table.withLock { table in
+        if table.starts.isStarting(route.network, now: .now) { table.starts.noteServing(among: machines) }
+        return (table.starts.isStarting(route.network, now: .now), table.starts.isRecent(route.network, now: .now))
+      }
+      if isStarting { return .wait }
       if !route.isPaused, let server = table.withLock({ $0.balancer.choose(for: route, among: machines, from: zone) }),
         let host = resolved[server.machine]
       {
         return .connect(EngineAddress(host: host, port: server.port))
       }
-      guard .now - client.arrival > clientWaitTimeout else { return .wait }
+      guard .now - client.arrival > clientWaitTimeout, !isRecent else { return .wait }
       return refusal("the endpoint has no available instance", isDenied: false)
     }
   }
