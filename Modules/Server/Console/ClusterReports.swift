@@ -14,10 +14,15 @@
 
     /// Returns the cluster's status, its names and addresses, and the findings of `borealis check`.
     func overview() async -> JSON {
-      let (seen, findings) = isMeantToRun ? await check() : (nil, [])
+      var (seen, findings) = isMeantToRun ? await check() : (nil, volumeFindings)
+      if let record, let hosts {
+        findings = findings.map { hosts.describing($0, of: record) }
+        if let status = seen?.status { seen?.status = hosts.describing(status, of: record) }
+      }
+      let activity: String? = state?.status != .available ? nil : isPaused ? "paused" : isStarting ? "starting" : nil
       return [
         "id": id, "name": name, "engine": engine, "directory": ShellWord.quoted(directory), "region": record?.region,
-        "state": isPaused && state?.status == .available ? "paused" : state?.status.rawValue,
+        "state": activity ?? state?.status.rawValue,
         "tags": record?.annotations.tags, "names": names, "addresses": addresses,
         "user": record?.masterUsername, "database": record?.databaseName, "status": seen?.status,
         "global": seen?.global, "configuration": configuration, "authority": authority,

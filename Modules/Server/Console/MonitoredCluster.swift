@@ -32,6 +32,10 @@
     var isPaused = false
     /// Whether the cluster is expected to be running, so that a missing response indicates a problem.
     var isMeantToRun = true
+    /// Whether a service on several machines is starting or resuming the cluster.
+    var isStarting = false
+    /// The names that users of a managed cluster know.
+    var hosts: HostNames?
     /// The findings for the volume of a cluster that is not meant to run.
     var volumeFindings: [HealthCheck.Finding] = []
     /// What the service knows about the backup of a managed cluster.
@@ -56,6 +60,7 @@
       authority = service.certificateAuthority
       isOnMachines = service.options.machine != nil
       isPaused = service.isPaused(record)
+      (isStarting, self.hosts) = (check.isStarting(record), check.hosts)
       backup = service.backupCondition(of: record)
       fetchFiles = { service.fetchFiles(of: record, unlessWithin: $0) }
     }

@@ -36,9 +36,16 @@ package struct ServiceCheck: Sendable {
       + (machine.findings ?? [])
   }
 
-  /// Returns whether a cluster has to respond, which a starting one on several machines has to after 15 seconds.
+  /// Describes the hosts that a message of a cluster names.
+  package var hosts: HostNames { supervisor.log.hosts }
+  /// Returns whether a cluster on several machines is starting or resuming, and has not exceeded the time for that.
+  package func isStarting(_ cluster: ClusterRecord) -> Bool {
+    !cluster.instances.isEmpty && supervisor.views?.isStarting(cluster.id) == true
+  }
+  /// Returns whether a cluster has to respond; on several machines, one whose hosts are replaced gets 15 seconds.
   package func isMeantToRun(_ cluster: ClusterRecord, _ state: ClusterState) -> Bool {
     guard !supervisor.store.current.isPaused(cluster), !state.instances.isEmpty else { return false }
+    if state.status != .failed, isStarting(cluster) { return false }
     if state.status == .starting { return supervisor.observation(of: cluster.id)?.silence ?? .zero > .seconds(15) }
     let isNew: Bool = state.instances.allSatisfy { $0.status == .creating }
     return !isNew && ![.creating, .stopping, .stopped, .deleting].contains(state.status)
@@ -56,8 +63,8 @@ package struct ServiceCheck: Sendable {
       findings.append(HealthCheck.backupStalled.finding("the catalog is not backed up: \(problem)"))
     }
     // The clusters are checked at the same time, so that one that does not respond delays no other.
-    for (name, task) in catalog.clusters.map({ one in (one.identifier, Task { await check(one, in: catalog) }) }) {
-      findings += await task.value.map { $0.of(cluster: name) }
+    for (cluster, task) in catalog.clusters.map({ one in (one, Task { await check(one, in: catalog) }) }) {
+      findings += await task.value.map { hosts.describing($0, of: cluster).of(cluster: cluster.identifier) }
     }
     let (machines, clusters) = (status.map { " on \($0.machines.count) machines" } ?? "", catalog.clusters.count)
     return Report(
@@ -73,10 +80,17 @@ package struct ServiceCheck: Sendable {
     let host: ClusterPlacement.Host? = supervisor.views?.leadHost(of: cluster.id) ?? cluster.placement?.hosts.first
     return ComparedCluster(identifier: cluster.identifier, name: host?.name ?? cluster.id, machine: host?.machine)
   }
+  private func causeOfFailure(of cluster: ClusterRecord) -> String {
+    if cluster.placement?.lacksQuorum == true {
+      return "two machines have lost their copies; `aws rds describe-events` names them and the remedy"
+    }
+    let cause: String? = cluster.failure ?? supervisor.views?.failure(of: cluster.id)
+    return cause.map { hosts.describing($0, of: cluster) } ?? "`aws rds describe-events` shows the cause"
+  }
   private func check(_ cluster: ClusterRecord, in catalog: Catalog) async -> [HealthCheck.Finding] {
     let state: ClusterState = supervisor.state(of: cluster, in: catalog)
     let failure: [HealthCheck.Finding] =
-      state.status == .failed ? [HealthCheck.clusterFailed.finding("`aws rds describe-events` shows the cause")] : []
+      state.status == .failed ? [HealthCheck.clusterFailed.finding(causeOfFailure(of: cluster))] : []
     guard isMeantToRun(cluster, state) else {
       let backup = supervisor.backupCondition(of: cluster.id)
       return failure + findings(ofStopped: cluster)

@@ -124,7 +124,9 @@ function content() {
     : error;
   const body = updatedAt ? page.view() : !error && h("progress", { "aria-label": "Loading" });
   const isOfHost =
-    ["load", "metrics", "logs", "cost"].includes(route.name) && app.cluster?.status?.instances.some(({ host }) => host);
+    ["load", "metrics", "logs", "cost"].includes(route.name) &&
+    !app.cluster?.state &&
+    app.cluster?.status?.instances.some(({ host }) => host);
   const scope =
     isOfHost && h("p.notice", "This page covers only the instances of this host. Each host has a console of its own.");
   return h(

@@ -104,10 +104,12 @@ function picture(cluster, action) {
       h("span.muted", address(cluster, endpoint)),
     ),
   );
+  // Only a node that was stopped on request is down without a reason.
   const drill = (zone) =>
-    isLost(zone)
-      ? action(`Restore zone ${zone}`, "restoreZone", { target: zone }, "small primary")
-      : action(`Lose zone ${zone}`, "loseZone", { target: zone }, "small destructive");
+    !isLost(zone)
+      ? action(`Lose zone ${zone}`, "loseZone", { target: zone }, "small destructive")
+      : inZone(status.nodes, zone).some((node) => !node.trouble) &&
+        action(`Restore zone ${zone}`, "restoreZone", { target: zone }, "small primary");
   return h(
     "div.picture",
     h("div.endpoints", endpoints),
@@ -192,6 +194,7 @@ function configuration({ version, group, isEncrypted, isProtected, retentionDays
 
 function absence({ state, configuration }) {
   if (state === "stopped") return "The cluster is stopped. Its data, instances and addresses are kept.";
+  if (state === "paused") return "The cluster is paused. The next connection resumes it.";
   if (configuration?.instances.length === 0) return "The cluster has no instance.";
   if (["creating", "starting", "stopping", "deleting"].includes(state)) return `The cluster is ${state}.`;
   return "There is no current status, because the cluster is not running or does not respond.";

@@ -50,6 +50,7 @@ extension Catalog {
     var file = target.newFile(replication: placement.replication)
     var instance = file.instances.first { $0.identifier == host.instance } ?? file.instances[0]
     instance.identifier = host.instance
+    instance.zone = machine(host.machine)?.zone ?? instance.zone
     if placement.scaledReaders.contains(where: { $0.id == host.instance }) { instance.tier = 15 }
     // A cluster file always lists a writer. The writer assignment decides the role in which the instance really runs.
     instance.role = .writer

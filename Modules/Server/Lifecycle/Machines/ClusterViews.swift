@@ -27,6 +27,7 @@ final class ClusterViews: Sendable {
   private let fleet: Fleet
   private let store: CatalogStore
   private let views = Guarded<[String: Serialized<View>]>([:])
+  private let starts: Guarded<ClusterStarts> = Guarded(ClusterStarts())
 
   init(_ fleet: Fleet, _ store: CatalogStore) {
     self.fleet = fleet
@@ -46,6 +47,19 @@ final class ClusterViews: Sendable {
     views.withLock { $0.removeValue(forKey: id) }?.withLock { $0.tunnel?.stop() }
     Files.removeAll(directory(of: id))
   }
+
+  /// Notes the hosts and the starts in the current catalog; it does not block.
+  func noteCatalog(hosts: HostNames) {
+    // The catalog is read under the lock, so that its versions are noted in their order.
+    starts.withLock { starts in
+      let catalog: Catalog = store.current
+      hosts.learn(from: catalog)
+      let activities: [(String, Bool)] = catalog.clusters.map { ($0.id, $0.placement?.activity == .running) }
+      starts.update(isRunning: Dictionary(activities) { $1 }, now: platform.now)
+    }
+  }
+  /// Returns whether a cluster has recently been started or resumed, and does not accept clients yet.
+  func isStarting(_ id: String) -> Bool { starts.withLock { $0.isStarting(id, now: platform.now) } }
 
   private func report(of host: ClusterPlacement.Host) -> MachineReport.Host? {
     guard let received = fleet.reports.all[host.machine], received.silence < .seconds(3) else { return nil }
@@ -109,6 +123,7 @@ final class ClusterViews: Sendable {
         if reader.leavingSince != nil { status.instances[index].state = "leaving" }
       }
       seen.process = .running(status)
+      if status.instances.contains(where: \.acceptsClients) { starts.withLock { $0.noteServing(id) } }
     }
     let failing = (record.placement?.hosts ?? []).filter { report(of: $0)?.failure != nil }
     seen.failedInstances = Set(failing.map(\.instance))
@@ -116,13 +131,18 @@ final class ClusterViews: Sendable {
       let isAwaited = seen.status == nil && record.placement?.activity == .running
       view.silentSince = isAwaited ? view.silentSince ?? platform.now : nil
       seen.silence = view.silentSince.map { platform.now - $0 } ?? .zero
-      if seen.silence > .seconds(60) { seen.process = .unresponsive }
+      if seen.silence > .seconds(60), !isStarting(id) { seen.process = .unresponsive }
     }
     return seen
   }
   /// Returns why the hosts of a cluster cannot start, if they report that.
   func failure(of id: String) -> String? {
-    store.current.cluster(id: id)?.placement?.hosts.lazy.compactMap { self.report(of: $0)?.failure }.first
+    let hosts: [ClusterPlacement.Host] = store.current.cluster(id: id)?.placement?.hosts ?? []
+    for host in hosts {
+      guard let found = report(of: host), let reason = found.failure ?? found.serverFailure else { continue }
+      return "host \(host.name) cannot start: \(reason)"
+    }
+    return nil
   }
 
   // MARK: Logs and metrics

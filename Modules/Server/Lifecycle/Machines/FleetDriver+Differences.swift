@@ -14,9 +14,10 @@ extension FleetDriver {
     }
     return (current + (placement.failedStarts ?? [])).map { failed in
       let name: String = cluster.instances.first { $0.id == failed.instance }?.identifier ?? failed.instance
+      let reason: String = supervisor.log.hosts.describing(failed.reason, of: cluster)
       return MachineComparison.Difference(
         machine: failed.machine, topic: "start of \(failed.instance)",
-        message: "Machine \(failed.machine) cannot start instance \(name): \(failed.reason)", isComparison: false)
+        message: "Machine \(failed.machine) cannot start instance \(name): \(reason)", isComparison: false)
     }
   }
 

@@ -149,7 +149,7 @@ struct FleetDriver: Sendable {
     let differences: [MachineComparison.Difference] = countsClusters ? differences(in: catalog, view) : []
     let machines = catalog.machines.filter { $0.state != .removed }.map { machine in
       let report = responds(machine.name) ? received[machine.name]?.report : nil
-      var problems = (report?.problems ?? []).map { "Machine \(machine.name): \($0)" }
+      var problems = (report?.problems ?? []).map { "Machine \(machine.name): \(supervisor.log.hosts.describing($0))" }
       if !responds(machine.name) {
         let last = received[machine.name].flatMap { $0.silence < FleetView.hostTimeout ? $0.report.machine : nil }
         problems.append(last.flatMap(machine.reasonToIgnore) ?? "Machine \(machine.name) does not respond")

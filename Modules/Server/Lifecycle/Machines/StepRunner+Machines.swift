@@ -90,7 +90,10 @@ extension StepRunner {
       if current.placement?.activity == .stopped { current.placement?.begin() }
     }
     var hasWriter = false
-    _ = waitUntil(seconds: 60) {
+    let began: ContinuousClock.Instant = platform.now
+    _ = waitUntil(seconds: Int(ClusterStarts.timeout.components.seconds)) {
+      // A start that is only slow gets more time than one that has reported an error.
+      if platform.now - began >= .seconds(60), views.failure(of: record.id) != nil { return true }
       let (catalog, seen) = (supervisor.store.current, supervisor.observation(of: record.id))
       hasWriter = seen?.status?.instances.contains { $0.role == "writer" && $0.acceptsClients } == true
       // A secondary cluster has no writer, and its volume may know of that role before the catalog does.

@@ -11,6 +11,8 @@ final class EventLog: Sendable {
 
   /// Receives each new event as a line of the file.
   let onLine = Callback<@Sendable (String) -> Void>()
+  /// The hosts of a service on several machines, which events describe by their instances and machines.
+  let hosts: HostNames = HostNames()
   private let path: String
   private let kept: Guarded<[LifecycleEvent]>
 
@@ -41,7 +43,7 @@ final class EventLog: Sendable {
     time: UInt64 = platform.wallClock
   ) {
     let name = cluster.instances.first { $0.id == instance }?.identifier
-    let text = cluster.instances.reduce(message) { $0.replacingOccurrences(of: $1.id, with: $1.identifier) }
+    let text: String = hosts.describing(message, of: cluster)
     add(
       LifecycleEvent(
         time: time, region: cluster.region, sourceType: name == nil ? "db-cluster" : "db-instance",

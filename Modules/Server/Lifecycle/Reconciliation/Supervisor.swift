@@ -124,6 +124,7 @@ final class Supervisor: Sendable {
   }
   /// Wakes the existing workers, and starts a worker for each cluster that has none and is not dormant.
   func catalogChanged() {
+    views?.noteCatalog(hosts: log.hosts)
     let (known, new) = state.withLock { state in
       let known = state.workers.sortedValues
       let (catalog, dormant) = (store.current, store.current.dormantClusters)
