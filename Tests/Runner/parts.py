@@ -406,6 +406,8 @@ PARTS = [
     Part("service-faults", LONG, 240, 1800, aws("partial_faults.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
     Part("service-clocks", LONG, 200, 1800, aws("clocks.py"), alone=True, needs=("aws", "etcd"), needs_root=True),
+    Part("service-reports", LONG, 400, 2400, aws("service_reports.py"), alone=True,
+         needs=(*AWS_MYSQL, "etcd", "chromium", "postgresql17"), needs_root=True),
     Part("service-operations", LONG, 330, 1800, aws("service_operations.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
     Part("service-differences", LONG, 400, 1800, aws("service_differences.py"), alone=True, needs=("aws", "etcd"),
