@@ -92,9 +92,10 @@ def blue_green(fleet: Fleet) -> None:
         leader.lose()
         report("the leader was lost in a switchover", running)
         leader.boot()
-        settle(fleet)
+        fleet.wait_for_copies()
         listed = fleet.rds.describe_blue_green_deployments
         wait_until("the switchover has ended", lambda: "SWITCHOVER_IN_PROGRESS" not in str(listed()))
+        settle(fleet)
         if "SWITCHOVER_FAILED" in str(listed()):
             fleet.rds.switchover_blue_green_deployment(**name)
         finish(name)
