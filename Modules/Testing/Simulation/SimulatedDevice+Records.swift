@@ -9,6 +9,7 @@ extension SimulatedDevice {
     let header: RecordHeader
     /// The sequence number of its chunk.
     let chunk: UInt64
+    let slot: Int
   }
 
   /// Returns the records of all intact flush blocks in the log file, including those of retired chunks.
@@ -27,7 +28,7 @@ extension SimulatedDevice {
         else { continue }
         var at: Int = start + 64
         while at < end, let header = try? RecordHeader.decode(raw, at: at) {
-          records.append(IntactRecord(header: header, chunk: UInt64(number(start + 8))))
+          records.append(IntactRecord(header: header, chunk: UInt64(number(start + 8)), slot: start / chunkSize))
           at += header.encodedSize
         }
       }

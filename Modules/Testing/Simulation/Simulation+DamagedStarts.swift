@@ -44,7 +44,11 @@ extension Simulation {
     }
     guard !node.hasForgotten else { return }
     let (known, lastSealed): (Set<LSN>, UInt64) = (Set(indexed.map(\.lsn)), process.machine.journaled.lastSealed)
-    for record in device.intactRecords(chunkSize: process.machine.layout.chunkSize) where record.chunk > lastSealed {
+    let layout: DiskLayout = process.machine.layout
+    for record in device.intactRecords(chunkSize: layout.chunkSize) where record.chunk > lastSealed {
+      // A block that a misdirected write has put into another slot than its chunk's is lost.
+      let start: UInt64? = layout.chunks.first { $0.sequence == record.chunk }?.records.offset
+      if let start, Int(start) / layout.chunkSize != record.slot { continue }
       let (lsn, history): (LSN, SegmentHistory) = (record.header.lsn, fleet[node.id][record.header.group])
       guard lsn <= history.scl, !known.contains(lsn) else { continue }
       return verdicts.report(

@@ -11,7 +11,11 @@ extension Simulation {
   func salvage(_ survivors: [SimulatedNode], isProven: Bool) {
     let acknowledged: LSN = oracle.transactions.filter(\.isAcknowledged).map(\.lsn).max() ?? .zero
     let isIntact: Bool = memory.wrongBase == nil && !survivors.contains { fleet[$0.id].hasRot }
-    let isComplete: Bool = isProven && isIntact && acknowledged > .zero
+    // A proof can count on an empty segment that a node with a full disk has only in memory.
+    let isStored: Bool = survivors.allSatisfy { node in
+      node.process.map { $0.machine.journaled.segments.count >= $0.machine.configurations.count } ?? true
+    }
+    let isComplete: Bool = isProven && isIntact && isStored && acknowledged > .zero
     // The files of a running node are what a crash of its process would leave.
     let disks: [SurvivingDisk] = survivors.compactMap { try? SurvivingDisk($0.disk.device) }
     guard !disks.isEmpty else { return }
