@@ -199,9 +199,11 @@ package struct DirectoryService: Sendable {
     let usage = UsageRecorder(cluster, directory: directory)
     let counting = Task { await usage.run() }
     let proxy = ProxyService(definition, security.access, part: program?.base.proxy?.part)
+    let aurora: AuroraService? = AuroraService(definition)
+    let managed = ManagedHostService(definition, listeners) { aurora?.publishTopology(of: $0, in: $1) }
     let all: [(any ClusterFeature)?] = [
       listeners, AvailabilityRecorder(cluster, deployment, directory: directory), definition, security,
-      EngineService(definition), BlueGreenWatch(definition), AuroraService(definition, listeners), proxy,
+      EngineService(definition), BlueGreenWatch(definition), managed, aurora, proxy,
       SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners),
     ]
     let features: [any ClusterFeature] = all.compactMap(\.self)
