@@ -55,8 +55,10 @@ extension RegionHost {
 
 extension NodeLink {
   /// Whether an address, ignoring its port, belongs to a removed machine and to no current member of the roster.
+  ///
+  /// In a service it is always false, because a machine that a volume has left can still run the cluster's hosts.
   func hasRemoved(_ address: String?) -> Bool {
-    guard let machines = reportedRoster?.machines, machines.contains(where: { $0.state == .removed }),
+    guard !isOneOfMany, let machines = reportedRoster?.machines, machines.contains(where: { $0.state == .removed }),
       let host = address.flatMap({ try? TCPAddress($0).host })
     else { return false }
     let there = machines.filter { (try? TCPAddress($0.address))?.host == host }

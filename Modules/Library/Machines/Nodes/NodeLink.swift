@@ -35,6 +35,8 @@ final class NodeLink: Sendable {
   let rpc: RPCEndpoint
   /// The addresses that the user has listed, through which the other machines are found.
   private let seeds: [TCPAddress]
+  /// Whether the cluster belongs to a service, whose machines many clusters share.
+  let isOneOfMany: Bool
   private let state = Guarded(State())
 
   /// The machines with storage nodes, which can be added and removed while the process runs.
@@ -52,6 +54,7 @@ final class NodeLink: Sendable {
     guard !seeds.isEmpty, Set(seeds).count == seeds.count else {
       throw MachinesError(.invalidArgument, "list the address of every machine with storage nodes exactly once")
     }
+    self.isOneOfMany = isOneOfMany
     rpc = try RPCEndpoint(
       cluster: cluster, security, listening: listening, allowsApplicationBundle: allowsApplicationBundle,
       isOneOfMany: isOneOfMany)
