@@ -90,6 +90,30 @@ groups:
           summary: "Instance {{ $labels.db_instance }} uses {{ $value | humanizePercentage }} of its connections"
           description: Close idle connections, or choose a larger instance class.
 
+      - alert: BorealisWraparound
+        expr: max by (cluster, region) ({__name__=~"borealis_transaction_id_age|borealis_multixact_id_age"}) > 1e9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has IDs of the age {{ $value | humanize }} that are not frozen"
+          description: PostgreSQL refuses writes near 2.1 billion. Run `borealis check` for the database and the remedy.
+
+      - alert: BorealisSlotRetainsWAL
+        expr: max by (cluster, region, slot) (borealis_replication_slot_retained_bytes) > 10 * 2^30
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Slot {{ $labels.slot }} of cluster {{ $labels.cluster }} retains {{ $value | humanize1024 }}B of WAL"
+          description: Let its consumer catch up, or drop the slot.
+
+      - alert: BorealisOldTransaction
+        expr: max by (cluster, region, db_instance) (borealis_oldest_transaction_seconds) > 6 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A transaction on {{ $labels.db_instance }} has been open for {{ $value | humanizeDuration }}"
+          description: Old rows cannot be removed meanwhile. Run `borealis check` for the session and the remedy.
+
       - alert: BorealisSnapshotDamaged
         expr: max by (cluster, region, kind, name) (borealis_backup_unrestorable) == 1
         for: 5m

@@ -182,7 +182,7 @@ def problems(update: bool) -> list[str]:
         "Metrics.md": {
             "Recorded metrics": recorded_metrics(named["ClusterMetric"]),
             "Further metrics in Prometheus": prometheus_metrics(
-                named["MetricsPage"] + named["MetricsPage+Backup"] + named["MetricsPage+Machines"]
+                "".join(named[f"MetricsPage{part}"] for part in ("", "+Database", "+Backup", "+Machines"))
             ),
         },
         "AWSAPI.md": operation_tables(files),

@@ -532,6 +532,7 @@ PARTS = [
          needs=("aws", "chromium", "mariadb")),
     Part("prometheus", LONG, 50, 1500, aws("prometheus.py", "", "Monitoring"), needs=("aws", "prometheus"),
          reads_manual=True),
+    Part("database-health", LONG, 300, 1800, aws("database_health.py", "", "Monitoring"), needs=AWS_MYSQL),
     Part("insights", LONG, 110, 1800, aws("insights.py", "", "Monitoring"), needs=AWS_MYSQL),
 
     # The manual, and the tests themselves.

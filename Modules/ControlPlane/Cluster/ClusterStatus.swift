@@ -83,6 +83,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     package var externalReplication: [ExternalReplication]?
     /// One message for each table in which a reader is known to differ from the writer; nil if there are none.
     package var differences: [String]?
+    /// The age of the server's transactions and IDs, and the WAL of its slots; nil if it has not been sampled yet.
+    package var database: DatabaseCondition?
   }
   /// The capacity and resource usage of an instance.
   public struct Load: Sendable, Codable, Hashable {

@@ -29,7 +29,7 @@ extension HealthCheck {
   /// All rules for a cluster.
   package static let rules: [Rule] =
     [notRunning, notResponding, checkFailed] + instanceRules + storageRules + backupRules + hostRules + fleetRules
-    + regionRules
+    + regionRules + databaseRules
 
   /// The free disk space below which a storage node is about to reject writes, because its log cannot grow.
   private static let fullDiskBytes: UInt64 = 64 << 20

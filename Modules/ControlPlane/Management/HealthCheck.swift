@@ -98,6 +98,8 @@ package struct HealthCheck: Sendable, Codable {
   package var minFreeSpace = FreeSpace.percent(10)
   /// The minimum number of hosts that a multi-host cluster must have.
   package var minHosts = 2
+  /// The longest acceptable age of a transaction, or nil for six hours.
+  package var maxTransactionAge: Duration?
 
   package init() {}
 

@@ -203,7 +203,7 @@ package struct DirectoryService: Sendable {
     let managed = ManagedHostService(definition, listeners) { aurora?.publishTopology(of: $0, in: $1) }
     let all: [(any ClusterFeature)?] = [
       listeners, AvailabilityRecorder(cluster, deployment, directory: directory), definition, security,
-      EngineService(definition), BlueGreenWatch(definition), managed, aurora, proxy,
+      EngineService(definition), BlueGreenWatch(definition), managed, aurora, DatabaseSampler(definition), proxy,
       SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners),
     ]
     let features: [any ClusterFeature] = all.compactMap(\.self)

@@ -203,6 +203,43 @@ import Testing
     }
     #expect(waiting == "commits-waiting region-behind")
   }
+  @Test func theInsideOfTheDatabaseIsChecked() throws {
+    func reasons(on instance: Int = 0, _ change: (inout DatabaseCondition) -> Void) throws -> String {
+      var condition = DatabaseCondition()
+      change(&condition)
+      return try self.reasons { $0.status.instances[instance].database = condition }
+    }
+    func slot(_ mebibytes: UInt64, of limit: UInt64?) -> [DatabaseCondition.Slot] {
+      [.init(name: "s", retainedBytes: mebibytes << 20, limitBytes: limit.map { $0 << 20 }, heldIDs: 0)]
+    }
+    func transaction(hours: Int, session: Int?) -> DatabaseCondition.Transaction {
+      .init(seconds: hours * 3600, session: session, preparedAs: nil, user: nil, database: nil)
+    }
+    #expect(try reasons { $0.transactionIDs = .init(database: "d", ids: 999_999_999) } == "")
+    #expect(try reasons { $0.transactionIDs = .init(database: "d", ids: 1_000_000_000) } == "wraparound-near")
+    #expect(try reasons { $0.multixactIDs = .init(database: "d", ids: 1_800_000_000) } == "wraparound-imminent")
+    #expect(try reasons { $0.slots = slot(511, of: 1024) + slot(10_000, of: nil) } == "")
+    #expect(try reasons { $0.slots = slot(512, of: 1024) } == "slot-retains-wal")
+    #expect(try reasons { $0.slots = slot(10_240, of: nil) } == "slot-retains-wal")
+    #expect(try reasons { $0.oldestTransaction = transaction(hours: 6, session: 1) } == "")
+    #expect(try reasons { $0.oldestTransaction = transaction(hours: 7, session: nil) } == "transaction-old")
+    #expect(try reasons(on: 1) { $0.oldestTransaction = transaction(hours: 7, session: 1) } == "transaction-old")
+    #expect(try reasons(on: 1) { $0.oldestTransaction = transaction(hours: 7, session: nil) } == "")
+    #expect(try reasons { $0.problem = "it hangs" } == "database-unknown")
+  }
+  @Test func anOldSampleOfTheDatabaseIsNotShown() {
+    let start: ContinuousClock.Instant = .now
+    var (watch, sample) = (DatabaseConditionWatch(at: start), DatabaseCondition())
+    sample.slots = []
+    func begins(after seconds: Int) -> Bool { watch.begin(at: start + .seconds(seconds)) }
+    func shown(after seconds: Int) -> DatabaseCondition? { watch.condition(at: start + .seconds(seconds)) }
+    #expect(begins(after: 0) && !begins(after: 20) && shown(after: 59) == nil && shown(after: 60)?.problem != nil)
+    watch.finish(with: .success(sample))
+    #expect(shown(after: 59) == sample && shown(after: 60)?.slots == nil)
+    #expect(begins(after: 20))
+    watch.finish(with: .failure(CancellationError()))
+    #expect(!begins(after: 34) && shown(after: 59) == sample && shown(after: 60)?.problem == "CancellationError()")
+  }
   @Test func theManualListsEveryRuleWithItsSeverity() throws {
     let page = URL(filePath: #filePath + "/../../../../Documentation/Operating/Monitoring.md").standardized
     let text = try String(contentsOf: page, encoding: .utf8)

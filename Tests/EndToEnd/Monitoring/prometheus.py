@@ -24,6 +24,9 @@ ELSEWHERE |= {f"borealis_backup_lost_{end}_timestamp_seconds" for end in ("from"
 ELSEWHERE |= {"borealis_backup_unrestorable"}
 # SQLite cannot replicate with outside servers.
 ELSEWHERE |= {"borealis_external_replication_failures"}
+# Only the database servers have these metrics, which database_health.py checks.
+ELSEWHERE |= {"borealis_transaction_id_age", "borealis_multixact_id_age", "borealis_oldest_transaction_seconds"}
+ELSEWHERE |= {"borealis_replication_slot_retained_bytes"}
 OF_SERVICES = {"no-leader", "machine-problem", "machine-differs", "cluster-failed"}
 OF_NODES = {"borealis_node_flush_latency_seconds", "borealis_node_pages_served_total"}
 

@@ -38,6 +38,8 @@ struct HealthCheckCommand: ParsableCommand {
     help: ArgumentHelp(
       "The maximum lag of a reader, a storage node or a secondary Region. Default: 30s.", valueName: "duration"))
   var maxLag: String?
+  @Option(help: ArgumentHelp("The maximum age of an open transaction. Default: 6h.", valueName: "duration"))
+  var maxTransactionAge: String?
   @Option(
     help: ArgumentHelp(
       "The minimum free space on each storage node's disk, such as 20GB or 5%. Default: 10%.", valueName: "size"))
@@ -148,6 +150,7 @@ struct HealthCheckCommand: ParsableCommand {
     if let limit = try span(maxBackupAge, "max-backup-age") { check.maxBackupAge = limit }
     if let limit = try span(maxVerificationAge, "max-verification-age") { check.maxVerificationAge = limit }
     if let limit = try span(maxLag, "max-lag") { check.maxLag = limit }
+    check.maxTransactionAge = try span(maxTransactionAge, "max-transaction-age")
     if let minHosts { check.minHosts = minHosts }
     guard let minFree else { return check }
     if minFree.last == "%", let percent = Double(minFree.dropLast().trimmingCharacters(in: .whitespaces)),

@@ -122,6 +122,7 @@
       }
       guard let status = seen?.status else { return }
       add(status, of: cluster, labels)
+      addDatabases(in: status, of: cluster, labels)
       for sample in await cluster.currentMetrics() {
         guard let metric = ClusterMetric(rawValue: sample.metric) else { continue }
         // Skip removed instances, whose counters the cluster keeps reporting for a while.

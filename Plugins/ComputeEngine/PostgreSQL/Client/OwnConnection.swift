@@ -19,6 +19,8 @@ package enum OwnConnection: String, CaseIterable, Sendable {
   case handover = "borealis handover"
   /// Queries the replication with servers outside the cluster.
   case replication = "borealis replication"
+  /// Queries the age of transactions and the WAL that slots retain.
+  case inspection = "borealis inspection"
 
   /// The `lock_timeout` in milliseconds, or 0 for none.
   ///
