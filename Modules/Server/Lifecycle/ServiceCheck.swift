@@ -30,7 +30,8 @@ package struct ServiceCheck: Sendable {
   package func findings(of machine: MachineStatus) -> [HealthCheck.Finding] {
     var problems: [String] = machine.problems
     if let free = machine.freeBytes, let total = machine.totalBytes, limits.minFreeSpace.exceeds(free, of: total) {
-      problems.append("Machine \(machine.record.name) has only \(ByteCount(free)) of free disk space")
+      let remedy: String = supervisor.driver?.remedy(forFilling: machine.record.name, limits) ?? ""
+      problems.append("Machine \(machine.record.name) has only \(ByteCount(free)) of free disk space; \(remedy)")
     }
     return problems.map { HealthCheck.machineProblem.finding($0, subject: machine.record.name) }
       + (machine.findings ?? [])

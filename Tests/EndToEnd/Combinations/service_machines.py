@@ -29,6 +29,7 @@ class Machines(API):
         # The volumes always have six copies.
         super().__init__(binary, layout, engine, variant | 2)
         self.network, self.front = self.fleet.network, "c"
+        self.addresses = self.network.addresses | self.network.further
         self.holders: dict[str, subprocess.Popen[bytes]] = {}
         self.serving: dict[str, subprocess.Popen[bytes]] = {}
         self.has_new_rules = False
@@ -75,9 +76,9 @@ class Machines(API):
 
     # The machines.
 
-    def boot(self, name: str) -> None:
+    def boot(self, name: str, keys: Path | None = None) -> None:
         """Starts a machine with mounts and processes of its own."""
-        self.tool("join", self.work / f"rds/{name}.pem", "--root", self.work / name, "--force")
+        self.tool("join", (keys or self.work / "rds") / f"{name}.pem", "--root", self.work / name, "--force")
         namespaces = ["unshare", "--pid", "--mount-proc", "--fork", "--kill-child"]
         init = ["bash", "-c", "echo; while :; do sleep 1000 & wait; done"]
         command = [*self.network.inside(name), *namespaces, *init]
@@ -85,10 +86,19 @@ class Machines(API):
         require(holder.stdout and holder.stdout.readline(), "the driver completes", f"machine {name} has not started")
         self.serve(name)
 
+    def add_spare(self, zone: str) -> None:
+        """Joins machine d with keys of its own, so that the files of the other machines never name it."""
+        keys = self.work / "spare-keys"
+        shutil.rmtree(keys, ignore_errors=True)
+        shutil.copytree(self.work / "rds", keys)
+        self.tool("certs", keys, f"d={self.addresses['d']}", "--zone", zone)
+        self.network.run("d", "ip -batch -", f"route replace local {NETWORK} dev lo\n")
+        self.boot("d", keys)
+
     def serve(self, name: str) -> None:
         command = ["nsenter", "--target", child(self.holders[name]), "--net", "--pid", "--mount", self.binary]
         command += ["serve", self.work / name / "s", "--machine", self.work / name / "etc/borealis/rds"]
-        command += ["--listen", self.network.addresses[name], "--memory", "16GiB", *self.service.options]
+        command += ["--listen", self.addresses[name], "--memory", "16GiB", *self.service.options]
         command += ["--tls-certificate", self.work / "api.crt", "--tls-key", self.work / "api.key"]
         with (self.work / "serve.log").open("a") as log:
             self.serving[name] = subprocess.Popen(
@@ -226,6 +236,24 @@ def drain(d: Machines, number: int) -> None:
     d.tool("machine", "drain", d.service.directory, pick(NAMES, number))
     d.keep_clients_writing()
     d.tool("machine", "drain", d.service.directory, pick(NAMES, number), "--cancel")
+
+
+@operation("machines")
+def finish_release_upgrade(d: Machines, number: int) -> None:
+    d.tool("upgrade", "finish", d.work / pick(NAMES, number) / "s")
+
+
+@operation("machines")
+def move_volume(d: Machines, number: int) -> None:
+    """Moves the volume to an additional machine, whose removal then moves it back."""
+    name, cluster = pick(NAMES, number), d.describe(d.production)["DbClusterResourceId"]
+    d.add_spare(name)
+    d.eventually(lambda: d.tool("machine", "move", d.service.directory, name, cluster, "--to", "d"))
+    d.keep_clients_writing()
+    d.eventually(d.check_health)
+    d.tool("machine", "remove", d.service.directory, "d")
+    d.lose("d", with_disk=True)
+    d.eventually(d.check_health)
 
 
 @operation("history")

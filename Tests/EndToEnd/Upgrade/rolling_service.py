@@ -11,6 +11,7 @@ import json
 import os
 import shutil
 import signal
+import subprocess
 import sys
 from pathlib import Path
 
@@ -105,6 +106,10 @@ def upgrade_and_roll_back(fleet: InstalledFleet, new: Path, old: Path) -> None:
                 replace(fleet, machine, new, running)
         # This cluster must get a format level that has encryption, and that the release can open after the rollback.
         fleet.create("mixed", StorageEncrypted=True)
+        upgraded = next(one for one in fleet.machines.values() if one is not last)
+        command = upgraded.command(upgraded.binary, "upgrade", "finish", upgraded.directory)
+        refusal = subprocess.run(command, capture_output=True, text=True, check=False).stderr
+        expect(f"nothing was changed: machine {last.name} runs release" in refusal, refusal)
         lose_leader(fleet, running)
         replace(fleet, last, new, running)
 

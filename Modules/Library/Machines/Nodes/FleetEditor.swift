@@ -125,6 +125,12 @@ package final class FleetEditor: Sendable {
     return true
   }
 
+  /// Returns whether `path` holds storage nodes of this volume whose machine has been removed from it.
+  package func hasRemovedNodes(in path: String) throws(MachinesError) -> Bool {
+    guard let own = try NodeDirectory.load(from: path), own.roster.volume == roster.volume else { return false }
+    return own.isRemoved
+  }
+
   /// Replaces the lost disk of the machine at `address`, by creating new storage nodes in the empty directory `path`.
   package func replace(_ address: String, in path: String) throws(MachinesError) {
     guard let machine = machines.first(where: { $0.address == address && !$0.isRemoved }) else {

@@ -250,6 +250,10 @@ public final class NodeServer: Sendable {
       }
     }
   }
+  /// Raises the volume to a format level that all its processes are known to support, if the server has a volume.
+  package func raiseFormatLevel(to level: Int) throws(MachinesError) {
+    if let own = membership, own.format < level { try raiseFormatLevel(to: level, of: own.roster.volume) }
+  }
   /// Stores a higher format level, and then disconnects the processes that do not support it.
   private func raiseFormatLevel(to level: Int, of volume: String) throws(MachinesError) {
     try membershipLock.withLock { _ throws(MachinesError) in

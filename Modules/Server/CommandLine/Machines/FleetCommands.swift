@@ -20,7 +20,8 @@ struct MachineCommand: ParsableCommand {
         borealis machine remove /var/lib/borealis/orders a
       """,
     subcommands: [
-      List.self, Replace.self, Add.self, Drain.self, Remove.self, ResetEtcd.self, NoCommand<MachineCommand>.self,
+      List.self, Replace.self, Add.self, Drain.self, Move.self, Remove.self, ResetEtcd.self,
+      NoCommand<MachineCommand>.self,
     ],
     defaultSubcommand: NoCommand<MachineCommand>.self)
 

@@ -189,14 +189,15 @@ struct UpgradeCommand: ParsableCommand {
   }
   struct Finish: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Raise the cluster's format level, which enables new features and prevents a rollback.",
-      discussion: "The command is refused while a machine is unreachable or a process runs an older release.")
-    @Argument(help: "The directory of any running host.") var directory: String
+      abstract: "Raise the format level, which enables new features and prevents a rollback.",
+      discussion: """
+        The command is refused while a machine is unreachable or a process runs an older release. In a service on \
+        several machines, it applies to all clusters, and a stopped or paused one gets the level at its next start.
+        """)
+    @Argument(help: "The directory of any running host, or of any machine of a service.") var directory: String
 
     func run() throws {
-      guard try MachineDisk.load(from: directory) == nil else {
-        throw ControlError("the upgrade of a service needs no such step, because its clusters keep their format level")
-      }
+      if let service = try LeaderClient(directory: directory) { return print(try service.finishUpgrade()) }
       print(try RollingUpgrade.finish(in: directory, file: try clusterFile(in: directory)))
     }
   }

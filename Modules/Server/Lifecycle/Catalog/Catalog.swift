@@ -19,6 +19,8 @@ public struct Catalog: Codable, Equatable, Sendable {
   var storedProxies: [ProxyRecord]?
   var storedDeployments: [BlueGreenRecord]?
   var storedMachines: [MachineRecord]?
+  /// The format level to which the machines raise every volume that they open, or nil if no upgrade was finished.
+  var formatLevel: Int?
   /// What the services of other Regions have last reported, by Region.
   var peers: [String: PeerRecord]?
   /// The name of the `DestinationMark` of each directory that the machines use as a backup destination.

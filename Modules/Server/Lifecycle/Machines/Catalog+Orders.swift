@@ -21,7 +21,8 @@ extension Catalog {
         all[name]?.volumes.append(
           MachineOrders.Volume(
             name: placement.volume, port: placement.port, isNew: placement.isNew,
-            rebuildFrom: others.map { nodeAddresses($0, placement) }, isScrub: placement.maintenance?.isScrub == true))
+            rebuildFrom: others.map { nodeAddresses($0, placement) }, isScrub: placement.maintenance?.isScrub == true,
+            formatLevel: formatLevel))
       }
     }
     return all

@@ -278,6 +278,7 @@ struct FleetDriver: Sendable {
     case .status: return .status(status(of: supervisor.store.current))
     case .check(let limits): return .check(await ServiceCheck(supervisor, limits: limits).report())
     case .peer(let change): return await onThread { supervisor.answer(peer: change) }
+    case .change(let change): return await onThread { answer(change: change) }
     case .setState(let name, let state):
       return await onThread {
         do { try supervisor.change { try $0.set(state, of: name) } } catch { return .refused("\(error)") }

@@ -50,7 +50,7 @@ package final class LeaderClient: Sendable {
     }
   }
 
-  private func ask(_ request: MachineRequest) throws -> MachineReply {
+  func ask(_ request: MachineRequest) throws -> MachineReply {
     let names = reports.recent().map(\.report.machine.name)
     let own = reports.identity.own.name
     return try reports.ask(names.contains(own) ? own : names.first ?? own, request)

@@ -17,6 +17,8 @@ struct MachineOrders: Codable, Equatable, Sendable {
     let rebuildFrom: [String]?
     /// Whether the storage nodes must verify all their data at full speed.
     let isScrub: Bool
+    /// The format level to which the storage nodes must raise the volume.
+    var formatLevel: Int?
   }
   struct Host: Codable, Equatable, Sendable {
     let name: String
@@ -141,6 +143,8 @@ struct MachineReport: Codable, Equatable, Sendable {
   var volumes: [String: Volume] = [:]
   /// The volumes that the machine was ordered to delete, and has deleted.
   var collected: [String] = []
+  /// The disk space in bytes that the largest volumes take, whether they are open or not; nil before release 0.6.0.
+  var largestVolumes: [String: UInt64]?
   /// The networks of the clusters that have, or have just had, a client on this machine.
   var used: [String] = []
   /// The access keys, if an operator has edited them on this machine.
@@ -227,6 +231,7 @@ enum MachineRequest: Codable, Sendable {
   case check(HealthCheck)
   case peer(MemberChange?)
   case setState(machine: String, MachineRecord.State)
+  case change(ServiceChange)
 }
 
 enum MachineReply: Codable, Sendable {

@@ -10,17 +10,20 @@ extension PlacementPlan {
 
   mutating func placeCopies(of cluster: ClusterRecord, _ placement: inout ClusterPlacement, departing: [String]) {
     guard !placement.isLost, !placement.isNew else { return }
-    for (index, old) in placement.machines.enumerated() where departing.contains(old) && placement.lacksQuorum != true {
+    for old in placement.machines where departing.contains(old) && placement.lacksQuorum != true {
+      let zone: String? = catalog.machine(old)?.zone
+      // If the volume was moving to the departing machine, it returns to the one that it was leaving.
+      let former: String? = placement.leaving.first { name in
+        guard let machine = catalog.machine(name), machine.zone == zone else { return false }
+        return [.active, .draining].contains(machine.state) && view.report(of: name)?.canWrite == true
+      }
       // A machine is replaced only while the volume's other two machines respond, because they approve the new roster
       // and supply the data.
       guard placement.machines.allSatisfy({ $0 == old || view.report(of: $0) != nil }),
-        let new = catalog.emptiestMachine(inZone: catalog.machine(old)?.zone, view, without: placement)
+        let new = former ?? catalog.emptiestMachine(inZone: zone, view, without: placement)
       else { continue }
-      placement.machines[index] = new
-      placement.rebuilding = placement.rebuilding.filter { $0 != old } + [new]
-      placement.leaving.append(old)
-      placement.isDegraded = true
-      placement.notBefore = nil
+      placement.replace(old, with: new)
+      if new == former { post("The volume returns from machine \(old) to machine \(new)", "maintenance", of: cluster) }
     }
     guard placement.activity == .running else { return }
     abandonImpossibleRebuilds(&placement)
@@ -113,6 +116,17 @@ extension PlacementPlan {
       catalog.clusters[index].placement?.maintenance = .init(began: view.now, isScrub: isScrub)
       catalog.clusters[index].cannotStart = nil
     }
+  }
+}
+
+extension ClusterPlacement {
+  /// Makes `new` copy the volume, while `old`, which is in the same zone, keeps its data until that is complete.
+  mutating func replace(_ old: String, with new: String) {
+    machines = machines.map { $0 == old ? new : $0 }
+    rebuilding = rebuilding.filter { $0 != old } + [new]
+    leaving = leaving.filter { $0 != new } + [old]
+    isDegraded = true
+    notBefore = nil
   }
 }
 

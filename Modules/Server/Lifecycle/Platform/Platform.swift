@@ -89,6 +89,8 @@ protocol RunningNodes: Sendable {
   var hasClients: Bool { get }
   /// Whether a node has failed or could not be opened; blocks.
   var hasStoppedNode: Bool { get }
+  /// Stores a format level, unless the volume has reached it; blocks.
+  func raiseFormatLevel(to level: Int) throws(MachinesError)
   func stop()
 }
 
@@ -96,6 +98,8 @@ protocol RunningNodes: Sendable {
 protocol VolumeRoster {
   /// Adds the machine with new storage nodes, which replace its old nodes if its disk was lost.
   func join(in path: String) throws
+  /// Returns whether the machine's nodes in `path` have been removed from the volume.
+  func hasRemovedNodes(in path: String) throws -> Bool
   /// Moves the segments from the other machines of the zone to this one, and returns whether that is complete.
   func takeOver(etcd: [String]) throws -> Bool
 }

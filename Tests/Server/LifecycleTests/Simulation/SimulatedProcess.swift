@@ -114,12 +114,14 @@
     }
     private struct Roster: VolumeRoster {
       func join(in path: String) {}
+      func hasRemovedNodes(in path: String) -> Bool { false }
       func takeOver(etcd: [String]) -> Bool { true }
     }
     private struct Handle: RunningNodes, Tunnel {
       var hasStoppedNode = false
       let onStop: @Sendable () -> Void
       var hasClients: Bool { false }
+      func raiseFormatLevel(to level: Int) {}
       func stop() { onStop() }
     }
 

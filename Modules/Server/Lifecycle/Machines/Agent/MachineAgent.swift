@@ -163,6 +163,7 @@
         report.hosts = hosts.reports
         (report.volumes, report.collected) = volumes.report
         report.unusedVolumes = volumes.unused
+        report.largestVolumes = volumes.sizes.largest
         report.used = gateway.usedNetworks
         report.problems += hosts.problems + volumes.problems + [etcd.problem].compactMap(\.self)
         survey.complete(&report, others: reports.recent())
@@ -231,7 +232,7 @@
       case .sample(let host): return try hosts.sample(host)
       case .files(let host, let known): return try hosts.files(of: host, besides: known)
       case .resetEtcd(let founders): etcd.reset(founders: founders)
-      case .orders, .http, .status, .setState, .check, .peer: break
+      case .orders, .http, .status, .setState, .change, .check, .peer: break
       }
       return .done
     }

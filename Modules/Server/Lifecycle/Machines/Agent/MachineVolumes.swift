@@ -25,6 +25,7 @@
     /// The time within which the nodes verify all data when the leader orders a scrub, in nanoseconds.
     private static let scrubPeriod: UInt64 = 30_000_000_000
 
+    let sizes: VolumeSizes
     private let folder: String
     private let requiredFiles: [RequiredFile]
     private let reports: MachineReports
@@ -35,6 +36,7 @@
 
     init(in directory: String, _ reports: MachineReports, changed: any Signal, log: @escaping MachineAgent.Log) throws {
       folder = directory + "/volumes"
+      sizes = VolumeSizes(in: folder)
       requiredFiles = MachineDisk.requiredFiles(in: directory)
       self.reports = reports
       self.changed = changed
@@ -95,6 +97,7 @@
       let path = "\(folder)/\(name)"
       var open: (server: any RunningNodes, isScrub: Bool)?
       var lastUse = platform.now
+      var nextMeasurement: ContinuousClock.Instant = platform.now
       while true {
         let (order, isGarbage, isStopped) = state.withLock {
           ($0.orders[name], $0.garbage.contains(name), $0.isStopped)
@@ -113,8 +116,13 @@
         if let order {
           let result = step(order, in: path, &open)
           if state.withLock({ $0.states.updateValue(result, forKey: name) }) != result { changed.raise() }
+          if platform.now >= nextMeasurement {
+            sizes.measure(name)
+            nextMeasurement = platform.now + .seconds(10)
+          }
         } else {
           if isGarbage || platform.plantedBug == .deleteClosedVolume { delete(path) }
+          sizes.measure(name)
           let hasEnded = state.withLock { [isClosed = open == nil] state in
             state.states[name] = nil
             if isClosed, state.orders[name] == nil { state.threads[name] = nil }
@@ -156,9 +164,19 @@
           open = (try platform.startNodes(options), order.isScrub)
         }
       } catch { return .failed("\(error)") }
+      // After an error the nodes keep running, and the next step tries again. The disk probe reports a failing disk.
+      if let level = order.formatLevel, !order.isNew { try? open?.server.raiseFormatLevel(to: level) }
       guard let others = order.rebuildFrom else { return .open }
       do {
-        let isComplete = try roster(of: order, others).takeOver(etcd: state.withLock { $0.etcd })
+        let roster: any VolumeRoster = try roster(of: order, others)
+        // A volume can return to this machine after a move has already removed the machine's nodes, which then have no
+        // segments. The next step creates new nodes.
+        if try roster.hasRemovedNodes(in: path) {
+          open.take()?.server.stop()
+          delete(path)
+          return .open
+        }
+        let isComplete = try roster.takeOver(etcd: state.withLock { $0.etcd })
         state.withLock { $0.takeoverFailures[order.name] = nil }
         return isComplete ? .complete : .open
       } catch {

@@ -25,9 +25,12 @@ struct StoredRoster: VolumeRoster {
     }
     try editor.add(nil, at: listening, zone: zone, in: path)
   }
+  func hasRemovedNodes(in path: String) throws -> Bool { try editor.hasRemovedNodes(in: path) }
   func takeOver(etcd: [String]) throws -> Bool {
     let members = editor.machines.filter { $0.zone == zone && !$0.isRemoved }
-    guard members.contains(where: { $0.address == listening && $0.disk != nil }) else { return false }
+    guard let itself = members.first(where: { $0.address == listening && $0.disk != nil }) else { return false }
+    // A machine to which a volume returns was being drained.
+    if itself.isDraining { try editor.setDraining(false, itself) }
     let others = members.filter { $0.address != listening }
     for other in others where !other.isDraining { try editor.setDraining(true, other) }
     if !others.isEmpty, editor.etcdEndpoints != etcd { try editor.setEtcdEndpoints(etcd) }
