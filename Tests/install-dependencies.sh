@@ -12,6 +12,7 @@
 #   mariadb   the MariaDB server and client
 #   ceph-manager  the Ceph daemon that reports free space
 #   sysbench  the load generator of the MySQL benchmarks
+#   keepalived  the virtual router of a service's clients
 #   patroni   the baseline of the failover benchmark
 #   aws       the AWS CLI, boto3, psycopg, asyncpg and PyMySQL
 #   opentofu  OpenTofu and the AWS provider, unless BOREALIS_TOFU has them
@@ -512,6 +513,7 @@ for group in "$@"; do
     install_from_conda kubernetes "${kubernetes[@]}"
     ;;
   nftables) program nft nftables ;;
+  keepalived) program keepalived keepalived ;;
   stress) program fio fio; program stress-ng stress-ng ;;
   patroni) program patroni patroni; /usr/bin/python3 -c 'import etcd' 2>/dev/null || packages+=(python3-etcd) ;;
   sysbench) program sysbench sysbench ;;

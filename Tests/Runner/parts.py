@@ -548,6 +548,8 @@ PARTS = [
     Part("tutorial-aws", LONG, 150, 1800,
          'PATH="$PWD/.build-aws/bin:$PATH" Tests/Documentation/tutorials.py "$BUILD" --only aws',
          needs=AWS_MYSQL, needs_root=True, reads_manual=True),
+    Part("service-manual", LONG, 120, 1800, aws("service_manual.py"), alone=True, needs=("aws", "etcd", "keepalived"),
+         needs_root=True, reads_manual=True),
     Part("api-reference", LONG, 150, 1500, 'Documentation/Tools/docc.sh "$BUILD"', computes=True,
          reads_repository=True),
     Part("ledger", PRODUCT, 3, 600, aws("lost_rows.py", "sqlite", "Ledger"), needs=("aws",)),
