@@ -36,6 +36,7 @@ import Testing
   @Test func filesAreShort() { expectNone(Self.files.flatMap { TidyRules.length($0) }) }
   @Test func commentsAreNarrow() { expectNone(Self.files.flatMap { TidyRules.commentWidth($0) }) }
   @Test func functionsAreShort() { expectNone(Self.files.flatMap { TidyRules.functionLength($0) }) }
+  @Test func rolesAndStatesAreTyped() { expectNone(Self.files.flatMap { TidyRules.stateLiterals($0) }) }
   @Test func declarationsHaveUsers() { expectNone(TidyRules.unused(Self.files)) }
   @Test func machinesAreDeterministic() { expectNone(Self.files.flatMap { TidyRules.determinism($0) }) }
   @Test("No lock holds a function directly, because each access would wrap it again; use Callback")

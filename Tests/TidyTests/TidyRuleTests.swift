@@ -22,6 +22,18 @@ import Testing
     TidyRules.layering(SourceText(path: path, text: code), manifest).map(\.message)
   }
 
+  @Test func comparisonsOfRolesAndStatesWithLiteralsAreSeen() {
+    let code: String = """
+      if instance.role == "writer" {}
+      let late = all.filter { $0.state != "available" }
+      let serves = ["available", "paused"].contains($0.state)
+      let isLocked = error.state == "55P03"
+      // role == "writer"
+      let fine = instance.knownState == .paused && name == "writer"
+      """
+    #expect(TidyRules.stateLiterals(SourceText(path: "Modules/X.swift", text: code)).map(\.line) == [1, 2, 3])
+    #expect(TidyRules.stateLiterals(SourceText(path: "Examples/X.swift", text: code)).isEmpty)
+  }
   @Test func longFilesAreSeen() {
     func lines(_ count: Int, _ path: String) -> [Violation] {
       TidyRules.length(SourceText(path: path, text: String(repeating: "x\n", count: count)))

@@ -30,6 +30,23 @@ enum TidyRules {
     }
   }
 
+  /// A role or a state is compared through its enum, because a misspelled literal would compile.
+  ///
+  /// The examples and the tests use the public text, as users do.
+  static func stateLiterals(_ file: SourceText) -> [Violation] {
+    guard file.path.hasPrefix("Modules/") || file.path.hasPrefix("Plugins/") else { return [] }
+    let comparison = /\b(?:state|role) [!=]= "[a-z]+"|"[a-z]+"\]\.contains\([\w$.]*\b(?:state|role)\)/
+      .wordBoundaryKind(.simple)
+    return Set(file.literals.map(\.line)).sorted().compactMap { number in
+      let words: [Substring] = SourceText.words(file.code[number - 1][...])
+      guard words.contains("state") || words.contains("role"), file.lines[number - 1].contains(comparison) else {
+        return nil
+      }
+      let message: String = "a role or a state is compared with a literal: use `isWriter`, `knownState` or the like"
+      return Violation(path: file.path, line: number, message: message)
+    }
+  }
+
   static let functionLinesMax = 70
   /// A function with so many cases is a table, which is read one case at a time.
   private static let tableCases = 25

@@ -18,7 +18,7 @@ extension ClusterStatus {
   }
   /// The reason why no writer can open the volume, with the remedy; nil unless a recovery is waiting.
   package var recoveryProblem: String? {
-    guard let awaitedNodes, !instances.contains(where: { $0.role == "writer" && $0.state == "available" }) else {
+    guard let awaitedNodes, !instances.contains(where: { $0.isWriter && $0.isAvailable }) else {
       return nil
     }
     return "too few complete copies are available for a quorum, so no writer can start; "

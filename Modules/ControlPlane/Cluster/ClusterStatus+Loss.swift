@@ -83,7 +83,7 @@ extension ClusterStatus {
   /// unless there is a writer, the policy is built in, and each node is meant to hold one copy of every protection
   /// group.
   private func isCriticalByNodes(_ machine: String) -> Bool? {
-    guard groups > 0, instances.contains(where: { $0.role == "writer" && $0.state == "available" }),
+    guard groups > 0, instances.contains(where: { $0.isWriter && $0.isAvailable }),
       let policy = BuiltInPolicies.named(replication), nodes.count == policy.copies
     else { return nil }
     let places = nodes.indices.map { index in

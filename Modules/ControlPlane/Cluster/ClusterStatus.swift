@@ -342,7 +342,8 @@ extension Cluster {
     let lag = position.map { vdl > $0.applied ? vdl.value - $0.applied.value : 0 }
     return ClusterStatus.Instance(
       identifier: member.identifier.name, role: member.role.rawValue,
-      state: member.leavingSince != nil && member.state == .available ? "leaving" : member.state.rawValue,
+      state: member.leavingSince != nil && member.state == .available
+        ? ClusterStatus.Instance.State.leaving.rawValue : member.state.rawValue,
       zone: zoneName(member.zone),
       size: BuiltInScalers.name(of: member.scaler) ?? member.capacity.description,
       memoryBytes: member.capacity.memory.value, tier: member.tier.value,

@@ -1,3 +1,5 @@
+import BorealisCluster
+
 /// A management request for a global database, which any of its Regions accepts.
 public enum GlobalRequest: Hashable, Sendable, Codable {
   /// Describes the global database; the reply is `.global`.
@@ -110,4 +112,9 @@ public struct RegionChange: Hashable, Sendable, Codable, CustomStringConvertible
   public var description: String {
     "\(to) replaced \(from) as the primary in \(milliseconds) ms. \(loss ?? "No data was lost.")"
   }
+}
+
+extension ClusterStatus.Region {
+  /// The value of `state`, or nil if only a later release knows it.
+  package var knownState: GlobalStatus.Region.State? { GlobalStatus.Region.State(rawValue: state) }
 }

@@ -27,7 +27,7 @@ extension HealthCheck {
     Rule("transaction-old", .warning) { check, seen in
       seen.status.instances.compactMap { instance -> Problem? in
         // Readers repeat the writer's prepared transactions, which only the writer can end.
-        guard let oldest = instance.database?.oldestTransaction, oldest.session != nil || instance.role == "writer",
+        guard let oldest = instance.database?.oldestTransaction, oldest.session != nil || instance.isWriter,
           .seconds(oldest.seconds) > check.maxTransactionAge ?? .seconds(6 * 3600)
         else { return nil }
         return (instance.identifier, message(for: oldest, on: instance, engine: seen.status.engine))
@@ -85,7 +85,7 @@ extension HealthCheck {
 
 extension ClusterStatus {
   /// The last sample of the writer's server.
-  package var writerDatabase: DatabaseCondition? { instances.first { $0.role == "writer" }?.database }
+  package var writerDatabase: DatabaseCondition? { instances.first(where: \.isWriter)?.database }
 }
 
 extension ClusterStatus.Instance {

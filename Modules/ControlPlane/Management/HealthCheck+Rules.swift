@@ -42,7 +42,7 @@ extension HealthCheck {
         let isWriting = global.regions.contains { $0.name == global.primary && $0.state == .writing }
         return problem(if: !isWriting, "no writer is reachable in the primary Region; see `borealis global status`")
       }
-      let hasWriter = seen.status.instances.contains { $0.role == "writer" && seen.status.isHealthy($0) }
+      let hasWriter = seen.status.instances.contains { $0.isWriter && seen.status.isHealthy($0) }
       return problem(if: !hasWriter, "no writer accepts connections; `borealis events` shows why")
     },
     Rule("definition-problem", .warning) { _, seen in
@@ -78,13 +78,13 @@ extension HealthCheck {
           + "their session state, or use a larger instance class")
     },
     Rule("reader-unavailable", .warning) { _, seen in
-      seen.status.instances.filter { $0.role != "writer" && !seen.status.isHealthy($0) }.map {
+      seen.status.instances.filter { !$0.isWriter && !seen.status.isHealthy($0) }.map {
         ($0.identifier, "reader \($0.identifier) does not accept connections (its state is '\($0.state)')")
       }
     },
     Rule("reader-behind", .warning) { check, seen in
       seen.status.instances.compactMap { reader -> Problem? in
-        guard reader.role != "writer", reader.state == "available",
+        guard !reader.isWriter, reader.isAvailable,
           let lag = reader.lagMilliseconds.map({ Duration.milliseconds($0) }), lag > check.maxLag
         else { return nil }
         let advice = "look for a paused replay, or for a query that blocks it"
@@ -95,7 +95,7 @@ extension HealthCheck {
     Rule("endpoint-empty", .warning) { _, seen in
       // Skip this rule if an instance is unavailable, which other rules report. Also skip it in a multi-host cluster,
       // where the status has only one host's view of the endpoints.
-      guard seen.status.instances.allSatisfy({ $0.state == "available" && $0.host == nil }) else { return [] }
+      guard seen.status.instances.allSatisfy({ $0.isAvailable && $0.host == nil }) else { return [] }
       return seen.status.endpoints.filter { $0.kind != nil && $0.members.isEmpty && $0.staticMembers != [] }.map {
         ($0.name, "custom endpoint \($0.name) refuses clients, because none of its members has a role that it accepts")
       }
@@ -247,6 +247,6 @@ extension HealthCheck {
 extension ClusterStatus {
   /// Whether an instance serves clients, or is out of service on purpose.
   fileprivate func isHealthy(_ instance: Instance) -> Bool {
-    ["available", "paused", "leaving"].contains(instance.state) || instance.state == "changing" && isPaused == true
+    instance.servesClients || instance.knownState == .changing && isPaused == true
   }
 }

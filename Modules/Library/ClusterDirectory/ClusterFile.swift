@@ -245,7 +245,7 @@ public struct ClusterFile: Sendable, Hashable {
     // it has become the writer, or if a custom endpoint lists it, because listed instances must exist when the cluster
     // starts.
     let named = Set(status.endpoints.flatMap { ($0.staticMembers ?? []) + ($0.excludedMembers ?? []) })
-    let kept = status.instances.filter { $0.isScaled != true || $0.role == "writer" || named.contains($0.identifier) }
+    let kept = status.instances.filter { $0.isScaled != true || $0.isWriter || named.contains($0.identifier) }
     instances = kept.map { instance in
       func name(_ text: String?) -> String? {
         text.flatMap { try? BuiltInScalers.capacity(named: $0) }.flatMap { BuiltInScalers.name(of: $0) }

@@ -40,16 +40,16 @@ final class AuroraService: ClusterFeature {
   /// Plugins/AccessLibrary/topology.c describes its format.
   func publishTopology(of status: ClusterStatus, in network: ManagedNetwork) {
     let remote = definition.deployment.host?.otherInstances ?? []
-    var lines = status.instances.filter { $0.state != "failed" && $0.state != "leaving" }.compactMap {
+    var lines = status.instances.filter { $0.knownState != .failed && $0.knownState != .leaving }.compactMap {
       instance -> String? in
       guard let identifier = network.identifier(of: instance.identifier) else { return nil }
       // Drivers must never see two writers, or mistake an instance that is still being promoted for the writer.
-      let isWriter = instance.role == "writer" && ["available", "paused"].contains(instance.state)
+      let isWriter = instance.isWriter && instance.acceptsClients
       let share = instance.load.map { 100 * $0.processors / Double(SystemInfo.processors) } ?? 0
       let numbers = [isWriter ? 1 : 0, instance.lagMilliseconds ?? 0, share].map { "\(Int(min(max($0, 0), 1e9)))" }
       return ([instance.identifier, identifier] + numbers).joined(separator: " ") + "\n"
     }
-    var isWriterListed = status.instances.contains { $0.role == "writer" && $0.state == "available" }
+    var isWriterListed = status.instances.contains { $0.isWriter && $0.isAvailable }
     for other in remote where !status.instances.contains(where: { $0.identifier == other.name }) {
       guard let identifier = network.identifier(of: other.name) else { continue }
       lines.append("\(other.name) \(identifier) \(other.isWriter && !isWriterListed ? 1 : 0) 0 0\n")

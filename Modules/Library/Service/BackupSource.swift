@@ -180,7 +180,7 @@ package struct BackupSource: Sendable {
   private static func checkHost(
     _ file: ClusterFile, _ status: ClusterStatus?, in directory: String, isRefused: Bool, _ onNote: Listener
   ) throws {
-    let writer = status?.instances.first { $0.role == "writer" }?.host
+    let writer = status?.instances.first(where: \.isWriter)?.host
     guard writer != file.host?.name else { return }
     let limit = "the backup in \(directory) covers only the periods in which this host ran the writer"
     guard let writer, isRefused else {

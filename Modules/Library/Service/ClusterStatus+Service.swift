@@ -46,7 +46,7 @@ extension ClusterStatus {
       var host = FleetStatus.Host(name: name, machine: machine ?? name)
       host.isReachable = true
       host.canRunWriter = machine == nil ? nil : true
-      host.isWriter = instances.contains { $0.host == name && $0.role == "writer" }
+      host.isWriter = instances.contains { $0.host == name && $0.isWriter }
       if name == own.name { host.release = release ?? FormatLevel.firstRelease }
       return host
     }

@@ -61,7 +61,7 @@ actor DefinitionBackup {
     guard !isStored || !isLast && SystemClock.now >= nextCheck else { return isStored }
     let status = await cluster.status()
     // In a multi-host cluster, only the host that runs the writer writes to the backup.
-    guard current.original.host == nil || status.instances.contains(where: { $0.role == "writer" }),
+    guard current.original.host == nil || status.instances.contains(where: \.isWriter),
       let number = status.backup?.history.flatMap({ UInt64($0, radix: 16) })
     else {
       stored = nil

@@ -60,7 +60,7 @@ extension DefinitionService {
     let parameters = snapshot.accepted.engineParameters
     // A paused cluster is not queried, because the query would resume it.
     guard !parameters.isEmpty, let query = engine?.adapter.overriddenParametersQuery,
-      await cluster.status().instances.allSatisfy({ $0.state != "paused" })
+      await cluster.status().instances.allSatisfy({ $0.knownState != .paused })
     else {
       return report
     }

@@ -174,7 +174,8 @@ package struct DirectoryService: Sendable {
     try configuration.validate()
     // A capacity range whose minimum is 0 ACU asks for pausing. A cluster that cannot pause still scales, so it only
     // gets a warning.
-    do { if file.instances.contains(where: { $0.size.contains(" 0-") }) { try file.require(.pause) } } catch {
+    let minimums: [Double?] = file.instances.map { try? BuiltInScalers.capacity(named: $0.size).bounds.lowerBound.acu }
+    do { if minimums.contains(0) { try file.require(.pause) } } catch {
       LineWriter.errors.add("warning: \(error)")
     }
     if file.host != nil, ManagedNetwork.exists(in: directory) {

@@ -69,11 +69,11 @@ final class ManagedHostService: ClusterFeature {
     new.collation = (engine.engine as? PostgreSQLEngine)?.collationVersion(of: engine.cluster)
     new.region = definition.deployment.region?.summary
     let lacksLease: Bool = definition.deployment.host?.isLeaseExpired == true
-    let available = status.instances.filter { $0.state == "available" && !($0.role == "writer" && lacksLease) }
+    let available = status.instances.filter { $0.isAvailable && !($0.isWriter && lacksLease) }
     for name in ["cluster", "reader"] + available.map(\.identifier) {
       if let host = network.host(of: name) { new.ports[host] = open[name] }
     }
-    new.writer = available.first { $0.role == "writer" }.map { network.host(of: $0.identifier) ?? 0 }
+    new.writer = available.first(where: \.isWriter).map { network.host(of: $0.identifier) ?? 0 }
     new.ports[ManagedNetwork.proxyHosts.writer] = EngineAddress(reported: status.proxy?.address)?.port
     new.ports[ManagedNetwork.proxyHosts.reader] = EngineAddress(reported: status.proxy?.readerAddress)?.port
     state.withLock { state in

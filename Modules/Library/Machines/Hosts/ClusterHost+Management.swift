@@ -71,7 +71,7 @@ extension ClusterHost {
       status.awaitedNodes = stopped.isEmpty ? nil : stopped
     }
     status.instances.sort {
-      ($0.role == "writer" ? 0 : 1, $0.identifier) < ($1.role == "writer" ? 0 : 1, $1.identifier)
+      ($0.isWriter ? 0 : 1, $0.identifier) < ($1.isWriter ? 0 : 1, $1.identifier)
     }
     status.failovers.sort { $0.newEpoch < $1.newEpoch }
     let processes = processes

@@ -51,7 +51,7 @@ extension BlueGreen {
     private static func writerAddress(in directory: String) throws -> EngineAddress {
       // This statement resumes the cluster if it is paused, and waits until any failover in progress has ended.
       _ = try ControlExecutor(directory: directory, endpoint: "cluster").run("SELECT 1") { _ in }
-      let writer = try instances(in: directory).first { $0.role == "writer" }
+      let writer = try instances(in: directory).first(where: \.isWriter)
       guard let address = EngineAddress(reported: writer?.address) else {
         throw ControlError("the cluster in \(directory) has no writer; try again")
       }

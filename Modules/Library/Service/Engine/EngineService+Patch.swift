@@ -41,7 +41,7 @@ extension EngineService {
   }
 
   func restartWriter(isForced: Bool, timeout: Duration) async throws -> [String] {
-    guard let writer = await localInstances().first(where: { $0.role == "writer" }), isForced || writer.needsPatch
+    guard let writer = await localInstances().first(where: \.isWriter), isForced || writer.needsPatch
     else { return [] }
     let deadline = ContinuousClock.now + timeout
     while timeout > .zero, let ids = await definition.askWriter(engine.adapter.longTransactionsQuery), !ids.isEmpty {
@@ -61,7 +61,7 @@ extension EngineService {
   func restartReaders(isForced: Bool) async throws -> [String] {
     var done: [String] = []
     try await awaitInstances()
-    for reader in await localInstances() where reader.role == "reader" && (isForced || reader.needsPatch) {
+    for reader in await localInstances() where reader.isReader && (isForced || reader.needsPatch) {
       done.append(try await restart(reader))
     }
     return done
@@ -69,7 +69,7 @@ extension EngineService {
   /// Waits until no instance is restarting or failed, because a restart of the writer can also restart its readers.
   func awaitInstances() async throws {
     let deadline = ContinuousClock.now + Self.readerTimeout
-    while let late = await cluster.status().instances.first(where: { ["changing", "failed"].contains($0.state) }) {
+    while let late = await cluster.status().instances.first(where: { [.changing, .failed].contains($0.knownState) }) {
       guard .now < deadline else {
         throw ManagementError(.failed, "\(late.identifier) has not started again; `borealis events` shows why")
       }

@@ -23,7 +23,7 @@ extension EngineService {
       // The snapshot needs all commits in the backup, and archiving most of them now shortens the downtime.
       try await cluster.archive()
     }
-    guard let writer = await localInstances().first(where: { $0.role == "writer" }) else {
+    guard let writer = await localInstances().first(where: \.isWriter) else {
       throw ManagementError(.refused, "the writer has moved; try again")
     }
     let (stoppedAt, isUpgraded) = (Guarded(ContinuousClock.now), Guarded(false))
@@ -92,7 +92,7 @@ extension EngineService {
   )
     async throws -> T
   {
-    guard await localInstances().contains(where: { $0.role == "writer" }),
+    guard await localInstances().contains(where: \.isWriter),
       let address = await cluster.writerState.writer?.address
     else { throw ManagementError(.refused, "this cluster has no writer; in a global database, use the primary Region") }
     return try await onThread(throwing: { [name = engine.cluster] in

@@ -43,7 +43,7 @@ package struct MaintenanceCheck {
     let reasons = machine.loss.reasons.filter { $0.isCertain || $0.component != "controller" }.map(\.message)
     guard reasons.isEmpty else { return reasons }
     let isSecondary = global.map { $0.primary != $0.region } ?? false
-    let hasWriter = status.instances.contains { $0.role == "writer" && ["available", "paused"].contains($0.state) }
+    let hasWriter = status.instances.contains { $0.isWriter && $0.acceptsClients }
     guard isSecondary || hasWriter, status.epoch == earlier.epoch else { return ["a failover is in progress"] }
     // Under load every node lags a little. A node counts as caught up if it has all records that were durable at the
     // first observation.
@@ -69,12 +69,12 @@ package struct MaintenanceCheck {
   /// Whether the cluster has available readers, and all of them run on `machine`.
   package func runsLastReader(_ machine: FleetStatus.Machine) -> Bool {
     let hosts = (status.fleet?.hosts ?? []).filter { $0.machine == machine.address }.map(\.name)
-    let readers = status.instances.filter { $0.role == "reader" && $0.state == "available" }
+    let readers = status.instances.filter { $0.isReader && $0.isAvailable }
     return !readers.isEmpty && readers.allSatisfy { $0.host.map(hosts.contains) ?? false }
   }
   /// The instances that do not accept connections yet.
   var startingInstances: [String] {
-    status.instances.filter { !["available", "paused", "leaving"].contains($0.state) }.map {
+    status.instances.filter { !$0.servesClients }.map {
       "instance \($0.identifier) does not accept connections yet"
     }
   }

@@ -54,7 +54,7 @@ package struct ReaderComparison {
 
   /// Returns the readers that have data of their own, which a paused reader has not.
   package static func readers(among instances: [ClusterStatus.Instance]) -> [ClusterStatus.Instance] {
-    instances.filter { $0.role == "reader" && $0.state != "paused" }
+    instances.filter { $0.isReader && $0.knownState != .paused }
   }
   /// Returns what differs and what could not be compared; blocks for at most the timeout.
   package static func findings(in directory: String, _ status: ClusterStatus, timeout: Duration)
@@ -84,7 +84,7 @@ package struct ReaderComparison {
     _ directory: String, _ status: ClusterStatus, _ report: @escaping (HealthCheck.Finding) -> Void,
     _ isWanted: @escaping () -> Bool
   ) throws {
-    guard let writer = status.instances.first(where: { $0.role == "writer" }) else {
+    guard let writer = status.instances.first(where: \.isWriter) else {
       throw ControlError("this cluster has no writer; in a global database, use the primary Region")
     }
     guard let file = try ClusterFile.load(from: directory) else {
@@ -100,7 +100,7 @@ package struct ReaderComparison {
   }
 
   private func compare(_ reader: Instance) throws {
-    if let other = [writer, reader].first(where: { $0.state != "available" && $0.state != "leaving" }) {
+    if let other = [writer, reader].first(where: { !$0.isAvailable && $0.knownState != .leaving }) {
       throw ControlError("the state of \(other.identifier) is \(other.state)")
     }
     if engine == "mysql" || engine == "mariadb" { return try compareMySQL(reader, isMariaDB: engine == "mariadb") }

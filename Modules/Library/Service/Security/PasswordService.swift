@@ -180,7 +180,7 @@ actor PasswordService {
     let deadline = ContinuousClock.now + .seconds(10)
     try? await Task.sleep(for: .milliseconds(200))
     let status = if let host = definition.deployment.host { await host.status() } else { await cluster.status() }
-    for instance in status.instances where instance.role != "writer" && instance.state == "available" {
+    for instance in status.instances where !instance.isWriter && instance.isAvailable {
       guard let address = EngineAddress(reported: instance.address) else { continue }
       while .now < deadline {
         let isRejected = await onThread { [engine, superuser] in

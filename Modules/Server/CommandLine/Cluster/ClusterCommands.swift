@@ -156,8 +156,8 @@ struct FailoverCommand: ParsableCommand {
     }
     try client.ask(ControlRequest(.status)) { reply in
       guard case .status(let status) = reply else { return }
-      let readers = status.instances.filter { $0.role == "reader" }
-      let late = readers.filter { $0.state != "available" }
+      let readers = status.instances.filter(\.isReader)
+      let late = readers.filter { !$0.isAvailable }
       guard !late.isEmpty else { return }
       print(
         """

@@ -144,8 +144,8 @@
       add(.backlog, status.backup?.backlogBytes, labels)
       for instance in status.instances {
         let own = labels + ["db_instance": cluster.name(ofInstance: instance.identifier)]
-        add(.available, instance.state == "available", own)
-        add(.writer, instance.role == "writer", own)
+        add(.available, instance.isAvailable, own)
+        add(.writer, instance.isWriter, own)
         add(.connectionsMax, instance.connectionsMax, own)
       }
       for node in status.nodes {

@@ -47,7 +47,7 @@ struct ReaderScalers {
   /// Returns nil without a writer; an instance that is starting or moving counts as an idle one of the writer's size.
   private static func load(of cluster: ClusterRecord, _ status: ClusterStatus) -> ClusterLoad? {
     let names: [String] = cluster.servingInstances.map(\.id)
-    guard let writer = status.instances.first, writer.role == "writer", names.contains(writer.identifier) else {
+    guard let writer = status.instances.first, writer.isWriter, names.contains(writer.identifier) else {
       return nil
     }
     let instances: [InstanceLoad] = names.map { name in

@@ -95,7 +95,7 @@ extension StepRunner {
       // A start that is only slow gets more time than one that has reported an error.
       if platform.now - began >= .seconds(60), views.failure(of: record.id) != nil { return true }
       let (catalog, seen) = (supervisor.store.current, supervisor.observation(of: record.id))
-      hasWriter = seen?.status?.instances.contains { $0.role == "writer" && $0.acceptsClients } == true
+      hasWriter = seen?.status?.instances.contains { $0.isWriter && $0.acceptsClients } == true
       // A secondary cluster has no writer, and its volume may know of that role before the catalog does.
       if seen?.status?.regions?.contains(where: { $0.isPrimary && !$0.isLocal }) == true { hasWriter = true }
       guard let current = catalog.cluster(id: record.id), current.placement?.activity == .running else { return true }

@@ -48,11 +48,6 @@ struct ClusterObservation: Sendable {
   }
   var localRegion: ClusterStatus.Region? { status?.regions?.first(where: \.isLocal) }
   /// The version of the servers that run.
-  var engineVersion: String? { status?.instances.first { $0.state == "available" }?.engineVersion }
+  var engineVersion: String? { status?.instances.first(where: \.isAvailable)?.engineVersion }
   func instance(_ id: String) -> ClusterStatus.Instance? { status?.instances.first { $0.identifier == id } }
-}
-
-extension ClusterStatus.Instance {
-  /// Whether a client that connects is served, if necessary after the cluster has resumed.
-  var acceptsClients: Bool { state == "available" || state == "paused" }
 }

@@ -12,7 +12,7 @@ extension ClusterPlan {
       let found = seen.instance(instance.id)
       return ClusterState.Instance(
         record: instance, status: status(of: instance, state),
-        isWriter: seen.status == nil ? instance.id == writer : found?.role == "writer",
+        isWriter: seen.status == nil ? instance.id == writer : found?.isWriter == true,
         address: record.address(ofHost: instance.host), needsReboot: found?.pendingRestart != nil)
     }
     state.instances += (seen.status?.instances ?? []).filter { $0.isScaled == true }.compactMap(scaled)
@@ -103,8 +103,9 @@ extension ClusterPlan {
       host: host, instanceClass: model.instanceClass, zone: found.zone)
     instance.promotionTier = found.tier
     return ClusterState.Instance(
-      record: instance, status: found.acceptsClients ? .available : found.state == "leaving" ? .deleting : .creating,
-      isWriter: found.role == "writer", isScaled: true, address: record.address(ofHost: host),
+      record: instance,
+      status: found.acceptsClients ? .available : found.knownState == .leaving ? .deleting : .creating,
+      isWriter: found.isWriter, isScaled: true, address: record.address(ofHost: host),
       needsReboot: found.pendingRestart != nil)
   }
   /// The restorable window, with its start rounded up to a second and its end rounded down to a millisecond.

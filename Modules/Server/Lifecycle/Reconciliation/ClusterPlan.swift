@@ -155,7 +155,7 @@ struct ClusterPlan {
   private func steps(for status: ClusterStatus) -> [ClusterStep] {
     guard record.phase == .created else {
       // A secondary cluster is ready only when it has copied the primary's database, including the user accounts.
-      let isReady = status.instances.contains(where: \.acceptsClients) && seen.localRegion?.state != "copying"
+      let isReady = status.instances.contains(where: \.acceptsClients) && seen.localRegion?.knownState != .copying
       return (isReady ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
     }
     let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
@@ -182,8 +182,8 @@ struct ClusterPlan {
     }
     if hasOtherNames, record.placement == nil { steps.append(.setNames) }
     if let key = target.key, let file = seen.file, file.key != key { steps.append(.rotateKey) }
-    if record.placement != nil, seen.localRegion?.state == "writing" {
-      let gone = (status.regions ?? []).filter { $0.state == "silent" && !target.regions.contains($0.name) }
+    if record.placement != nil, seen.localRegion?.knownState == .writing {
+      let gone = (status.regions ?? []).filter { $0.knownState == .silent && !target.regions.contains($0.name) }
       steps += gone.map { .forgetRegion($0.name) }
     }
     if record.commands.isEmpty, target.deployment == nil, let known = record.majorVersion,
@@ -215,7 +215,7 @@ struct ClusterPlan {
         // A new size causes a reboot, because a server reads its memory settings only when it starts. A change from one
         // serverless range to another is made without a reboot, so those settings stay until the next start.
         let size = target.size(of: instance)
-        let isRange = [size, found.size].allSatisfy { $0.hasPrefix("serverless") }
+        let isRange = [size, found.size].allSatisfy { (try? BuiltInScalers.capacity(named: $0)) is ServerlessScaler }
         return .modifyInstance(instance, needsReboot: size != found.size && !isRange)
       }
       return instance.hasBeenAvailable || !found.acceptsClients ? nil : .confirmInstance(instance.id)
@@ -225,7 +225,7 @@ struct ClusterPlan {
       record.placement == nil && found.isScaled != true && !wanted.contains { $0.id == found.identifier }
     }
     // The writer, or the last instance, is removed only when an instance that will remain accepts clients.
-    let removable = unwanted.filter { $0.role != "writer" && status.instances.count > 1 || hasSuccessor }
+    let removable = unwanted.filter { !$0.isWriter && status.instances.count > 1 || hasSuccessor }
     let gone = record.instances.filter { $0.isDeleting && seen.instance($0.id) == nil }
     return (
       additions, removable.reversed().map { .removeInstance($0.identifier) } + gone.map { .forgetInstance($0.id) }

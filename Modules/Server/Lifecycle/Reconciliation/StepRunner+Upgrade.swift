@@ -53,7 +53,7 @@ extension StepRunner {
   private func awaitWriter() throws -> ClusterStatus.Instance? {
     var writer: ClusterStatus.Instance?
     _ = waitUntil(seconds: 120) {
-      writer = awaitChanges().status?.instances.first { $0.role == "writer" && $0.acceptsClients }
+      writer = awaitChanges().status?.instances.first { $0.isWriter && $0.acceptsClients }
       return writer != nil || supervisor.isStopped
     }
     // The command stays in the catalog, so that the next run of the service finds out how the upgrade has ended.

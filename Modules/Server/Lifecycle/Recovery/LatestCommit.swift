@@ -66,7 +66,7 @@ struct LatestCommit {
 extension ClusterStatus {
   /// Whether `vdl` is that of a working writer; a host without one reports the last value that it has heard.
   var hasCurrentVDL: Bool {
-    let writers: [Instance] = instances.filter { $0.role == "writer" }
+    let writers: [Instance] = instances.filter(\.isWriter)
     return writers.count == 1 && writers[0].acceptsClients && redundancy?.hasWriteQuorum != false && vdl > 0
   }
 }

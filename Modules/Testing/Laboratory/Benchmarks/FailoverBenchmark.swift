@@ -67,7 +67,7 @@ extension SQLiteBenchmarks {
   private static func settle(_ cluster: Cluster) async throws {
     let deadline = ContinuousClock.now + .seconds(60)
     while ContinuousClock.now < deadline {
-      if await cluster.status().instances.allSatisfy({ $0.state == "available" }), !cluster.writer.members.isEmpty {
+      if await cluster.status().instances.allSatisfy(\.isAvailable), !cluster.writer.members.isEmpty {
         return
       }
       try await Task.sleep(for: .milliseconds(5))

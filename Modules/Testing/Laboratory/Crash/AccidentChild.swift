@@ -176,7 +176,7 @@ struct AccidentChild: ParsableCommand, Sendable {
     await server.wake()
     try await load.awaitCommits("on the next writer")
     say("step the hung instance rejoins as a reader")
-    while await !cluster.status().instances.allSatisfy({ $0.state == "available" }) {
+    while await !cluster.status().instances.allSatisfy(\.isAvailable) {
       try await Task.sleep(for: .milliseconds(50))
     }
   }

@@ -110,7 +110,7 @@ struct Soak: Sendable {
     while true {
       if await cluster.failoverReports.count < failovers { before = load.counts }
       let status = await cluster.status()
-      let isHealthy = status.instances.allSatisfy { $0.state == "available" } && !cluster.writer.members.isEmpty
+      let isHealthy = status.instances.allSatisfy(\.isAvailable) && !cluster.writer.members.isEmpty
       if isHealthy, zip(load.counts, before).allSatisfy({ $0 > $1 + 3 }) { return }
       guard ContinuousClock.now < deadline else {
         let states = status.instances.map { "\($0.identifier) \($0.role) \($0.state)" }.joined(separator: ", ")

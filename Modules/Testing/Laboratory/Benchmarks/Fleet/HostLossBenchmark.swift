@@ -150,9 +150,9 @@ private final class ThreeMachines {
         if case .status(let status) = $0 { found = status }
       }
       guard let status = found, status.hostTroubles == nil, status.nodes.allSatisfy(\.isRunning),
-        status.instances.count(where: { $0.state == "available" }) == 3
+        status.instances.count(where: \.isAvailable) == 3
       else { return nil }
-      let writers = status.instances.filter { $0.role == "writer" }.map(\.identifier)
+      let writers = status.instances.filter(\.isWriter).map(\.identifier)
       return (0..<3).first { writers == ["demo-m\($0 + 1)-1"] }
     }
   }

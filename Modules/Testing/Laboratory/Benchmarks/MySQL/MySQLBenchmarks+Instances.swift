@@ -38,7 +38,7 @@
       for run in 1...runs {
         try await Task.sleep(for: .seconds(effort(3)))
         try await interruption.until("all instances are available", everyMilliseconds: 100) {
-          await cluster.status().instances.allSatisfy { $0.state == "available" }
+          await cluster.status().instances.allSatisfy(\.isAvailable)
         }
         guard let old = probe(cluster.writer)?.serverProcess, old > 0 else {
           throw BenchError("the cluster has no writer")

@@ -138,7 +138,7 @@ extension PostgreSQLBenchmarks {
         outages.append(load.longestPause)
         printToStderr("failover \(run + 1) of \(options.runs), \(what): \(Int(load.longestPause)) ms")
         try await options.interruption.until("all instances are available") {
-          await cluster.status().instances.allSatisfy { $0.state == "available" } && !cluster.writer.members.isEmpty
+          await cluster.status().instances.allSatisfy(\.isAvailable) && !cluster.writer.members.isEmpty
         }
       }
       result = .success(())
