@@ -6,14 +6,13 @@ import json
 import os
 import re
 import signal
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from machines import PAUSING, scrape
 from partial_faults import suspended
 from service_operations import attempt
+from support.browser import Browser
 from support.checks import equal, expect
 from support.credentials import REGION
 from support.login import MYSQL
@@ -24,9 +23,6 @@ from support.service import restore_snapshot
 from support.system import run
 from support.waiting import wait_until
 from support.workload import installation
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "Monitoring"))
-from browser import Browser
 
 INTERNAL = re.compile(r"\bh[0-9a-f]{9,}\b|up\.log")
 

@@ -8,8 +8,8 @@ import signal
 import subprocess
 import time
 
-from browser import Browser, console
-from running import Cluster, background, fetch
+from running import Cluster, background, console, fetch
+from support.browser import Browser
 from support.checks import equal, expect
 from support.scenarios import run_scenarios
 from support.service import Service

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -100,3 +101,12 @@ class Cluster:
         done = self.attempt(*self.sql_command(*statements, name=name)[1:])
         expect(done.returncode == 0, f"{statements} failed: {done.stderr}")
         return done.stdout.strip().split("\n")[-1]
+
+
+@contextlib.contextmanager
+def console(cluster: Cluster) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
+    """Runs the console of a cluster, and yields its first link and its process."""
+    log = cluster.work / "console.log"
+    log.write_text("")
+    with background(cluster.binary, "console", cluster.directory, "--no-browser", log=log) as process:
+        yield wait_until("there is a link", lambda: re.search(r"http://\S+(?=\n)", log.read_text()))[0], process

@@ -12,9 +12,9 @@ import sys
 import time
 from pathlib import Path
 
-from browser import Browser, console
 from console import PAGES
-from running import Cluster, background
+from running import Cluster, background, console
+from support.browser import Browser
 from support.waiting import wait_until
 
 

@@ -8,8 +8,8 @@ import struct
 import time
 from pathlib import Path
 
-from browser import Browser, console
-from running import Cluster, background
+from running import Cluster, background, console
+from support.browser import Browser
 from support.scenarios import run_scenarios
 from support.waiting import wait_until
 

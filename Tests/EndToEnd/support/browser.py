@@ -1,19 +1,15 @@
 """A headless Chromium that reaches only the loopback address, driven through the DevTools protocol on two pipes."""
 
 import base64
-import contextlib
 import json
 import os
-import re
 import select
 import signal
 import subprocess
 import tempfile
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from running import Cluster, background
 from support.checks import expect
 from support.waiting import TIMEOUT, wait_until
 
@@ -139,12 +135,3 @@ class Browser:
 
     def screenshot(self, path: Path) -> None:
         path.write_bytes(base64.b64decode(self.send("Page.captureScreenshot")["data"]))
-
-
-@contextlib.contextmanager
-def console(cluster: Cluster) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
-    """Runs the console of a cluster, and yields its first link and its process."""
-    log = cluster.work / "console.log"
-    log.write_text("")
-    with background(cluster.binary, "console", cluster.directory, "--no-browser", log=log) as process:
-        yield wait_until("there is a link", lambda: re.search(r"http://\S+(?=\n)", log.read_text()))[0], process
