@@ -60,6 +60,11 @@ struct ChunkScan {
     scan.badSectorsLeft = skipsBadSectors ? Self.badSectorsMax : nil
     var result: Result = try scan.run(sequence, above: floor, bug: bug, visit)
     result.firstBadSector = scan.firstBadSector
+    if let (offset, _) = scan.firstBadSector, offset > 0 {
+      // The first sector was readable. If it no longer is, the file is failing, which proves nothing about its sectors.
+      var sector: [UInt8] = []
+      try backend.append(.log, at: base, count: 512, to: &sector)
+    }
     return result
   }
 
