@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisStorageBackend
+import BorealisWire
 
 extension StorageNode {
   /// Starts a second node on the files of this one, and describes what it misses or finds damaged.
@@ -34,7 +35,8 @@ extension StorageNode {
     repeat {
       scrubber.tick(now: now, state, &store, &reader)
       scrub(now: now)
-      if !reader.damages.isEmpty || damagedVersionsRead > 0 { return "it finds a damaged record or page" }
+      let isDamaged: Bool = configurations.contains { reader.damages.contains($0.group) }
+      if isDamaged || damagedVersionsRead > 0 { return "it finds a damaged record or page" }
       if scrubber.hasDamageInUsedSpace { return "it finds a damaged file" }
       if store.log.rebuiltIndexes > 0 || !store.log.losses.isEmpty { return "it finds a damaged index" }
     } while scrubber.report(state, store)?.fastPercent != nil
