@@ -105,8 +105,8 @@ extension VolumeRecovery {
   /// Whether an operator has asked this recovery to continue without some nodes.
   var isDeclaring: Bool { rebuild?.lost.isEmpty == false }
 
-  /// The nodes of all recorded declarations.
-  var excludedNodes: [NodeID] { (rebuild?.excluded ?? []) + (rebuilding.isRecorded ? rebuild?.lost ?? [] : []) }
+  /// The nodes of the earlier declarations and of this one.
+  var excludedNodes: [NodeID] { (rebuild?.excluded ?? []) + (rebuild?.lost ?? []) }
 
   /// Returns whether a node belongs to a recorded declaration.
   func isExcluded(_ node: NodeID) -> Bool {
