@@ -104,7 +104,8 @@ struct ReadJobNodeTests {
   @Test("the node's own reads do not count toward the limit of waiting requests")
   func backgroundReadsDoNotBlockRequests() throws {
     let reading = try ReadingNode(scrubs: true, waitingReadsMax: 1)
-    reading.c.pass(milliseconds: 10)
+    // Some steps of the scrub read nothing.
+    for _ in 0..<20 where !reading.node.machine.hasReads { reading.c.pass(milliseconds: 10) }
     #expect(try reading.nextRead().purpose == .scrub)
     #expect(reading.ask(3) == .silence)
     reading.performReads()

@@ -130,7 +130,9 @@ extension RepairNodeTests {
       c.pass(milliseconds: 1500)
     }
     let chunks: [LogStore.Chunk] = c.nodes[0].machine.store.log.chunks
-    #expect(chunks[0].hasBadSectors && c.nodes[0].machine.statistics.damageFound == 0)
+    // The scrub finds that the files are unreadable, but no record counts as damaged or lost.
+    let (damagedItems, losses) = (c.nodes[0].machine.reader.damages.count, c.nodes[0].machine.store.log.losses.count)
+    #expect(chunks[0].hasBadSectors && damagedItems == 0 && losses == 0)
     #expect(c.scl(0) == log.last.value)
   }
 
