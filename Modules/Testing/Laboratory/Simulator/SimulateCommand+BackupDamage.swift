@@ -6,7 +6,7 @@ import BorealisSystem
 // `borealis sim --backup-damage`.
 extension SimulateCommand {
   func simulateBackupDamage() async throws {
-    guard policy == nil, faults == nil, workload ?? "pages" == "pages", !backup, !json else {
+    guard policy == nil, faults == nil, workload.name ?? "pages" == "pages", !backup, !json else {
       throw ValidationError(
         "--backup-damage can be combined only with --seed, --seeds, --minutes, --threads, --verbose and --planted-bugs."
       )

@@ -4,7 +4,7 @@ import BorealisSimulation
 // `borealis sim --machines`.
 extension SimulateCommand {
   func simulateMachines() throws {
-    guard policy == nil, faults == nil, workload ?? "pages" == "pages", !backup, !json, !plantedBugs else {
+    guard policy == nil, faults == nil, workload.name ?? "pages" == "pages", !backup, !json, !plantedBugs else {
       throw ValidationError("--machines can be combined only with --seed, --seeds, --minutes and --verbose.")
     }
     let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }

@@ -24,8 +24,8 @@ struct SimulateCommand: AsyncParsableCommand {
   @Option(help: "The first seed, which can be any unsigned 64-bit integer.") var seed: UInt64 = 1
   @Option(help: "Use this replication policy for every seed: \(Self.policyNames).") var policy: String?
   @Option(help: "Inject these faults for every seed: \(Self.faultNames).") var faults: String?
-  @Option(help: "The client workload: \(Self.workloadNames). The default is pages, but with --world the seed chooses.")
-  var workload: String?
+  @Option(help: "The client workload: \(Self.workloadNames). With --world, the seed chooses unless you name one.")
+  var workload: WorkloadOption = WorkloadOption()
   @Flag(help: "Let each seed choose every feature and size limit, and add further faults and an operator.")
   var world = false
   @Flag(help: "Also back up the volume, and check restores, clones and backtracks from that backup.") var backup = false
@@ -95,8 +95,8 @@ struct SimulateCommand: AsyncParsableCommand {
       }
       faultClass = found
     }
-    let load: SimulationOptions.Workload? = workload.flatMap(SimulationOptions.Workload.init(rawValue:))
-    if let workload, load == nil {
+    let load: SimulationOptions.Workload? = workload.name.flatMap(SimulationOptions.Workload.init(rawValue:))
+    if let workload = workload.name, load == nil {
       throw ValidationError("The workload '\(workload)' does not exist. Use one of: \(Self.workloadNames).")
     }
     let result = campaign(policy: chosen, faults: faultClass, workload: load)
@@ -228,4 +228,14 @@ struct SimulateCommand: AsyncParsableCommand {
     encoder.outputFormatting = [.sortedKeys]
     return (try? encoder.encode(value)).map { String(decoding: $0, as: UTF8.self) } ?? "{}"
   }
+}
+
+/// The value of `--workload`, which distinguishes the default from the same name on the command line.
+struct WorkloadOption: ExpressibleByArgument {
+  private(set) var name: String?
+
+  init() {}
+  init(argument: String) { name = argument }
+
+  var defaultValueDescription: String { SimulationOptions.Workload.pages.rawValue }
 }
