@@ -55,11 +55,15 @@ struct LostCommitsExporter: Sendable {
       // Damage can have lowered an SCL below records that the node still has.
       state.segments.contains(where: { max($0.scl, ignoresIndex ? .zero : log.highestLSN(of: $0.group)) > range.after })
     else { return false }
+    // An empty segment from before the last recovery may belong to a placement of its group that was never decided.
+    let complete: [Segment] = state.segments.filter {
+      $0.kind == .full && !$0.isHydrating && ($0.scl > .zero || $0.configuration.proposedBy >= state.truncation.epoch)
+    }
     let header = LostCommits(
       volume: state.volume, node: state.id, after: range.after, acknowledged: state.knownVDL,
       coalescedThrough: state.segments.map(\.gcPoint).max() ?? .zero,
       groupCount: state.segments.map(\.configuration.geometry).max() ?? 0,
-      groups: state.segments.filter { $0.kind == .full && !$0.isHydrating }.map(\.group))
+      groups: complete.map(\.group))
     lostCommits = LostCommitsExport(header: header)
     return true
   }

@@ -21,6 +21,7 @@ import Testing
       9_000_000_002_925,  // A group of four members in three zones never regained its copies.
       9_000_000_003_744,  // Reads timed out at a node that had too many waiting requests.
       74_738_960_454_264,  // A start took a log whose reads had begun to fail for one with bad sectors.
+      74_738_960_458_172,  // A file of lost commits claimed a group of which its node had only an undecided segment.
     ] as [UInt64])
   func regressions(seed: UInt64) {
     let report: SimulationReport = Simulation.run(SimulationOptions(worldSeed: seed))
