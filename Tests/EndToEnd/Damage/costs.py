@@ -78,7 +78,13 @@ def next_base(work: Workspace, day: int) -> Counter[str]:
     work.stop("db")
     old, reads = backup_objects("base"), work.path / "reads"
     reads.write_text("")
-    work.environment.update(LD_PRELOAD=str(work.path / "preload.so"), DAYS=str(day), READS=str(reads))
+    # A downtime counts toward the retention period only a day later, so the cluster also runs on the day before.
+    work.environment.update(LD_PRELOAD=str(work.path / "preload.so"), DAYS=str(day - 1), READS=str(reads))
+    work.up("db")
+    work.tool("backups", "commits", "db")
+    work.stop("db")
+    reads.write_text("")
+    work.environment.update(DAYS=str(day))
     work.up("db")
     wait_until("a new base backup is complete", lambda: backup_objects("base") - old)
     return Counter(reads.read_text().split())
@@ -89,12 +95,12 @@ def base(work: Workspace, options: argparse.Namespace) -> None:
     work.run(shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", "preload.so", "preload.c")
     work.up("db", "--readers", "0", "--replication", "single", "--backup-to", "backup", "--backup-window", "1d")
     load(work, options.megabytes)
-    next_base(work, 1)
+    next_base(work, 2)
     for number in range(20):
         # One part stays unchanged, so that the base backup has to examine every log file.
         rewrite(work, f"id % {options.megabytes * 10} = {number * 9} AND id NOT BETWEEN 5000 AND 22000")
         work.tool("backups", "commits", "db")  # This ends the current log file.
-    reads = next_base(work, 2)
+    reads = next_base(work, 4)
     print(f"base: {sum(reads.values())} reads of {len(reads)} log files", flush=True)
     # The verification of the backup may read each file too.
     expect(0 < max(reads.values(), default=0) <= 2, f"unexpected numbers of reads: {sorted(reads.values())}")
