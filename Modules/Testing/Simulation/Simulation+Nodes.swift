@@ -182,8 +182,6 @@ extension Simulation {
     guard envelope.kind == MessageKind.readPage, liveness.stage == .probing, let process = node.process else {
       return body()
     }
-    // With the smallest limits, a node can still be writing versions when this stage begins.
-    if options.world != nil, !node.isIdle { return body() }
     let (applied, damaged) = (process.machine.statistics.recordsApplied, process.machine.damagedVersionsRead)
     body()
     // The read that discovers an injected bit flip in a version has to start from an older version and apply more

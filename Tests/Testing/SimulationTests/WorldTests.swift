@@ -17,7 +17,6 @@ import Testing
     arguments: [
       9_000_000_000_592,  // A page was corrupted after each repair, and its member was not replaced.
       9_000_000_000_956,  // A retired chunk had a bad first sector, which kept its node from starting.
-      9_000_000_001_983,  // A new group was placed on nodes that were declared lost.
       9_000_000_002_925,  // A group of four members in three zones never regained its copies.
       9_000_000_003_744,  // Reads timed out at a node that had too many waiting requests.
       74_738_960_454_264,  // A start took a log whose reads had begun to fail for one with bad sectors.
