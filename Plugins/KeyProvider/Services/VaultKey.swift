@@ -7,9 +7,10 @@
 
   /// A key in the transit secrets engine of HashiCorp Vault or OpenBao.
   ///
-  /// It uses `VAULT_ADDR`, `VAULT_CACERT` and `VAULT_NAMESPACE`. The token is `VAULT_TOKEN`, or is read at every use
-  /// from `~/.vault-token`, where Vault Agent can renew it. The token needs `read` on `MOUNT/keys/KEY`, and `update` on
-  /// `MOUNT/encrypt/KEY` and `MOUNT/decrypt/KEY`.
+  /// It uses `VAULT_ADDR`, `VAULT_CACERT` and `VAULT_NAMESPACE`. The token is in the file that `VAULT_TOKEN_FILE`
+  /// names, or else in `VAULT_TOKEN`, or else in `~/.vault-token`. A file is read at every use, so Vault Agent can
+  /// replace it. The token needs `read` on `MOUNT/keys/KEY`, and `update` on `MOUNT/encrypt/KEY` and
+  /// `MOUNT/decrypt/KEY`.
   public struct VaultKey: KeyProvider {
     private let path: String
     private let environment: [String: String]
@@ -47,9 +48,12 @@
       failure(.invalid, "the answer is not that of a transit secrets engine; check VAULT_ADDR and the mount")
     }
     private func headers() throws(KeyProviderError) -> [String: String] {
-      let file = AWSSettings(environment).home + "/.vault-token"
-      let token = (environment["VAULT_TOKEN"] ?? Files.text(of: file))?.trimmingCharacters(in: .whitespacesAndNewlines)
-      guard let token, !token.isEmpty else { throw failure(.invalid, "set VAULT_TOKEN, or write the token to \(file)") }
+      let named: String? = environment["VAULT_TOKEN_FILE"]
+      let file: String = named ?? AWSSettings(environment).home + "/.vault-token"
+      let text: String? = (named == nil ? environment["VAULT_TOKEN"] : nil) ?? Files.text(of: file)
+      guard let token = text?.trimmingCharacters(in: .whitespacesAndNewlines), !token.isEmpty else {
+        throw failure(.invalid, "\(named == nil ? "set VAULT_TOKEN, or " : "")write the token to \(file)")
+      }
       var headers = ["x-vault-token": token, "x-vault-request": "true", "content-type": "application/json"]
       headers["x-vault-namespace"] = environment["VAULT_NAMESPACE"]
       return headers

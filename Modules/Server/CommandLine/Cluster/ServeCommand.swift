@@ -150,6 +150,7 @@ struct ServeCommand: AsyncParsableCommand {
             : "cannot listen on port \(port) of \(listen): \(error); choose another with --port or --listen")
       }
       announce(server, in: service.directory)
+      if !stopClusters { Self.warnAboutFixedCredentials(for: Array(options.keys.values)) }
       let printer = Task { await Self.printEvents(of: service, since: start) }
       await stop.wait()
       await server.close()
@@ -311,6 +312,21 @@ struct ServeCommand: AsyncParsableCommand {
       LineWriter.errors.add(
         "warning: this process is not root, so all clusters share its user ID and are not isolated from each other or "
           + "from the access keys; run it as root if their users do not trust each other")
+    }
+
+    /// Warns about credentials for a key service that the clusters inherit, and keep when this command is restarted.
+    private static func warnAboutFixedCredentials(for keys: [String]) {
+      let environment: [String: String] = ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty }
+      let sources: [(kind: String, fixed: String, file: String)] = [
+        ("vault:", "VAULT_TOKEN", "VAULT_TOKEN_FILE"), ("kms:", "AWS_ACCESS_KEY_ID", "AWS_SHARED_CREDENTIALS_FILE"),
+      ]
+      for (kind, fixed, file) in sources where environment[fixed] != nil && keys.contains(where: { $0.hasPrefix(kind) })
+      {
+        if kind == "vault:", environment[file] != nil { continue }
+        LineWriter.errors.add(
+          "warning: a running cluster keeps the \(fixed) with which it has started, and stops if that expires or is "
+            + "revoked; to renew credentials without a restart, use a file that \(file) names instead")
+      }
     }
 
     /// Prints each new event until the task is cancelled.

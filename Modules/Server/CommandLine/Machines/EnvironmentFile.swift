@@ -1,3 +1,4 @@
+import BorealisLifecycle
 import BorealisSystem
 import Foundation
 
@@ -47,10 +48,16 @@ struct EnvironmentFile {
     guard let value = self[variable], !value.isEmpty else { return [] }
     return value.components(separatedBy: " ")
   }
-  /// Returns the indexes of an option and its value in `words`.
+  /// Returns the indexes of the last occurrence of an option and its value in `words`.
+  ///
+  /// `--key` means the default key, so the named keys of a service are skipped.
   private static func place(of option: String, in words: [String]) -> ClosedRange<Int>? {
-    guard let i = words.lastIndex(where: { $0 == option || $0.hasPrefix(option + "=") }) else { return nil }
-    return words[i] == option ? i...(words[(i + 1)...].firstIndex { !$0.isEmpty } ?? i) : i...i
+    for i in words.indices.reversed() where words[i] == option || words[i].hasPrefix(option + "=") {
+      let end: Int = words[i] == option ? words[(i + 1)...].firstIndex { !$0.isEmpty } ?? i : i
+      let name: Substring? = words[end].trimmingPrefix(option + "=").prefixMatch(of: /["']?([A-Za-z0-9_-]+)=/)?.1
+      if option != "--key" || name.map({ $0 == LifecycleService.Options.defaultKey }) ?? true { return i...end }
+    }
+    return nil
   }
   /// Returns the value of an option in a variable that holds a command line.
   func option(_ option: String, in variable: String) -> String? {

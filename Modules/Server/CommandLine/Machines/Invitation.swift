@@ -3,6 +3,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
 import BorealisSQLShell
+import BorealisService
 import Foundation
 
 /// The description of a cluster that a machine needs to join it.
@@ -90,10 +91,7 @@ struct Invitation: Codable, Equatable {
   /// `file` is the machine's systemd environment file. Everything else in it is the operator's, and stays as it is.
   func apply(to file: inout EnvironmentFile, in folder: String, etcdData data: String, hasRevocations: Bool) {
     defer { applyEtcd(to: &file, in: folder, data: data, hasRevocations: hasRevocations) }
-    guard isService != true else {
-      return file.setOptions(
-        ["--machine": folder, "--backup-to": backupTo, "--key": key], in: "BOREALIS_SERVE_OPTIONS")
-    }
+    guard isService != true else { return applyService(to: &file, in: folder) }
     let bundle = folder + "/bundle.pem"
     file.setOptions(
       ["--listen": own.at(Self.node), "--zone": own.effectiveZone, "--bundle": bundle], in: "NODE_OPTIONS")
@@ -114,6 +112,28 @@ struct Invitation: Codable, Equatable {
         "--backup-to": backupTo, "--key": key,
         "--server-names": serverNames.map { $0.isEmpty ? "none" : $0.joined(separator: ",") },
       ], in: "HOST_OPTIONS")
+  }
+  /// Sets the options of `borealis serve`, and warns about each value in which the machine and the invitation differ.
+  ///
+  /// An operator changes the key and the destination on the machines, so a renewal of the certificates must not revert
+  /// them. They are replaced only if the invitation's value is another one than at the previous `join`.
+  private func applyService(to file: inout EnvironmentFile, in folder: String) {
+    let (used, joined): (String, String) = ("BOREALIS_SERVE_OPTIONS", "BOREALIS_JOINED_OPTIONS")
+    file.setOptions(["--machine": folder], in: used)
+    let values: KeyValuePairs<String, String?> = ["--backup-to": backupTo, "--key": key]
+    for case (let option, let value?) in values {
+      let (current, previous): (String?, String?) = (file.option(option, in: used), file.option(option, in: joined))
+      file.setOptions([option: value], in: joined)
+      if current == nil || previous != value { file.setOptions([option: value], in: used) }
+      guard let current, current != value else { continue }
+      let (new, old): (String, String) = ("\(option) \(value)", "\(option) \(printable(current))")
+      printToStderr(
+        previous == value
+          ? "warning: this machine keeps \(old), but a new one would get \(new) from its file; run "
+            + "`borealis certs DIRECTORY \(old)` to update the files"
+          : "warning: \(new) has replaced \(old) in \(folder)/environment; if the service still uses the former "
+            + "value, put it back before you restart the machine")
+    }
   }
   private func applyEtcd(to file: inout EnvironmentFile, in folder: String, data: String, hasRevocations: Bool) {
     let (bundle, authority) = (folder + "/bundle.pem", folder + "/authority.crt")

@@ -267,7 +267,8 @@ struct JoinCommand: ParsableCommand {
       machine of a running cluster, use `borealis machine`.
 
       The file of a service configures `borealis-serve@SERVICE` instead, and restarts nothing. It does not contain the \
-      options that you have added on the other machines, so add them on a new or a replaced machine too.
+      options that you have added on the other machines, so add them on a new or a replaced machine too. A --key or \
+      --backup-to that you have edited stays until `borealis certs` changes that option.
       """)
 
   @Argument(help: "The file that `borealis certs` created for this machine.") var file: String
