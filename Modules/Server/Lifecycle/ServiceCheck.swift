@@ -70,7 +70,8 @@ package struct ServiceCheck: Sendable {
     let (machines, clusters) = (status.map { " on \($0.machines.count) machines" } ?? "", catalog.clusters.count)
     return Report(
       findings: findings.sorted { $0.severity > $1.severity },
-      summary: "the service has \(clusters) cluster\(clusters == 1 ? "" : "s")\(machines)",
+      summary: "the service has \(clusters) cluster\(clusters == 1 ? "" : "s")\(machines)"
+        + supervisor.backupsInFormerDestinations.map { "; " + $0 }.joined(),
       comparedClusters: catalog.clusters.compactMap { compared($0, in: catalog) })
   }
   private func compared(_ cluster: ClusterRecord, in catalog: Catalog) -> ComparedCluster? {

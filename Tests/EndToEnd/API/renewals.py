@@ -3,6 +3,7 @@
 
 import base64
 import json
+import os
 import re
 import subprocess
 import sys
@@ -15,7 +16,7 @@ from support import ROOT
 from support.checks import contains, equal, expect
 from support.credentials import REGION
 from support.scenarios import run_scenarios
-from support.service import SMALL, Service
+from support.service import SMALL, Service, restore_snapshot, take_snapshot
 from support.system import run
 from support.waiting import wait_until
 
@@ -120,5 +121,32 @@ def credentials(binary: str) -> None:
         server.shutdown()
 
 
+def destination(binary: str) -> None:
+    """The service names the backups that stay in a former destination, for as long as it needs them."""
+    with Service(binary) as service:
+
+        def check() -> str:
+            command = [binary, "check", service.directory, "--min-free=1GB", "--ignore=copies-missing"]
+            return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+        service.create("shop").sql("CREATE TABLE t AS SELECT 7 AS n")
+        take_snapshot(service, "shop", "early")
+        wait_until("the audit trail is in the destination", lambda: any(service.directory.glob("backups/*/audit/*")))
+        service.options = (*SMALL, "--backup-to", f"{service.work}/new")
+        service.restart()
+        notice = f"the backups of shop stay in {service.directory}/backups"
+        expect(any(notice in event for event in service.events()), service.events())
+        wait_until("the check names the destination", lambda: notice in check(), 1)
+        equal(restore_snapshot(service, "early", "copy").sql("SELECT n FROM t"), "7")
+        expect(any(service.work.glob("new/copy-*")), "the restored cluster does not use the new destination")
+        contains(run(binary, "audit", service.directory, "--verify"), "is intact")
+        service.delete("shop")
+        wait_until("the check names the retained backup", lambda: "shop (deleted) stay in" in check(), 1)
+        service.rds.delete_db_cluster_snapshot(DBClusterSnapshotIdentifier="early")
+        service.delete("copy")
+        wait_until("no backup stays", lambda: "has 0 clusters\n" in check(), 1)
+        equal(os.listdir(service.directory / "backups"), ["service"])
+
+
 if __name__ == "__main__":
-    run_scenarios(join, units, credentials)
+    run_scenarios(join, units, credentials, destination)

@@ -70,6 +70,7 @@ final class Supervisor: Sendable {
   /// Starts the workers, and blocks for a few seconds at most until each has observed its cluster.
   func start() {
     for warning in store.warnings { post(warning, "recovery") }
+    postFormerDestinations()
     catalogChanged()
     if let driver { run { driver.run() } } else { serveChecks() }
     run { [self] in maintainCatalogBackup() }
