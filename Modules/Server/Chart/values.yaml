@@ -6,13 +6,18 @@ imagePullSecrets: []
 # The number of machines, at least 3. Reduce it by one at a time.
 replicas: 3
 
-# Required: either a destination such as s3://bucket/prefix, or an existing claim with the mode ReadWriteMany.
+# Required: a destination such as s3://bucket/prefix, or an existing claim with the mode ReadWriteMany. A change applies
+# only to the catalog and to new clusters. With both, these use the destination, and the claim keeps the earlier backups.
 backup:
   destination: ""
   claim: ""
 # A Secret whose entries become environment variables, such as the endpoint and the keys of the bucket.
 environmentSecret: ""
+# A Secret whose entries become files in /etc/borealis/secret, such as a token or a CA certificate. Unlike variables, they
+# can be renewed without a restart.
+mountedSecret: ""
 # The key that encrypts the catalog and the clusters, such as kms:alias/rds. The default is a random key in a Secret.
+# A change rotates the key, and needs the former one too.
 key: ""
 
 # The major version of PostgreSQL for clusters that name none, such as 17. The service keeps its default version when this
@@ -33,7 +38,7 @@ allowedNetworks: [10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16]
 # Further options of `borealis serve`, such as --storage-limit=100GiB.
 options: []
 
-# The volume of each pod.
+# The volume of each pod. A change needs the steps in the manual.
 storage:
   size: 100Gi
   className: ""
@@ -53,6 +58,7 @@ tolerations: []
 priorityClassName: ""
 podAnnotations: {}
 serviceAccountAnnotations: {}
+# A deleted pod waits for the other zones during all but 150 seconds of this time.
 terminationGracePeriodSeconds: 600
 
 # This needs the Prometheus Operator.

@@ -4,6 +4,7 @@
 Run it with the Python of `Tests/install-dependencies.sh helm`, which is .build-schemas/bin/python3.
 """
 
+import contextlib
 import json
 import os
 import socket
@@ -27,10 +28,12 @@ sys.path.append(str(ROOT / "Modules/Server/Container/entrypoint"))
 import default_version
 import pod_keys
 import pod_peers
+import pod_settings
+import pod_stop
 import pod_values
 import relays
 from mock_kubernetes import CORE
-from pod import disable_group_kill
+from pod import Machine, disable_group_kill
 from pod_endpoints import wanted_ports
 from pod_keys import choose_zone
 from release import Conflict, Release, decoded, encoded, is_serving
@@ -46,6 +49,7 @@ EVERYTHING = {
     "defaultPostgreSQL": 17,
     "environmentSecret": "true",
     "imagePullSecrets": [{"name": "login"}],
+    "mountedSecret": "0",
     "nodeSelector": {"disk": "1"},
     "options": [TEXT],
     "podAnnotations": {"note": TEXT},
@@ -97,6 +101,14 @@ class Chart(unittest.TestCase):
         self.assertEqual(rules["pods"], (["list"], None))
         self.assertEqual(rules["pods/status"], (["patch"], ["on-0", "on-1", "on-2", "on-3"]))
 
+    def test_only_root_can_read_the_mounted_secret(self) -> None:
+        (found,) = (one for one in self.render(EVERYTHING) if one["kind"] == "StatefulSet")
+        pod = found["spec"]["template"]["spec"]
+        self.assertIn({"name": "secret", "secret": {"secretName": "0", "defaultMode": 0o400}}, pod["volumes"])
+        # The kubelet does not renew a file that is mounted with a subPath.
+        mount = {"name": "secret", "mountPath": "/etc/borealis/secret", "readOnly": True}
+        self.assertIn(mount, pod["containers"][0]["volumeMounts"])
+
     def test_mistakes_are_refused(self) -> None:
         for values, message in [
             ({"image": ""}, "set image"),
@@ -110,6 +122,54 @@ class Chart(unittest.TestCase):
         ]:
             self.assertIn(message, helm(values, "template", "rds").stderr)
         self.assertIn("name of the release", helm({}, "template", "my.rds").stderr)
+
+
+class Upgrades(unittest.TestCase):
+    CLAIM = {"claim": "backups"}
+    BOTH = CLAIM | REQUIRED["backup"]
+    STATEFUL_SET = "/apis/apps/v1/namespaces/db/statefulsets/rds"
+
+    def setUp(self) -> None:
+        self.objects = self.enterContext(mock_kubernetes.running()).objects
+
+    def upgrade(self, **values: object) -> str:
+        """Stores the manifests and returns an empty text, or returns why they are refused."""
+        options = ["--namespace=db", "--dry-run=server", "--disable-openapi-validation", "--is-upgrade"]
+        done = helm(values, "template", "rds", *options, "--take-ownership")
+        if done.returncode != 0:
+            return done.stderr
+        kinds = {one["kind"]: one for one in yaml.safe_load_all(done.stdout) if one}
+        self.objects[self.STATEFUL_SET] = kinds["StatefulSet"] | {"status": {"replicas": 3}}
+        self.objects[f"{CORE}/configmaps/rds"] = kinds["ConfigMap"]
+        return ""
+
+    def test_a_claim_stays_mounted_until_a_destination_has_replaced_it(self) -> None:
+        self.assertEqual(self.upgrade(backup=self.CLAIM), "")
+        for backup in (REQUIRED["backup"], {"claim": "other"}):
+            self.assertIn("keep it as backup.claim", self.upgrade(backup=backup))
+        self.assertEqual(self.upgrade(backup=self.BOTH), "")
+        self.assertIn("s3://backups/rds", self.objects[f"{CORE}/configmaps/rds"]["data"]["settings.json"])
+        self.assertIn("claimName", str(self.objects[self.STATEFUL_SET]))
+        self.assertIn("keep it as backup.claim", self.upgrade(backup=self.BOTH | {"claim": "other"}))
+        self.assertEqual([self.upgrade(), self.upgrade(backup=self.CLAIM)], ["", ""])
+
+    def test_a_new_key_needs_the_former_one(self) -> None:
+        self.assertEqual(self.upgrade(), "")
+        secret = self.objects[f"{CORE}/secrets/rds--keys"] = {"kind": "Secret", "data": encoded({"storage.key": "0"})}
+        option = "--other-key=file:/run/borealis-container/storage.key"
+        self.assertIn(option, self.upgrade(key="kms:alias/a"))
+        self.assertEqual([self.upgrade(), self.upgrade(key="kms:alias/a", options=[option])], ["", ""])
+        self.assertIn("--other-key=kms:alias/a", self.upgrade(key="kms:alias/b"))
+        secret["data"] |= encoded({pod_settings.HISTORY: "{}"})
+        self.assertEqual(self.upgrade(key="kms:alias/b"), "")
+
+    def test_other_storage_needs_a_new_stateful_set(self) -> None:
+        self.assertEqual([self.upgrade(storage={"size": "1024Gi"}) for _ in range(2)], ["", ""])
+        for storage in ({"size": "2Ti"}, {"size": "1024Gi", "className": "fast"}):
+            self.assertIn("--cascade=orphan", self.upgrade(storage=storage))
+        del self.objects[self.STATEFUL_SET]
+        self.assertEqual(self.upgrade(storage={"size": "2Ti"}), "")
+        self.assertIn("cannot be changed", self.upgrade(storage={"size": "2Ti"}, endpointNetwork="10.200.0.0/16"))
 
 
 class Pods(unittest.TestCase):
@@ -301,6 +361,137 @@ class Keys(unittest.TestCase):
         self.api.objects[f"{CORE}/pods/rds-1"] = ready_pod(1)
         self.assertRaises(Conflict, self.install)
         self.assertEqual(self.api.writes, [])
+
+
+class ChangedValues(unittest.TestCase):
+    FIRST = {"key": "kms:a", "backup": "s3://a", "endpointNetwork": "198.18.0.0/15"}
+
+    def setUp(self) -> None:
+        self.objects = self.enterContext(mock_kubernetes.running()).objects
+        self.objects[Keys.PATH] = {"metadata": {"resourceVersion": "1"}}
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        places = {"DIRECTORY": self.folder, "CLAIM": self.folder / "backups"}
+        self.enterContext(mock.patch.multiple(pod_settings, run=self.probe, **places))
+        self.adopt()
+        (self.folder / "disk.json").touch()
+
+    def probe(self, *command: object) -> None:
+        if "typo" in str(command[-1]):
+            raise Problem("it does not exist")
+
+    def adopt(self, **changes: str) -> pod_settings.Settings:
+        return pod_settings.adopt(Release(), self.FIRST | changes)
+
+    def test_a_new_key_and_its_rollback_keep_the_other_keys(self) -> None:
+        for key, former in [("kms:b", ["kms:a"]), ("kms:c", ["kms:a", "kms:b"]), ("kms:a", ["kms:b", "kms:c"])]:
+            self.assertEqual(self.adopt(key=key), pod_settings.Settings(self.FIRST | {"key": key}, former))
+
+    def test_a_pod_keeps_the_last_value_that_has_worked(self) -> None:
+        for name, value in {"key": "kms:typo", "backup": "s3://typo", "endpointNetwork": "10.200.0.0/16"}.items():
+            settings = self.adopt(**{name: value})
+            self.assertEqual((settings.values, settings.former_keys, len(settings.refusals)), (self.FIRST, [], 1))
+        self.assertEqual(self.adopt().refusals, [])
+
+    def test_a_rebuild_does_not_use_a_former_destination(self) -> None:
+        (self.folder / "disk.json").unlink()
+        self.assertEqual(self.adopt(backup="s3://typo").values["backup"], "s3://typo")
+
+    def list_destination(self, **entry: str) -> None:
+        (self.folder / "destinations.json").write_text(json.dumps({"entries": [entry]}))
+
+    def check(self, machine_file: str = "", **changes: str) -> None:
+        pod_settings.check(pod_settings.Settings(self.FIRST | changes), machine_file)
+
+    def test_a_pod_that_cannot_use_its_key_or_a_bucket_halts_the_rollout(self) -> None:
+        self.check()
+        self.assertRaisesRegex(Problem, "key stays kms:a", pod_settings.check, self.adopt(key="kms:typo"), "")
+        for changes in ({"key": "kms:typo"}, {"backup": "s3://typo"}):
+            self.assertRaises(Problem, self.check, **changes)
+        self.list_destination(location="s3://typo")
+        self.assertRaises(Problem, self.check)
+
+    def test_the_claim_is_needed_while_it_has_backups(self) -> None:
+        pod_settings.block_unmounted_claim()
+        self.assertRaises(OSError, (pod_settings.CLAIM / "rds").mkdir, parents=True)
+        self.assertRaises(Problem, self.check, '{"backupTo":"/backups/rds"}')
+        self.list_destination(location="s3://a")
+        self.check('{"backupTo":"/backups/rds"}')
+        self.list_destination(location="/backups/rds", mark="1")
+        pod_settings.CLAIM.unlink()
+        (marks := pod_settings.CLAIM / "rds/service/marks").mkdir(parents=True)
+        self.assertRaises(Problem, self.check)
+        (marks / "1").touch()
+        self.check()
+
+
+class Disruptions(unittest.TestCase):
+    """The pod rds-0 has been ready. A wait takes no real time."""
+
+    def setUp(self) -> None:
+        self.objects = self.enterContext(mock_kubernetes.running()).objects
+        self.objects |= {f"{CORE}/pods/rds-{number}": ready_pod(number) for number in range(3)}
+        self.objects[Upgrades.STATEFUL_SET] = {"metadata": {}, "spec": {"replicas": 3}}
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.ready, self.now = self.folder / "ready", 0.0
+        for module in ("pod", "pod_stop"):
+            self.enterContext(mock.patch.multiple(module, READY=self.ready, DIRECTORY=self.folder))
+        for path in (self.ready, self.folder / "disk.json"):
+            path.touch()
+        clock = mock.Mock(monotonic=lambda: self.now, sleep=lambda seconds: setattr(self, "now", self.now + seconds))
+        self.enterContext(mock.patch("pod_stop.time", clock))
+
+    def delete(self, number: int, grace: int = 600) -> None:
+        metadata = {"deletionTimestamp": "now", "deletionGracePeriodSeconds": grace}
+        self.objects[f"{CORE}/pods/rds-{number}"]["metadata"] |= metadata
+
+    def delay(self, code: int = 1, until: float = 1e9) -> float:
+        """Returns how long the stop waits, if `borealis maintenance` exits with `code` for some seconds."""
+
+        def maintenance(*_: object, **__: object) -> mock.Mock:
+            return mock.Mock(returncode=code if self.now < until else 0, stdout="A copy is missing.", stderr="")
+
+        self.now = 0
+        with mock.patch("subprocess.run", maintenance):
+            pod_stop.wait_for_other_zones(Release(), lambda: True)
+        return self.now
+
+    def test_a_deleted_pod_waits_within_its_grace_period(self) -> None:
+        self.assertEqual(self.delay(), 0)
+        self.delete(0)
+        self.assertEqual([self.delay(0), self.delay(until=100), self.delay()], [0, 100, 450])
+        self.delete(0, grace=60)
+        self.assertEqual(self.delay(), 30)
+
+    def test_a_pod_does_not_wait_for_itself_or_only_for_a_leader(self) -> None:
+        self.delete(0)
+        self.assertEqual(self.delay(2), 0)
+        self.ready.unlink()
+        self.assertEqual(self.delay(), 0)
+        del self.objects[f"{CORE}/pods/rds-1"]
+        self.assertEqual([self.delay(), self.delay(2)], [450, 450])
+
+    def test_no_pod_waits_if_all_of_them_stop(self) -> None:
+        for number in (0, 1):
+            self.delete(number)
+        self.assertEqual(self.delay(), 450)
+        stateful_set = self.objects.pop(Upgrades.STATEFUL_SET)
+        self.assertEqual(self.delay(), 0)
+        self.objects[Upgrades.STATEFUL_SET] = stateful_set
+        self.delete(2)
+        self.assertEqual(self.delay(), 0)
+
+    def test_only_a_pod_whose_own_storage_has_failed_is_not_ready(self) -> None:
+        def is_ready(*lacking: int) -> bool:
+            machine = Machine(Release(), pod_settings.Settings({}))
+            machine.has_been_ready = True
+            machines = {f"rds-{number}": {"lacksCopies": number in lacking} for number in range(3)}
+            with mock.patch.object(machine, "status", lambda: (machines, ["shop"])), contextlib.suppress(Problem):
+                machine.update_readiness()
+            return self.ready.exists()
+
+        self.assertEqual([is_ready(1), is_ready(0), is_ready(), is_ready(0, 1, 2)], [True, False, True, True])
+        (self.folder / "disk.json").unlink()
+        self.assertFalse(is_ready())
 
 
 class Declarations(unittest.TestCase):

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """kubernetes.py PACKAGE [SCENARIO...]: runs the chart on a real Kubernetes of one node; needs root."""
 
+import functools
 import json
 import os
 import signal
@@ -10,7 +11,7 @@ import time
 from dataclasses import replace
 
 import boto3
-from installation import Installation, PodLogin
+from installation import Installation, Object, PodLogin
 from sandbox import HERE, IMAGE, ROOT, attempt, build_released_image, enter, run, work
 from support.checks import equal, expect
 from support.credentials import REGION
@@ -181,6 +182,63 @@ def upgrade(release: Installation) -> None:
     equal(pods(release) & first, set())
 
 
+def rollback(release: Installation) -> None:
+    """A rollback deletes rds-2 while rds-1 catches up, and rds-2 keeps running until that has ended."""
+    release.install()
+
+    def pod(name: str) -> Object:
+        return release.get("pod", name)
+
+    def running_successor() -> bool:
+        found = pod("rds-1")
+        states = found.get("status", {}).get("containerStatuses", [{}])[0].get("state", {})
+        return "running" in states and found["metadata"]["uid"] != first
+
+    first = pod("rds-1")["metadata"]["uid"]
+    with release.writing("Rolling back during a catch-up"):
+        done = release.helm(options=["--storage-limit=50GiB"])
+        expect(done.returncode == 0, done.stderr)
+        wait_until("the upgrade has replaced rds-1", running_successor, 0.2)
+        # The storage nodes get no packets, so the catch-up lasts for as long as this rule does.
+        nft = ["nsenter", "--net", "--target", release.process("rds-1"), "nft", "--file", "-"]
+        chain = "chain input { type filter hook input priority 0; tcp dport 20000-27999 drop; };"
+        run(*nft, text=f"table ip slow {{ {chain} }}\n")
+        waiting = pod("rds-2")["metadata"]["uid"]
+        run("helm", "rollback", "rds", "--namespace", release.namespace)
+        wait_until("rds-2 waits", lambda: "delays its stop" in release.kubectl("logs", "rds-2"), 2)
+        for _ in range(20):
+            release.ledgers[-1].advance()
+            time.sleep(1)
+        equal(pod("rds-2")["metadata"]["uid"], waiting)
+        expect("this machine stops" not in release.kubectl("logs", "rds-2"), "a second zone has stopped")
+        run(*nft, text="delete table ip slow\n")
+    equal([pod(f"rds-{number}")["spec"]["containers"][0]["args"] for number in range(3)], 3 * [["pod"]])
+
+
+def changed_values(release: Installation) -> None:
+    """A key in the mounted Secret replaces the default one, and a bucket replaces the claim for new clusters."""
+    variables = [f"--from-literal={name}={value}" for name, value in object_store().items()]
+    release.kubectl("create", "secret", "generic", "bucket", *variables)
+    release.kubectl("create", "secret", "generic", "files", f"--from-literal=new.key={os.urandom(32).hex()}")
+    release.install(environmentSecret="bucket", mountedSecret="files")
+    bucket = {"destination": "s3://backups/changed"}
+    expect("keep it as backup.claim" in release.helm(backup=bucket).stderr, "the claim was unmounted")
+    with release.writing("Changing the key and the destination"):
+        release.upgrade(backup=release.values["backup"] | bucket, key="file:/etc/borealis/secret/new.key")
+    check = ["kubectl", "--namespace", release.namespace, "exec", "rds-0", "--", "borealis", "check"]
+    check += ["/var/lib/borealis/rds", "--min-free=1GB"]
+    wait_until("the check names the claim", lambda: "shop stay in /backups/rds" in attempt(*check).stdout, 3)
+
+    release.kubectl("patch", "secret", "files", "--patch", json.dumps({"stringData": {"token": "renewed"}}))
+    listing = ["exec", "rds-0", "--", "ls", "/etc/borealis/secret"]
+    wait_until("the pod has the new entry", lambda: "token" in release.kubectl(*listing), 3)
+    current = pods(release)
+    expect("--cascade=orphan" in release.helm(storage={"size": "200Gi"}).stderr, "the claim template was changed")
+    release.kubectl("delete", "statefulset", "rds", "--cascade=orphan")
+    release.upgrade(storage={"size": "200Gi"})
+    equal(pods(release), current)
+
+
 def earlier_image(release: Installation) -> None:
     """A service of the 0.5.0 image keeps PostgreSQL 15 as its default, also on a pod that has lost its volume."""
     released, archive = build_released_image(), work() / "released.tar"
@@ -219,8 +277,9 @@ def resize(release: Installation) -> None:
     expect("one at a time" in release.helm(replicas=3).stderr, "two pods were removed at once")
 
 
-def start_object_store() -> dict[str, str]:
-    """Starts MinIO, which ends with the sandbox, and returns the variables of its clients."""
+@functools.cache
+def object_store() -> dict[str, str]:
+    """Starts MinIO once, which ends with the sandbox, and returns the variables of its clients."""
     key, secret, address = "borealis-test", "secret-of-the-test", f"{STORE[0]}:{STORE[1]}"
     settings = {"MINIO_ROOT_USER": key, "MINIO_ROOT_PASSWORD": secret, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
     with (work() / "logs/minio.log").open("w") as log:
@@ -235,7 +294,7 @@ def start_object_store() -> dict[str, str]:
 
 def rebuild(release: Installation) -> None:
     """The bucket and the saved Secret bring back the clusters with their names, passwords and certificates."""
-    variables = [f"--from-literal={name}={value}" for name, value in start_object_store().items()]
+    variables = [f"--from-literal={name}={value}" for name, value in object_store().items()]
     release.kubectl("create", "secret", "generic", "bucket", *variables)
     release.install(backup={"destination": "s3://backups/rds"}, environmentSecret="bucket")
     with release.writing("Writing before the uninstallation"):
@@ -288,5 +347,7 @@ if __name__ == "__main__":
     enter()
     subprocess.run([HERE / "start-kubernetes.sh"], stdout=subprocess.DEVNULL, check=True)
     run_scenarios(
-        access, failures, dead_node, drain, upgrade, earlier_image, resize, rebuild, opentofu, setup=Installation
+        *(access, failures, dead_node, drain, upgrade, rollback, changed_values),
+        *(earlier_image, resize, rebuild, opentofu),
+        setup=Installation,
     )

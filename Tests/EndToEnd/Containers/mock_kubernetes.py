@@ -1,4 +1,4 @@
-"""An API server on the loopback interface, with as much of Kubernetes as Helm's lookups and the pods use."""
+"""A local API server, with as much of Kubernetes as Helm's lookups and the pods use."""
 
 import contextlib
 import http.client
@@ -15,7 +15,7 @@ from unittest import mock
 Object = dict[str, Any]
 CORE = "/api/v1/namespaces/db"
 KINDS = {
-    "/api/v1": ["ConfigMap", "Node", "Service", "ServiceAccount"],
+    "/api/v1": ["ConfigMap", "Node", "Secret", "Service", "ServiceAccount"],
     "/apis/apps/v1": ["StatefulSet"],
     "/apis/policy/v1": ["PodDisruptionBudget"],
     "/apis/rbac.authorization.k8s.io/v1": ["ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"],
@@ -41,21 +41,23 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
-        code, answer = self.server.answer(self.command, self.path.partition("?")[0], body)
+        with self.server.lock:
+            code, answer = self.server.answer(self.command, self.path.partition("?")[0], body)
         self.send_response(code)
         self.send_header("Content-Type", "application/json")
         self.end_headers()
         self.wfile.write(json.dumps(answer).encode())
 
-    do_PATCH = do_POST = do_GET
+    do_DELETE = do_PATCH = do_POST = do_PUT = do_GET
 
     def log_message(self, *_: object) -> None:
         pass
 
 
 class Kubernetes(ThreadingHTTPServer):
-    def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(self, address: str = "127.0.0.1") -> None:
+        super().__init__((address, 0), Handler)
+        self.lock = threading.Lock()
         self.objects: dict[str, Object] = {}
         self.writes: list[str] = []
 
@@ -67,12 +69,19 @@ class Kubernetes(ThreadingHTTPServer):
         if path in KINDS:
             kinds = [{"kind": one, "name": f"{one.lower()}s", "namespaced": one != "Node"} for one in KINDS[path]]
             return 200, {"kind": "APIResourceList", "resources": kinds}
-        if path.endswith(("/nodes", "/pods")):
+        if path.endswith(("/nodes", "/pods", "/services")):
             items = [one for name, one in self.objects.items() if name.startswith(path)]
             return 200, {"apiVersion": "v1", "kind": "List", "items": items}
         path = f"{path}/{body['metadata']['name']}" if method == "POST" else path.removesuffix("/status")
         if (path in self.objects) == (method == "POST"):
             return (409 if method == "POST" else 404), {"message": path}
+        if method == "DELETE":
+            return 200, self.objects.pop(path)
+        if method != "GET":
+            version = self.objects.get(path, {}).get("metadata", {}).get("resourceVersion", "0")
+            if body.get("metadata", {}).get("resourceVersion", version) != version:
+                return 409, {"message": f"{path} has changed"}
+            body = merged(body, {"metadata": {"resourceVersion": str(int(version) + 1)}})
         self.objects[path] = merged(self.objects.get(path), body)
         return 200, self.objects[path]
 

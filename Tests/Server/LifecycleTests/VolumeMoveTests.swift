@@ -57,6 +57,25 @@ import Testing
     decide()
   }
 
+  @Test mutating func onlyTheMachineAtFaultLacksCopies() throws {
+    let volume: String = try placement("shop").volume
+    func lacking() -> [String] {
+      ["a", "b", "c", "d"].filter { view.lacksCopies(on: $0, of: catalog.clusters.compactMap(\.placement)) }
+    }
+    func report(_ states: MachineReport.Volume...) -> [String] {
+      for (name, state) in zip(["a", "b", "c"], states) { view.machines[name]?.report?.volumes[volume] = state }
+      return lacking()
+    }
+    #expect(report(.open, .failed("a bad disk"), .missing) == ["b", "c"])
+    #expect(report(.failed("no key"), .failed("no key"), .failed("no key")) == [])
+    #expect(report(.open, .open, .open) == [])
+    let target: String = move("shop")
+    #expect(target == "d" && lacking() == [])
+    catalog.update(cluster: "shop-id") { $0.placement?.leaving = [] }
+    view.machines["b"]?.report?.hasDiskProblem = true
+    #expect(lacking() == ["b", "d"])
+  }
+
   @Test mutating func theFormerMachineKeepsItsCopyUntilTheNewOneIsComplete() throws {
     let targets: [String] = [move("shop"), move("shop")]
     let volume: String = try placement("shop").volume

@@ -92,6 +92,9 @@ spec:
             {{- if .Values.backup.claim }}
             - {name: backups, mountPath: /backups}
             {{- end }}
+            {{- if .Values.mountedSecret }}
+            - {name: secret, mountPath: /etc/borealis/secret, readOnly: true}
+            {{- end }}
       volumes:
         - {name: shared-memory, emptyDir: {medium: Memory}}
         # The keys must not reach the node's disk.
@@ -99,6 +102,11 @@ spec:
         {{- with .Values.backup.claim }}
         - name: backups
           persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+        {{- with .Values.mountedSecret }}
+        # The mode is 0400, because the database servers run as other users and must not read the files.
+        - name: secret
+          secret: {secretName: {{ quote . }}, defaultMode: 256}
         {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}

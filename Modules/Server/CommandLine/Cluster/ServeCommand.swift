@@ -124,11 +124,14 @@ struct ServeCommand: AsyncParsableCommand {
       """)
   var enforceSizes = false
   @Flag(help: .private) var lead = false
+  /// Only tries the given keys and backup destination; the pods of the Helm chart do that before they adopt a new one.
+  @Flag(help: .private) var probe = false
   @Flag(help: "Stop all clusters when this command exits. The next run starts them again.") var stopClusters = false
 
   #if API
     func run() async throws {
       let (options, certificate) = (try serviceOptions(), try await certificate())
+      if probe { return try await onThread(throwing: { try options.probe() }) }
       // The leader of several machines starts no cluster.
       if enforceSizes, !lead { try await onThread(throwing: { try ClusterScopes.enable() }) }
       let (stop, start) = (StopSignal(), SystemClock.wallClock)

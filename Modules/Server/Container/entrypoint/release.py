@@ -27,6 +27,10 @@ class Missing(Problem):
     """The object does not exist."""
 
 
+class Denied(Problem):
+    """The pod's service account does not exist, or lacks a permission."""
+
+
 def encoded(files: dict[str, str]) -> dict[str, str]:
     return {name: base64.b64encode(text.encode()).decode() for name, text in files.items()}
 
@@ -65,7 +69,8 @@ class Release:
             connection.close()
         if response.status >= 300:
             reason = json.loads(text).get("message") if text.startswith("{") else text
-            raise {404: Missing, 409: Conflict}.get(response.status, Problem)(f"Kubernetes answered: {reason}")
+            kind = {401: Denied, 403: Denied, 404: Missing, 409: Conflict}.get(response.status, Problem)
+            raise kind(f"Kubernetes answered: {reason}")
         answer: Object = json.loads(text)
         return answer
 
@@ -81,9 +86,11 @@ class Release:
         found = self.request("GET", f"{kind}?labelSelector={selector}", timeout=timeout)
         return {one["metadata"]["name"]: one for one in found["items"]}
 
+    def serving_peers(self) -> list[str]:
+        return [name for name, pod in self.select("pods", "machine").items() if name != self.pod and is_serving(pod)]
+
     def others_serve(self) -> bool:
-        pods = self.select("pods", "machine")
-        return any(is_serving(pod) for name, pod in pods.items() if name != self.pod)
+        return bool(self.serving_peers())
 
     def is_rolling_out(self) -> bool:
         pods = self.select("pods", "machine").values()

@@ -34,6 +34,24 @@ enum CopyState {
   }
 }
 
+extension FleetView {
+  /// Returns whether a machine is the reason why a volume lacks copies, or would be if it had a volume.
+  ///
+  /// A volume that no machine can open, as after the withdrawal of its key, is not the fault of one machine.
+  func lacksCopies(on machine: String, of placements: [ClusterPlacement]) -> Bool {
+    guard let own = report(of: machine), own.canWrite else { return true }
+    return placements.contains { placement in
+      guard placement.machines.contains(machine) else { return false }
+      // In a move, the former machine keeps its copies until the new one has them.
+      if placement.rebuilding.contains(machine) { return placement.leaving.isEmpty }
+      switch own.volumes[placement.volume] {
+      case .missing, .failed: return placement.machines.contains { report(of: $0)?.volumes[placement.volume] == .open }
+      case .open, .complete, nil: return false
+      }
+    }
+  }
+}
+
 extension FleetDriver {
   /// Returns the clusters whose copies have a state.
   func clusters(withCopies state: CopyState, in catalog: Catalog) -> [ClusterRecord] {

@@ -167,7 +167,8 @@ struct FleetDriver: Sendable {
         instances: max(ordered.count, report?.hosts.count(where: \.isRunning) ?? 0),
         volumes: placements.count { ($1.machines + $1.leaving).contains(machine.name) }, problems: problems,
         findings: differences.filter { $0.machine == machine.name }.map(\.finding)
-          + (report?.findingsForUnusedVolumes ?? []))
+          + (report?.findingsForUnusedVolumes ?? []),
+        lacksCopies: view.lacksCopies(on: machine.name, of: placements.map(\.1)))
     }
     let degraded: [ClusterRecord] = countsClusters ? degradedClusters(in: catalog) : []
     return ServiceStatus(

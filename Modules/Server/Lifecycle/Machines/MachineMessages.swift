@@ -189,6 +189,8 @@ package struct MachineStatus: Codable, Equatable, Sendable {
   package let problems: [String]
   /// Further findings, which unlike `problems` block no maintenance; nil if the leader runs release 0.5.0.
   package var findings: [HealthCheck.Finding]?
+  /// Whether the machine fails to provide copies that other machines provide; nil if the leader runs release 0.5.0.
+  var lacksCopies: Bool?
 }
 
 /// The state of a service on several machines.

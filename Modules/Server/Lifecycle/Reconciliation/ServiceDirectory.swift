@@ -199,7 +199,9 @@ final class ServiceDirectory: Sendable {
   }
   func directory(of cluster: String) -> String { "\(path)/clusters/\(cluster)" }
   func backupLocation(of cluster: String, in destination: String? = nil) -> String {
-    let backups: String = destination ?? self.backups
+    Self.location(of: cluster, inDestination: destination ?? backups)
+  }
+  static func location(of cluster: String, inDestination backups: String) -> String {
     // The URL of a bucket can end with options after a `?`, so the cluster's folder is inserted before them.
     let address = backups.prefix { $0 != "?" || !backups.contains("://") }
     return address + (address.hasSuffix("/") ? "" : "/") + cluster + backups.dropFirst(address.count)
