@@ -414,6 +414,8 @@ PARTS = [
          needs_root=True),
     Part("service-regions", LONG, 400, 2400, aws("service_regions.py"), alone=True, needs=(*AWS_MYSQL, "etcd"),
          needs_root=True),
+    Part("write-forwarding", LONG, 240, 1800, aws("write_forwarding.py"), alone=True, needs=("aws", "etcd"),
+         needs_root=True),
     Part("renewals", LONG, 90, 1200, aws("renewals.py"), needs=("aws",)),
     Part("service-changes", LONG, 330, 1800, aws("service_changes.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),

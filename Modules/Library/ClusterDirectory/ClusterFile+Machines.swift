@@ -60,7 +60,9 @@ extension ClusterFile {
     options.following = region.followed
     options.directory = directory
     options.waitsForSecondary = region.waitsForSecondary == true
-    if let global = try ManagedNetwork.load(from: directory)?.service?.global {
+    let network: ManagedNetwork? = try ManagedNetwork.load(from: directory)
+    options.forwardsWrites = network?.forwardsWrites ?? true
+    if let global = network?.service?.global {
       (options.database, options.mayFound) = (global.database, !global.isCopy)
     }
     return options

@@ -39,6 +39,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   ///
   /// It is not among the proxy's settings in `cluster.json`, where earlier releases refuse unknown keys.
   package var proxyIdlePercent: Int?
+  /// Whether the endpoints lead to the primary while the cluster is a secondary; nil means true.
+  package var forwardsWrites: Bool?
   /// The API service, if it spans several machines.
   ///
   /// The cluster then does not listen on the addresses itself. The service's *gateways* do, and forward to the hosts.

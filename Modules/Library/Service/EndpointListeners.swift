@@ -16,6 +16,7 @@ import BorealisSystem
     private let cluster: Cluster
     private let engine: ServerEngine
     private let host: ClusterHost?
+    private let region: RegionHost?
     private let directory: String
     private let router: EndpointRouter
     /// The loopback address to which the configured host name resolves on this machine, if there is one.
@@ -37,6 +38,7 @@ import BorealisSystem
       self.engine = engine
       self.directory = directory
       host = deployment.host
+      region = deployment.region
       ports = file.ports ?? [:]
       loopback = await onThread {
         guard let name = file.listeningHost, name != engine.endpointHost, engine.network == nil else { return nil }
@@ -137,7 +139,7 @@ import BorealisSystem
     }
     private func route(_ endpoint: ClusterEndpoint, host address: String, port: UInt16) -> Route {
       var route = Route(endpoint, host: address, port: port)
-      route.refusal = engine.refusal(for: endpoint, host: host)
+      route.refusal = engine.refusal(for: endpoint, host: host, region: region)
       route.admission = engine.admission
       return route
     }

@@ -5,8 +5,9 @@ import BorealisSystem
 
 /// Keeps the process of a managed cluster consistent with the API service that runs it.
 ///
-/// It applies the storage limit. In a service on several machines, it also writes `ports.json`, by which the gateways
-/// find the instances, tells the Region its peers, and forgets the hosts that the service has moved.
+/// It applies the storage limit and the choice of write forwarding. In a service on several machines, it also writes
+/// `ports.json`, by which the gateways find the instances, tells the Region its peers, and forgets the hosts that the
+/// service has moved.
 final class ManagedHostService: ClusterFeature {
   /// Receives each status with the addresses that the service has last written; may block.
   typealias Observer = @Sendable (ClusterStatus, ManagedNetwork) -> Void
@@ -54,6 +55,7 @@ final class ManagedHostService: ClusterFeature {
     await onThread { [self] in
       guard let network = try? ManagedNetwork.load(from: definition.store.directory) else { return }
       engine.storageLimit.update(network.storageLimit, status, cluster, engine.engine.directories)
+      definition.deployment.region?.forwardsWrites = network.forwardsWrites ?? true
       if let service = network.service {
         publish(ports: open, of: status, in: network)
         definition.deployment.region?.follow(service.global?.peers ?? [])
@@ -67,6 +69,7 @@ final class ManagedHostService: ClusterFeature {
   private func publish(ports open: [String: UInt16], of status: ClusterStatus, in network: ManagedNetwork) {
     var new = HostPorts()
     new.collation = (engine.engine as? PostgreSQLEngine)?.collationVersion(of: engine.cluster)
+    new.forwardsWrites = network.forwardsWrites
     new.region = definition.deployment.region?.summary
     let lacksLease: Bool = definition.deployment.host?.isLeaseExpired == true
     let available = status.instances.filter { $0.isAvailable && !($0.isWriter && lacksLease) }

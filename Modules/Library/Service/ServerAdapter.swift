@@ -90,13 +90,18 @@ struct ServerSettings {
     static let denialHint = "An administrator can add it with `borealis allow`, or to a security group of the cluster."
 
     /// Returns the response that clients get while their endpoint has no available instance.
-    func refusal(for endpoint: ClusterEndpoint, host: ClusterHost?) -> Route.Refusal {
+    func refusal(for endpoint: ClusterEndpoint, host: ClusterHost?, region: RegionHost?) -> Route.Refusal {
       let name = "\(endpoint.endpoint)"
       var refusal = Route.Refusal {
         var reason = "no instance of endpoint '\(name)' of cluster '\(cluster)' is available"
         if name == "cluster" || name == "reader" {
           reason = "cluster '\(cluster)' has no available \(name == "reader" ? "instance" : "writer")"
           if let host { reason += ": \(host.reasonForNoWriter)" }
+        }
+        if name == "cluster", region?.refusesWrites == true {
+          reason =
+            "this is a secondary cluster whose write forwarding is disabled; use its reader endpoint or the primary "
+            + "cluster, or set EnableGlobalWriteForwarding"
         }
         let dialogue: any RefusalDialogue = await onThread { [reason] in
           adapter.refusalDialogue(self, reason: reason, isDenied: false)

@@ -575,6 +575,21 @@ def secondary_instance(d: API, number: int) -> None:
     d.settle(d.secondary)
 
 
+@operation("regions", when=lambda d: d.secondary)
+def write_forwarding(d: API, number: int) -> None:
+    """Disables or enables it for one member, which keeps the setting through later switchovers."""
+    cluster, is_enabled = pick(d.clusters(), number), number % 4 > 1
+    d.on(cluster, "modify_db_cluster", EnableGlobalWriteForwarding=is_enabled)
+    cluster.settings["GlobalWriteForwardingRequested"] = is_enabled
+    wanted = None if cluster is d.production else "enabled" if is_enabled else "disabled"
+
+    def check() -> None:
+        found = d.describe(cluster).get("GlobalWriteForwardingStatus")
+        require(found == wanted, "settings are those chosen", f"write forwarding is {found}")
+
+    d.eventually(check)
+
+
 @operation("regions", weight=3, when=lambda d: d.secondary, may_refuse=lambda d: not d.secondary.instances)
 def switch_regions(d: API, number: int) -> None:
     assert d.secondary

@@ -48,6 +48,8 @@ public final class RegionHost: Sendable {
     package var mayFound: Bool?
     /// The name by which the hosts of all Regions recognize each other, or nil for the cluster's name.
     package var database: String?
+    /// The first value of `RegionHost.forwardsWrites`.
+    package var forwardsWrites: Bool = true
     /// The Regions of a durable database that are in memory by default, and therefore must not become the primary.
     var regionsWithoutStorage: [String] = []
 
@@ -77,6 +79,7 @@ public final class RegionHost: Sendable {
     var lastRecord: GlobalRecord?
     /// The addresses that `follow(_:)` has added to `Options.following`.
     var peers: [String] = []
+    var forwardsWrites: Bool
   }
   /// The interval between reports, in milliseconds.
   private static let reportPeriod: UInt64 = 100
@@ -113,7 +116,7 @@ public final class RegionHost: Sendable {
       name: options.name, address: rpc.transport.address?.description ?? "", cluster: cluster.identifier,
       engine: engine.name, pageSize: cluster.configuration.storage.nodes.pageSize)
     report.isEncrypted = cluster.configuration.encryption?.keyName == nil ? nil : true
-    state = Guarded(State(report: report, isHolder: !hasOtherHosts))
+    state = Guarded(State(report: report, isHolder: !hasOtherHosts, forwardsWrites: options.forwardsWrites))
     sql = SQLService(cluster)
     watch = RegionWatch(rpc) { [sql] sender, report, hasChanged in
       sql.claim(report.sessions, of: sender)
@@ -333,6 +336,14 @@ public final class RegionHost: Sendable {
   }
 
   // MARK: Forwarded commits
+
+  /// Whether the clients of a secondary Region reach the primary's server; disabling it closes their connections.
+  package var forwardsWrites: Bool {
+    get { state.withLock { $0.forwardsWrites } }
+    set { if state.withLock({ Swift.exchange(&$0.forwardsWrites, with: newValue) }) != newValue { driver.wake() } }
+  }
+  /// Whether the primary has a writer, which this Region's clients do not reach because of `forwardsWrites`.
+  package var refusesWrites: Bool { state.withLock { !$0.forwardsWrites && $0.remote != nil } }
 
   /// Records the primary's LSN after a forwarded statement, so that later reads in this Region wait for that LSN.
   func noteForwarded(_ lsn: LSN, in term: Term) {

@@ -68,7 +68,9 @@ extension RoleDriver {
     let writer = offered.first { $0.member.role == .writer && $0.member.isAvailable }?.member.instance
     if let region {
       var remote: RemoteInstance?
-      if let primary = region.primary, let instance = primary.report.writer, let term = primary.report.record?.term {
+      if let primary = region.primary, var instance = primary.report.writer, let term = primary.report.record?.term {
+        // The routers need an address. The cluster's own queries do not, so they still reach the primary.
+        if !region.forwardsWrites { instance.address = nil }
         remote = add(instance, as: "\(instance.name)@\(primary.report.name)", of: primary.peer, region.rpc) {
           [weak region] in region?.noteForwarded($0, in: term)
         }

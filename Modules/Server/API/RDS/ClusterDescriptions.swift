@@ -32,6 +32,8 @@
       value["StorageType"] = cluster.isIOOptimized ? "aurora-iopt1" : stored[attribute: "StorageType"]
       value["GlobalClusterIdentifier"] = AWSValue(global?.identifier)
       value["ReplicationSourceIdentifier"] = AWSValue(primary?.clusterARN)
+      value["GlobalWriteForwardingStatus"] = AWSValue(service.writeForwarding(of: cluster, in: catalog)?.rawValue)
+      if let isRequested = cluster.forwardsWrites { value["GlobalWriteForwardingRequested"] = .bool(isRequested) }
       value["EarliestRestorableTime"] = AWSValue(nanoseconds: state.restorableTimes?.lowerBound)
       value["LatestRestorableTime"] = AWSValue(nanoseconds: state.restorableTimes?.upperBound)
       if let problems = service.backupCondition(of: cluster)?.problems, !problems.isEmpty {

@@ -20,7 +20,7 @@
     /// The members that CreateDBCluster and ModifyDBCluster have, but the restores do not.
     static let directMembers = [
       "EngineVersion", "MasterUserPassword", "ManageMasterUserPassword", "EnableHttpEndpoint",
-      "PreferredMaintenanceWindow", "AutoMinorVersionUpgrade", "DatabaseInsightsMode",
+      "PreferredMaintenanceWindow", "AutoMinorVersionUpgrade", "DatabaseInsightsMode", "EnableGlobalWriteForwarding",
     ]
 
     private(set) var settings: ClusterSettings
@@ -48,6 +48,7 @@
       settings.instanceParameterGroup = request.given("DBInstanceParameterGroupName")
       if current != nil { settings.timing = request.timing }
       settings.acceptsIAMTokens = request["EnableIAMDatabaseAuthentication"].bool
+      settings.forwardsWrites = request["EnableGlobalWriteForwarding"].bool
       // A password is "managed" if the service generates it and keeps it in a master secret.
       let wasManaged = current.flatMap { context.service.catalog.masterSecret(of: $0) } != nil
       let isManaged = request["ManageMasterUserPassword"].bool ?? wasManaged

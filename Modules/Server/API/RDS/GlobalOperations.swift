@@ -102,11 +102,15 @@
         guard let primary, let secondary = catalog.member(id: id) else { return .null }
         return service.isFollowing(secondary, primary) ? "connected" : "pending-resync"
       }
+      func forwarding(of id: String) -> AWSValue {
+        let found: WriteForwarding? = catalog.member(id: id).flatMap { service.writeForwarding(of: $0, in: catalog) }
+        return AWSValue(found?.rawValue)
+      }
       let members = global.members.enumerated().map { index, id -> AWSValue in
         [
           "DBClusterArn": arn(id), "IsWriter": .bool(index == 0),
           "Readers": .list(index == 0 ? global.members.dropFirst().map { arn($0) } : []),
-          "GlobalWriteForwardingStatus": index == 0 ? .null : "disabled",
+          "GlobalWriteForwardingStatus": forwarding(of: id),
           "SynchronizationStatus": index == 0 ? .null : synchronization(of: id),
         ]
       }

@@ -142,6 +142,8 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   var commands: [ClusterCommand] = []
   /// The settings for replication between Regions, which are kept even after the cluster has left its global cluster.
   var replication: RegionReplication?
+  /// Whether the cluster forwards writes while it is a secondary; nil, if no request has said so, means that it does.
+  package internal(set) var forwardsWrites: Bool?
   /// Why the cluster has failed and is no longer started, for example because its restore has failed.
   var failure: String?
   /// Whether the directory was lost, and the cluster has not yet run on the data of its backup; nil for no.

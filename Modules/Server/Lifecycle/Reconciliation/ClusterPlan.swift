@@ -23,7 +23,7 @@ enum ClusterStep: Equatable, Sendable {
   case set(Subject, [String: String])
   /// Removes a Region that is no longer a member from the volume's list of Regions.
   case forgetRegion(String)
-  /// Tells the cluster the identifiers of its instances, the DNS names of its endpoints, and its storage limit.
+  /// Tells the cluster what has changed in `network.json`, such as its DNS names and its storage limit.
   case setNames
   case rotateKey
   /// Records the running engine version in the catalog, after a backtrack or a restore has undone a major upgrade.
@@ -252,7 +252,7 @@ struct ClusterPlan {
     let wanted = target.network
     return seen.network.map {
       $0.identifiers != wanted.identifiers || $0.dnsNames != wanted.dnsNames || $0.storageLimit != wanted.storageLimit
-        || $0.proxyIdlePercent != wanted.proxyIdlePercent
+        || $0.proxyIdlePercent != wanted.proxyIdlePercent || $0.forwardsWrites != wanted.forwardsWrites
     } ?? false
   }
   /// The JSON of the settings that differ from the target, in groups of which one can fail without blocking another.

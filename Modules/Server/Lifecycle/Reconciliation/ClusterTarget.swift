@@ -94,6 +94,7 @@ struct ClusterTarget: Equatable, Sendable {
     network.isClosed = shouldRun || service != nil ? nil : true
     network.storageLimit = storageLimit
     network.proxyIdlePercent = proxyIdlePercent
+    network.forwardsWrites = record.forwardsWrites == false ? false : nil
     network.service = service
     network.identifiers = Dictionary(record.instanceIdentifiers.map { ("\($0.host)", $0.identifier) }) { one, _ in one }
     network.dnsNames = dnsNames

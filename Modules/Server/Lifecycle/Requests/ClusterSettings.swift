@@ -46,6 +46,8 @@ public struct ClusterSettings: Sendable {
   public var securityGroups: [String]?
   /// For how long the previous master password stays valid after a change, in seconds.
   package var passwordOverlapSeconds: Int?
+  /// Whether the endpoints lead to the primary's writer while the cluster is a secondary of a global cluster.
+  package var forwardsWrites: Bool?
   package var timing = ChangeTiming.immediate
   /// A further edit of the catalog, which the API module supplies to go with these settings.
   ///
@@ -84,6 +86,7 @@ public struct ClusterSettings: Sendable {
     cluster.backtrackWindowSeconds = backtrackWindowSeconds ?? cluster.backtrackWindowSeconds
     cluster.isIOOptimized = isIOOptimized ?? cluster.isIOOptimized
     cluster.hasDeletionProtection = hasDeletionProtection ?? cluster.hasDeletionProtection
+    cluster.forwardsWrites = forwardsWrites ?? cluster.forwardsWrites
     cluster.annotations.tags = tags ?? cluster.annotations.tags
     try cluster.applyTags()
     try Catalog.check(cluster.backupRetentionDays, in: 1...35, as: "The backup retention period in days")
