@@ -410,6 +410,11 @@ class ChangedValues(unittest.TestCase):
         self.list_destination(location="s3://typo")
         self.assertRaises(Problem, self.check)
 
+    def test_a_named_key_is_needed_while_a_cluster_uses_it(self) -> None:
+        used, options = ["blog", "default", "orders"], ["--key=blog=kms:b", "--key", "orders=kms:o"]
+        pod_settings.check_key_names(used, options)
+        self.assertRaisesRegex(Problem, "named blog", pod_settings.check_key_names, used, options[1:])
+
     def test_the_claim_is_needed_while_it_has_backups(self) -> None:
         pod_settings.block_unmounted_claim()
         self.assertRaises(OSError, (pod_settings.CLAIM / "rds").mkdir, parents=True)
@@ -482,10 +487,10 @@ class Disruptions(unittest.TestCase):
 
     def test_only_a_pod_whose_own_storage_has_failed_is_not_ready(self) -> None:
         def is_ready(*lacking: int) -> bool:
-            machine = Machine(Release(), pod_settings.Settings({}))
+            machine = Machine(Release(), pod_settings.Settings({}), [])
             machine.has_been_ready = True
             machines = {f"rds-{number}": {"lacksCopies": number in lacking} for number in range(3)}
-            with mock.patch.object(machine, "status", lambda: (machines, ["shop"])), contextlib.suppress(Problem):
+            with mock.patch.object(machine, "status", lambda: (machines, {})), contextlib.suppress(Problem):
                 machine.update_readiness()
             return self.ready.exists()
 

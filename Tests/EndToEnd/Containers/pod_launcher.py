@@ -1,4 +1,4 @@
-"""pod_launcher.py FOLDER: runs the entry point of a pod with all its files below a folder, for pods.py."""
+"""pod_launcher.py FOLDER [OPTION...]: runs the entry point of a pod with all its files below a folder, for pods.py."""
 
 import sys
 from pathlib import Path
@@ -19,4 +19,4 @@ release.ACCOUNT = folder.parent / "account"
 pod_settings.CLAIM, pod_settings.CLAIM_DESTINATION = folder / "backups", f"{folder}/backups/rds"
 # The control group is that of the test.
 pod.disable_group_kill = lambda: None
-sys.exit(pod.serve(["--memory=64GiB"]))
+sys.exit(pod.serve(["--memory=64GiB", *sys.argv[2:]]))

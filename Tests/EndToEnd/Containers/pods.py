@@ -52,6 +52,7 @@ class Pod(Machine):
         variables |= {"KUBERNETES_SERVICE_HOST": CLIENT, "KUBERNETES_SERVICE_PORT": str(fleet.api.server_port)}
         variables |= {"HOME": str(fleet.work), "AWS_EC2_METADATA_DISABLED": "true"}
         command = self.command(sys.executable, "-Bu", Path(__file__).resolve().with_name("pod_launcher.py"), inside)
+        command += [f"--key=orders=file:{fleet.work}/orders.key"] * fleet.has_named_key
         with self.log.open("w") as log:
             self.process = subprocess.Popen(command, env=variables, stdout=log, stderr=log, start_new_session=True)
 
@@ -87,6 +88,8 @@ class Pods(Fleet):
         for folder in (self.container, account, self.work / "bin"):
             folder.mkdir()
         (self.work / "bin/borealis").symlink_to(self.binary)
+        self.has_named_key = True
+        run(self.binary, "key", "create", self.work / "orders.key")
         (account / "namespace").write_text("db")
         (account / "token").write_text("dummy")
         files = ["-keyout", account / "key", "-out", account / "ca.crt", "-addext", f"subjectAltName=IP:{CLIENT}"]
@@ -214,6 +217,7 @@ def disruptions(fleet: Pods) -> None:
 def values(fleet: Pods) -> None:
     """A key and a destination change and return, and the pod of a change that cannot work halts the rollout."""
     fleet.create("shop", StorageEncrypted=True)
+    fleet.create("orders", instances=0, KmsKeyId="alias/orders")
     fleet.connect("shop").sql("CREATE TABLE t AS SELECT 7 AS n")
     take_snapshot(fleet, "shop", "early")
     first, last, key = dict(fleet.settings), fleet.pods[-1], fleet.work / "new.key"
@@ -226,7 +230,7 @@ def values(fleet: Pods) -> None:
     run(fleet.binary, "key", "create", key)
     fleet.roll_out()
     settle(fleet)
-    wait_until("the check names the claim", lambda: f"shop stay in {first['backup']}" in fleet.check(), 2)
+    wait_until("the check names the claim", lambda: f"orders stay in {first['backup']}" in fleet.check(), 2)
     restore = {"DBClusterIdentifier": "copy", "SnapshotIdentifier": "early", "Engine": "aurora-postgresql"}
     fleet.rds.restore_db_cluster_from_snapshot(**restore)
     fleet.add_instance("copy", "copy-1")
@@ -239,7 +243,12 @@ def values(fleet: Pods) -> None:
     expect(not last.is_ready(), "the rollout continues without the claim")
     contains(run(*last.command("stat", "--format=%F", fleet.container / "backups")), "file")
 
-    fleet.has_claim = True
+    fleet.has_claim, fleet.has_named_key = True, False
+    last.replace()
+    last.await_log("a cluster uses the key named orders")
+    expect(not last.is_ready(), "the rollout continues without a named key")
+
+    fleet.has_named_key = True
     fleet.declare(**first)
     fleet.roll_out()
     settle(fleet)

@@ -45,7 +45,7 @@ def serve(options: list[str]) -> int:
         *settings.options(),
         *options,
     )
-    machine, api = Machine(release, settings), rds.API(RUNTIME / "api-ca.crt")
+    machine, api = Machine(release, settings, options), rds.API(RUNTIME / "api-ca.crt")
     repeat("update the Services", 0.5, machine.endpoints.update)
     repeat("apply the values", 10, lambda: pod_values.apply(release, api) if machine.is_leader() else None)
     repeat("protect the keys", 10, keys.protect)
@@ -81,15 +81,15 @@ def disable_group_kill(root: Path = Path("/")) -> None:
 
 
 class Machine:
-    def __init__(self, release: Release, settings: pod_settings.Settings) -> None:
-        self.release, self.settings = release, settings
+    def __init__(self, release: Release, settings: pod_settings.Settings, options: list[str]) -> None:
+        self.release, self.settings, self.options = release, settings, options
         self.endpoints = EndpointServices(release, self.is_leader)
         self.has_been_ready, self.is_leaving, self.next_check = False, False, 0.0
 
-    def status(self) -> tuple[dict[str, Object], list[str]]:
-        """Returns the leader's view of each machine, and the clusters that lack a copy."""
+    def status(self) -> tuple[dict[str, Object], Object]:
+        """Returns the leader's view of each machine by its name, and of the whole service."""
         status = json.loads(run("borealis", "machine", "list", DIRECTORY, "--json"))
-        return {one["record"]["name"]: one for one in status["machines"]}, status["degraded"]
+        return {one["record"]["name"]: one for one in status["machines"]}, status
 
     def is_leader(self) -> bool:
         return bool(self.status()[0].get(self.release.pod, {}).get("isLeader"))
@@ -105,13 +105,14 @@ class Machine:
         if LEFT.exists() and not self.is_leaving:
             run("borealis", "machine", "remove", DIRECTORY, self.release.pod, "--cancel")
             LEFT.unlink()
-        machines, degraded = self.status()
+        machines, status = self.status()
         if not machines.get(self.release.pod, {}).get("responds") or not self.endpoints.rules:
             raise Problem("the machine has not joined the service")
         # After a restart of all pods, one cluster that cannot be repaired must not make the others unreachable.
         if self.release.others_serve():
-            if degraded:
+            if degraded := status["degraded"]:
                 raise Problem(f"these clusters lack a copy: {', '.join(degraded[:10])}")
+            pod_settings.check_key_names(status.get("keyNames", []), self.options)
             pod_settings.check(self.settings, (RUNTIME / f"{self.release.pod}.pem").read_text())
         READY.touch()
         self.has_been_ready = True

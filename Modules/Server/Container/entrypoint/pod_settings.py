@@ -7,6 +7,7 @@ complete. It does not become ready, which halts the rollout.
 
 import contextlib
 import json
+import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -99,3 +100,10 @@ def check(settings: Settings, machine_file: str) -> None:
     for location in sorted({settings.values["backup"], *(entry["location"] for entry in entries)}):
         if location.startswith("s3"):
             probe("backup", location)
+
+
+def check_key_names(used: list[str], options: list[str]) -> None:
+    """Raises a problem if the value `options` lacks a named key that a cluster uses, without which no pod can lead."""
+    given = re.findall(r" --key[ =]([A-Za-z0-9_-]+)=", " " + " ".join(options))
+    for name in sorted(set(used) - {"default", *given}):
+        raise Problem(f"a cluster uses the key named {name}; add --key={name}=KEY to options again")

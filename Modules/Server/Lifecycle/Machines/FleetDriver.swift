@@ -175,7 +175,7 @@ struct FleetDriver: Sendable {
       machines: machines, degraded: degraded.map(\.identifier),
       unconfirmed: countsClusters ? clusters(withCopies: .unconfirmed, in: catalog).map(\.identifier) : nil,
       changes: countsClusters ? changes(in: catalog) : nil,
-      peerProblems: supervisor.peers.problems)
+      peerProblems: supervisor.peers.problems, keyNames: Set(catalog.clusters.compactMap(\.keyName)).sorted())
   }
   private func changes(in catalog: Catalog) -> [String] {
     let stopping: [MachineReport] = fleet.reports.recent().map(\.report).filter(\.isStopping)

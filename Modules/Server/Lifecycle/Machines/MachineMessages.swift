@@ -204,6 +204,8 @@ package struct ServiceStatus: Codable, Equatable, Sendable {
   var changes: [String]?
   /// Why the services of other Regions cannot be reached.
   package var peerProblems: [String]?
+  /// The names of the keys that clusters use, which a leader must have; nil if the leader runs release 0.5.0.
+  var keyNames: [String]?
 }
 
 enum MachineRequest: Codable, Sendable {
