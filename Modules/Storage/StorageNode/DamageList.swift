@@ -265,7 +265,10 @@ struct DamageList: Sendable {
       guard var point, let peer = nextPeer(for: k, i, state) else { continue }
       // A former member receives no records from the writer, so under load it never reaches the latest read point.
       if let former = state.segments[i].formerMembers.first(where: { $0.node == peer }), state.retention.pins.isEmpty {
-        point = min(point, max(former.scl, state.segments[i].gcPoint, all[k].lsn))
+        // It may also be unable to reach the GC point, because it begins no page copy while it knows only one source.
+        // A stored version is unchanged up to the GC point, so any read point from its LSN on yields that version.
+        let isStored: Bool = store.pages.version(all[k].group, all[k].page) == all[k].lsn
+        point = min(point, max(former.scl, isStored ? .zero : state.segments[i].gcPoint, all[k].lsn))
       }
       asked += 1
       // Overdue items in a long list are requested less often, or they would use up the requests of every tick.

@@ -7,11 +7,8 @@ import Testing
     #expect(PageDamageSimulation.run(SimulationOptions(seed: seed)).violations == [])
   }
 
-  @Test("a page that only a replaced node still has is repaired when that node returns")
+  @Test("a replaced node supplies a page although it cannot catch up with the GC point")
   func pageOfReplacedNode() {
-    let report = PageDamageSimulation.run(SimulationOptions(seed: 8_989_567_274_726))
-    withKnownIssue("Without a backup, the current copies do not always get the page from their former member.") {
-      #expect(report.violations.isEmpty, "\(report.violations)")
-    }
+    #expect(PageDamageSimulation.run(SimulationOptions(seed: 8_989_567_274_726)).violations == [])
   }
 }
