@@ -267,8 +267,10 @@ struct Scrubber: Sendable {
     reader.entries.removeAll(keepingCapacity: true)
     if progress.segment < state.segments.count {
       let i = progress.segment
-      // A record above the SCL is needed as soon as the gap below it is filled.
-      let highest: LSN = state.configuration.scrubsFiles ? state.segments[i].chain.highest : state.segments[i].scl
+      // A record above the SCL is needed as soon as the gap below it is filled. The bound comes from the log, because a
+      // segment forgets such records during a page copy, and finds them again afterward.
+      let highest: LSN =
+        state.configuration.scrubsFiles ? store.log.highestLSN(of: state.segments[i].group) : state.segments[i].scl
       let last = min(progress.lastRecord ?? .max, highest)
       let after = max(progress.record, state.segments[i].gcPoint)
       if progress.record == .zero { reader.checkedPages.removeAll() }

@@ -175,6 +175,33 @@ private final class CatchUp {
     try test.expectComplete()
   }
 
+  @Test("a scrub during a page copy reads the records that the segment will use afterward")
+  func scrubDuringCopy() throws {
+    let test = try CatchUp(on: [0, 1])
+    let node = test.cluster.nodes[2]
+    node.configuration.scrubInterval = 50_000_000
+    test.coalesce(on: [0, 1])
+    try test.restart(2)
+    let gap = test.log.last
+    // The first of these records ends up in a sealed chunk, of which the pass over the files reads only the index.
+    for page in UInt64(0)..<24 { test.log.append(page, .image, [UInt8](repeating: 0x5A, count: CatchUp.pageSize)) }
+    test.append(after: gap, to: [0, 1, 2])
+    test.bytesPerSecond = 125_000
+    test.run { node.machine.statistics.baselinePagesInstalled > 0 }
+
+    var bytes = [UInt8](repeating: 0, count: Int(try node.backend.size(of: .log).value))
+    try bytes.withUnsafeMutableBytes { try node.backend.read(.log, at: 0, into: $0) }
+    let payload = try #require(bytes.firstRange(of: [UInt8](repeating: 0x5A, count: 64)))
+    try node.backend.perform(.write(.log, at: UInt64(payload.lowerBound), [0]))
+    node.machine.requestScrub()
+    test.run { node.machine.statistics.scrub?.fastPercent == nil }
+    #expect(node.machine.needsPageSource(pg0) && node.machine.statistics.scrub?.isUnverified == true)
+
+    test.run()
+    test.cluster.pass(milliseconds: 2000)
+    try test.expectComplete()
+  }
+
   @Test("a request for records is not repeated for each of the writer's appends")
   func appendsDoNotRepeatAPull() throws {
     let test = try CatchUp(on: [0, 1])
