@@ -251,9 +251,9 @@ extension Simulation {
   ///
   /// The bound on the records that one read applies (I19) holds only once those versions exist. A node that has fetched
   /// a long log or has restarted needs time in proportion to its log. The wait is limited, so that a node that never
-  /// finishes is reported as violating I19. Only runs with a frequently changed page (`hotChanges`) wait.
+  /// finishes is reported as violating I19. Only runs that can have a frequently changed page wait.
   private func nodesHaveStoredVersions() -> Bool {
-    guard options.hotChanges > 0 else { return true }
+    guard options.hotChanges > 0 || options.world != nil else { return true }
     guard let since = liveness.agreedSince else {
       liveness.agreedSince = now
       return false
