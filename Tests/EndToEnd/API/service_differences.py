@@ -211,6 +211,15 @@ def wrong_clock(fleet: Fleet) -> None:
     healthy(fleet)
     expect(backup.exists(), "the retained backup was erased")
 
+    # No machine contradicts a jump of all clocks. A new leader examines the retained backups as soon as it starts.
+    for machine in fleet.machines.values():
+        machine.set_clock(2 * DAY)
+    former = fleet.leader()
+    former.lose()
+    wait_until("another machine leads", lambda: (found := fleet.leader()) is not former and found)
+    time.sleep(15)
+    expect(backup.exists(), "the retained backup was erased after a jump of all clocks")
+
 
 if __name__ == "__main__":
     isolate()

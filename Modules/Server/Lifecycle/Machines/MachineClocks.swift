@@ -54,17 +54,20 @@ extension Supervisor {
   /// The time by which retention periods end, or nil if nothing may expire now.
   ///
   /// On several machines it comes from their latest reports, so it is right even before a jump has been noticed.
+  /// `ExpiryClock` covers a jump of all clocks together, which the comparison cannot find.
   var retentionTime: UInt64? {
-    guard let fleet = store.fleet, platform.plantedBug != .trustOwnClock else { return platform.wallClock }
+    guard platform.plantedBug != .trustOwnClock else { return platform.wallClock }
+    guard let own: UInt64 = expiryClock.lastTime.map({ min($0, platform.wallClock) }) else { return nil }
+    guard let fleet = store.fleet else { return own }
     let recent: [MachineReports.Received] = fleet.reports.recent()
     guard !recent.contains(where: { $0.report.machine.name == fleet.ownName && $0.report.hasWrongClock }) else {
       return nil
     }
-    return MachineClocks.agreedTime(machines: recent.map(\.wallClock), own: platform.wallClock)
+    return MachineClocks.agreedTime(machines: recent.map(\.wallClock), own: own)
   }
 }
 
 extension LifecycleService {
-  /// The time by which retention periods end, or nil while the other machines contradict this machine's clock.
+  /// The time by which retention periods end, or nil if nothing may expire now.
   package var retentionTime: UInt64? { supervisor.retentionTime }
 }

@@ -8,12 +8,11 @@ import BorealisSystem
 /// This work needs only the backups, so it continues after a cluster has been deleted.
 struct BackupMaintenance {
   let supervisor: Supervisor
-  /// The time up to which backups may have expired, if that is earlier than the clock shows.
-  var expiryLimit: UInt64 = .max
 
   /// Does everything that is possible now, and returns the failures by the resource ID that they concern.
   func run() -> [String: String] {
     var failures: [String: String] = [:]
+    supervisor.expiryClock.time()
     // Once another API service has taken over the backup destination, only that service may change the backups.
     guard supervisor.store.backup.takeover == nil else { return failures }
     let catalog = supervisor.store.current
@@ -24,7 +23,7 @@ struct BackupMaintenance {
     }
     // The most recently deleted clusters come first. If a clone was deleted after its source, removing the clone's
     // backup thus releases its hold on the source's backup before that backup is considered for removal.
-    for backup in catalog.retainedBackups.reversed() where backup.expires <= expiryLimit {
+    for backup in catalog.retainedBackups.reversed() {
       do { try remove(backup, supervisor.store.current) } catch { failures[backup.cluster] = "\(error)" }
     }
     return failures

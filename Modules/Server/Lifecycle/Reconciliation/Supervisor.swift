@@ -25,6 +25,7 @@ final class Supervisor: Sendable {
   let views: ClusterViews?
   var driver: FleetDriver? { store.fleet.map { FleetDriver(fleet: $0, supervisor: self) } }
   let backups = BackupMonitor()
+  let expiryClock: ExpiryClock
   let peers: PeerServices
   private let state = Guarded(State())
   private let maintenance = platform.makeSignal()
@@ -52,6 +53,7 @@ final class Supervisor: Sendable {
     }
     isOpen = true
     (self.layout, self.options, self.store, log) = (layout, options, store, EventLog(in: layout.path))
+    expiryClock = ExpiryClock(in: layout.path)
     views = fleet.map { ClusterViews($0, store) }
   }
   private static func lead(_ directory: String, _ options: LifecycleService.Options, _ expiredLease: String?)
@@ -229,9 +231,8 @@ final class Supervisor: Sendable {
   }
   private func maintainBackups() {
     var reported: [String: String] = [:]
-    let clock: ExpiryClock? = store.fleet == nil ? ExpiryClock(in: layout.path) : nil
     while !isStopped {
-      let failures = BackupMaintenance(supervisor: self, expiryLimit: clock?.time() ?? .max).run()
+      let failures = BackupMaintenance(supervisor: self).run()
       for (id, reason) in failures where reported[id] == nil && !isStopped {
         let snapshot = store.current.snapshots.first { $0.id == id }
         log.add(

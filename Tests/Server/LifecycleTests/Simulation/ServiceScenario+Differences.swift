@@ -10,9 +10,9 @@
   extension ServiceScenario {
     enum Difference: UInt64, CaseIterable {
       case missingShare, clockAhead, missingEngine, brokenServer, otherKey, otherOption, expiringCertificate
-      case clockBehind, allClocks, noShareAnywhere
+      case clockBehind, allClocks, noShareAnywhere, commonJump
 
-      /// A part of the finding's message, or nil if nothing shows before an instance starts.
+      /// A part of the finding's message, or nil if a comparison of the machines cannot find the difference.
       var words: String? {
         switch self {
         case .missingShare, .noShareAnywhere: "does not see the service's backup destination"
@@ -21,7 +21,7 @@
         case .otherKey: "has another key"
         case .otherOption: "another value of the option --replace-after"
         case .expiringCertificate: "has a certificate bundle that expires"
-        case .brokenServer: nil
+        case .brokenServer, .commonJump: nil
         }
       }
       var affectsAll: Bool { self == .allClocks || self == .noShareAnywhere }
@@ -103,6 +103,7 @@
       case .clockAhead: victim.equipment.clockOffset = any([2 * Self.day, 2 * Self.day, 20_000])
       case .clockBehind: victim.equipment.clockOffset = any([-2 * Self.day, -20_000])
       case .allClocks: (victim.equipment.clockOffset, others[0].equipment.clockOffset) = (2 * Self.day, -2 * Self.day)
+      case .commonJump: for machine in world.machines { machine.equipment.clockOffset = 2 * Self.day }
       case .missingEngine: victim.equipment.hasEngine = false
       case .brokenServer: victim.equipment.hasBrokenServer = true
       case .otherKey: victim.equipment.hasRightKey = false

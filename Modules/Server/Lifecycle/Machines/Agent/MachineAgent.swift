@@ -68,6 +68,7 @@
       self.options = options
       self.log = log
       probe = DiskProbe(in: path)
+      ExpiryClock.prepare(in: path)
       survey = MachineSurvey(in: path, options)
       leaderFailure = LeaderFailure(in: path)
       files = try MachineFiles(in: path, hostsFile: options.hostsFile)
