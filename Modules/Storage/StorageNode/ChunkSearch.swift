@@ -46,14 +46,18 @@ struct ChunkSearch {
         retired.append(slot)
       }
     }
-    // A first sector that is neither a header nor zeros may be a corrupt header.
-    for slot in suspicious { try search(slot, bytes: chunkSize, above: floor) }
+    // A first sector that is neither a header nor zeros may be a corrupt header. A bad sector could then hide the only
+    // evidence of acknowledged records, and its error may be temporary.
+    for slot in suspicious {
+      let result: ChunkScan.Result = try search(slot, bytes: chunkSize, above: floor)
+      if !result.isFound, let (_, error) = result.firstBadSector { throw error }
+    }
     // Chunks are numbered consecutively.
     let isChunkMissing: Bool = max(found.last?.sequence ?? 0, expected, floor) - floor != UInt64(found.count)
     let share: Int = min(Self.searchedBytes.slot, Self.searchedBytes.total / max(1, blank.count + retired.count))
     for slot in blank + retired {
       let bytes: Int = isChunkMissing ? chunkSize : min(chunkSize, share & ~511)
-      try search(slot, bytes: bytes, above: floor)
+      _ = try search(slot, bytes: bytes, above: floor)
     }
   }
 
@@ -61,12 +65,13 @@ struct ChunkSearch {
   func chunk(after sequence: UInt64) -> Found? { found.first { $0.sequence > sequence } }
 
   private mutating func search(_ slot: UInt32, bytes: Int, above floor: UInt64)
-    throws(StorageBackendError)
+    throws(StorageBackendError) -> ChunkScan.Result
   {
-    let result: ChunkScan.Result = try scan(
-      slot, bytes: bytes, sequence: nil, above: floor)
-    guard result.isFound else { return }
-    try add(Found(sequence: result.sequence, slot: slot, previousFlushes: result.previousFlushes))
+    let result: ChunkScan.Result = try scan(slot, bytes: bytes, sequence: nil, above: floor)
+    // The first sector has just been read. If that is no longer possible, the whole file is failing.
+    if case (0, let error)? = result.firstBadSector { throw error }
+    if result.isFound { try add(Found(sequence: result.sequence, slot: slot, previousFlushes: result.previousFlushes)) }
+    return result
   }
   /// Adds a chunk; if a misdirected write has spread it over two slots, the one with more of its blocks counts.
   private mutating func add(_ chunk: Found) throws(StorageBackendError) {

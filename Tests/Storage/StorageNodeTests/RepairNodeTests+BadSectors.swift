@@ -154,6 +154,28 @@ extension RepairNodeTests {
     #expect(scl == (distance > 0 ? log.last : nil))
   }
 
+  @Test("read errors do not hide a chunk whose first sector is damaged", arguments: [0, 0xAB] as [UInt8], 0..<4)
+  func readErrorsAfterADamagedHeader(fill: UInt8, successfulReads: Int) throws {
+    let c = try TestCluster(1) { $0.chunkSize = 16 << 10 }
+    c.create()
+    var log = TestLog()
+    for page in UInt64(0)..<3 {
+      let before = log.last
+      log.write(page, at: 0, [7])
+      c.give(.append(vdl: .zero, minReadPoint: .zero, log.batch(after: before)), c.header(), to: 0)
+      c.settle()
+    }
+    let node = c.nodes[0]
+    let records = try #require(node.machine.layout.chunks.last?.records)
+    try node.backend.perform(.write(.log, at: records.offset, [UInt8](repeating: fill, count: 512)))
+    node.backend.inject(
+      StorageFault(
+        "start", file: .log, operation: .read, skipping: successfulReads, times: nil, effect: .fail(.inputOutput)))
+    let restarted = try? StorageNode(
+      id: node.id, volume: testVolume, backend: node.backend, configuration: node.configuration, now: c.now)
+    #expect(restarted?.unsealedRecords.count ?? 2 == 2)
+  }
+
   @Test("an SCL that is low only until an index can be read begins no page copy")
   func readErrorsDuringAStart() throws {
     let (c, log) = try withSealedChunk()
