@@ -144,8 +144,10 @@ def zone_was_down(fleet: Fleet) -> None:
     crash(place, keeping={"n2", "n3", "n4", "n5"})
     place.ask("up", fails=True)
     new, said = salvage(place)
-    contains(said, "are missing")
-    expect(contents(new) in states[:-1], "the contents are those of no commit")
+    found = contents(new)
+    expect(found in states, "the contents are those of no commit")
+    # The tail copies drop their old records in the background, so they may still have had all of them.
+    expect(("are missing" in said) == (found != states[-1]), f"the report does not match the contents: {said}")
 
 
 def newer_backup(fleet: Fleet) -> None:
