@@ -20,19 +20,20 @@ extension Simulation {
   }
 
   /// Checks the index that a start has built from a damaged log, and accepts what a damaged journal has forgotten.
-  func checkDamagedStart(of node: SimulatedNode) {
+  ///
+  /// `hadJournalDamage` is the state before the start, which formats a disk that has neither a header nor any data.
+  func checkDamagedStart(of node: SimulatedNode, hadJournalDamage: Bool) {
     let device: SimulatedDevice = node.disk.device
     guard options.world != nil, let process = node.process else { return }
     let live: StorageFile = process.machine.layout.journal.file
     if device.stored(0..<512, of: live) != device.stored(512..<1024, of: live) { node.hadTornHeader = true }
     guard fleet[node.id].hasRot else { return }
-    let hasForgotten: Bool = device.damage.contains { $0.key.file.isJournal && $0.value != .stored }
     device.settleDamage()
     let indexed: [RecordEntry] = process.machine.unsealedRecords
     for entry in indexed where device.record(at: entry.position, length: Int(entry.length))?.lsn != entry.lsn {
       return verdicts.report(.machine, "\(node.id) indexes record \(entry.lsn) at \(entry.position), where it is not")
     }
-    if hasForgotten {
+    if hadJournalDamage {
       // An older journal can still list a retired chunk, and so hide the newer chunk in its slot.
       node.hasForgotten = true
       fleet.update(node.id) { history in

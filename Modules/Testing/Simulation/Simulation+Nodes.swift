@@ -80,6 +80,7 @@ extension Simulation {
     guard !node.isUp, !node.isLost, !node.isHeldDown, !node.isKeptDown else { return }
     node.incarnation += 1
     let failures: Int = node.disk.device.transientFailures
+    let hadJournalDamage: Bool = node.disk.device.damage.contains { $0.key.file.isJournal && $0.value != .stored }
     do throws(StorageBackendError) {
       try node.disk.open()
       var machine = try withStartErrors(of: node) { () throws(StorageBackendError) in
@@ -110,7 +111,7 @@ extension Simulation {
     }
     digest.event(now.nanoseconds, 100, UInt64(i), UInt64(node.incarnation))
     story.note(now, "\(node.id) in zone \(node.zone) is up, start \(node.incarnation)")
-    checkDamagedStart(of: node)
+    checkDamagedStart(of: node, hadJournalDamage: hadJournalDamage)
     for group in fleet[node.id].segments.indices {
       let id = ProtectionGroupID(UInt32(group))
       guard let status = node.process?.machine.status(of: id), !awaitsIndex(node, id, status) else { continue }
