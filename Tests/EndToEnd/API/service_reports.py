@@ -22,7 +22,7 @@ from support.scenarios import run_scenarios
 from support.service import restore_snapshot
 from support.system import run
 from support.waiting import wait_until
-from support.workload import installation
+from support.workload import UPGRADE_SOURCE, installation
 
 INTERNAL = re.compile(r"\bh[0-9a-f]{9,}\b|up\.log")
 
@@ -159,7 +159,7 @@ def interrupt_upgrade(fleet: Fleet, loses_writer: bool) -> list[str]:
     """Interrupts the upgrade of `shop` in its downtime, and returns the identifiers of the snapshots afterwards."""
     leader = fleet.leader()
     writer = next(one for one in fleet.machines.values() if one != leader)
-    login = fleet.create("shop", instances=0, EngineVersion="15")
+    login = fleet.create("shop", instances=0, EngineVersion=UPGRADE_SOURCE)
     fleet.add_instance("shop", "shop-1", AvailabilityZone=REGION + writer.name)
     fleet.wait("shop")
     login.sql("CREATE TABLE t AS SELECT 7 AS n")
@@ -187,7 +187,7 @@ def interrupt_upgrade(fleet: Fleet, loses_writer: bool) -> list[str]:
         writer.boot()
     settle(fleet)
     snapshots = fleet.rds.describe_db_cluster_snapshots()["DBClusterSnapshots"]
-    equal({one["EngineVersion"].split(".")[0] for one in snapshots}, {"15"})
+    equal({one["EngineVersion"] for one in snapshots}, {UPGRADE_SOURCE})
     return [one["DBClusterSnapshotIdentifier"] for one in snapshots]
 
 
@@ -204,7 +204,7 @@ def upgrade_without_leader(fleet: Fleet) -> None:
     (snapshot,) = interrupt_upgrade(fleet, loses_writer=False)
     equal(fleet.cluster("shop")["EngineVersion"], "17.10")
     restored = restore_snapshot(fleet, snapshot, "before")
-    equal(restored.sql("SELECT n, current_setting('server_version_num')::int / 10000 FROM t"), "7|15")
+    equal(restored.sql("SELECT n, current_setting('server_version_num')::int / 10000 FROM t"), "7|16")
     fleet.delete("before")
     expect_no_remains(fleet, [snapshot])
 
@@ -216,6 +216,6 @@ def upgrade_without_writer(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    os.environ["PATH"] += f":{installation('17.10')}/bin"
+    os.environ["PATH"] += f":{installation(UPGRADE_SOURCE)}/bin:{installation('17.10')}/bin"
     scenarios = lost_machine, failing_leader, full_disks, slow_resume, upgrade_without_leader, upgrade_without_writer
     run_scenarios(*scenarios, setup=Fleet)
