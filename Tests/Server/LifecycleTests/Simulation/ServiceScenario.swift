@@ -107,11 +107,14 @@
       inject(fault, into: victim, and: third)
 
       let (began, resumeStep) = (world.now, world.chance.below(40))
+      var checkStep: UInt64 = 120
       for number in 0..<UInt64(180) {
         if number == resumeStep { users.lastCommits["paused"] = world.now }
         try step()
         checkPauses(during: fault)
-        if number == 120 { checkReports(of: fault, on: victim, and: third) }
+        // A slow leader can step down at any time, so the check waits briefly for its successor.
+        if number == checkStep, status == nil, number < 150 { checkStep += 1 }
+        if number == checkStep { checkReports(of: fault, on: victim, and: third) }
       }
 
       world.note("END of the fault after \(world.now - began) ms")
