@@ -26,7 +26,15 @@ package enum ProcessKeys {
   package static func cipher(of envelope: [UInt8], at path: String) throws(SystemError) -> any MessageCipher {
     var failure: (any Error)?
     for opener in entries.withLock({ $0.compactMap(\.opener) }) {
-      do { return try opener.cipher(of: envelope) } catch { failure = failure ?? error }
+      do {
+        let cipher: any MessageCipher = try opener.cipher(of: envelope)
+        // The next call begins with these keys, so that it does not wait for the key service of unrelated ones.
+        entries.withLock { all in
+          guard all.first?.opener !== opener else { return }
+          all = [Entry(opener: opener)] + all.filter { $0.opener !== opener }
+        }
+        return cipher
+      } catch { failure = failure ?? error }
     }
     throw SystemError(.file, path, failure.map { "\($0)" } ?? "the file is encrypted, and no key was specified")
   }

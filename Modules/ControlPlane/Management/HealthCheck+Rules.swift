@@ -18,7 +18,8 @@ extension HealthCheck {
   package static let machineProblem = Rule("machine-problem", .warning)
   package static let machineDiffers = Rule("machine-differs", .warning)
   package static let clusterFailed = Rule("cluster-failed", .critical)
-  package static let serviceRules: [Rule] = [noLeader, machineProblem, machineDiffers, clusterFailed]
+  package static let formerKey = Rule("former-key", .warning)
+  package static let serviceRules: [Rule] = [noLeader, machineProblem, machineDiffers, clusterFailed, formerKey]
   package static let copiesMissing = Rule("copies-missing", .warning) { _, seen in
     guard let copies = seen.status.redundancy, copies.availableCopies < copies.requiredCopies else { return [] }
     let counts = "\(copies.availableCopies) of \(copies.requiredCopies)"

@@ -51,6 +51,10 @@ package enum KeyName {
       return keyring
     }
   }
+  /// Makes the keyrings of this process that write with a key use its newest version; blocks.
+  package static func adoptNewestVersion(of key: String) {
+    for keyring in keyrings.withLock({ Array($0.values) }) where keyring.keyName == key { keyring.adoptNewestVersion() }
+  }
   /// Refuses a key file that would be copied or lost together with the data in one of `directories`.
   package static func check(_ name: String, isOutside directories: [String]) throws(ControlError) {
     guard name.hasPrefix("file:") else { return }

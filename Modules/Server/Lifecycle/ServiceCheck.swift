@@ -60,6 +60,7 @@ package struct ServiceCheck: Sendable {
     let catalog: Catalog = supervisor.store.current
     var findings: [HealthCheck.Finding] = (status?.machines ?? []).flatMap(findings(of:))
     findings += supervisor.peers.problems.map { HealthCheck.machineProblem.finding($0) }
+    findings += supervisor.keys.findings(in: catalog)
     if let problem = supervisor.store.backup.problem {
       findings.append(HealthCheck.backupStalled.finding("the catalog is not backed up: \(problem)"))
     }
@@ -118,6 +119,9 @@ extension ServiceCheck {
     try Files.makeDirectory(folder, mode: 0o700)
     return try platform.openTunnel(in: folder) { line in
       let request: ControlRequest = try decode(line)
+      if let id = request.arguments["keys"].flatMap({ UInt64($0) }) {
+        return [StoredJSON.encode(ControlReply.done(StoredJSON.encode(try supervisor.answer(keyReport: id))))]
+      }
       let check = ServiceCheck(supervisor, limits: try decode(request.arguments["limits"] ?? ""))
       return [StoredJSON.encode(ControlReply.done(StoredJSON.encode(blocking { await check.report() })))]
     }
@@ -144,7 +148,11 @@ extension ServiceCheck {
   }
   private static func ask(in directory: String, _ limits: HealthCheck) throws -> Report {
     if let leader = try LeaderClient(directory: directory) { return try leader.check(limits) }
-    let request: String = StoredJSON.encode(ControlRequest("check", ["limits": StoredJSON.encode(limits)]))
+    return try ask(in: directory, ["limits": StoredJSON.encode(limits)])
+  }
+  /// Sends a request to a service on one machine; blocks.
+  static func ask<Value: Decodable>(in directory: String, _ arguments: [String: String]) throws -> Value {
+    let request: String = StoredJSON.encode(ControlRequest("check", arguments))
     guard let line = try? platform.deliver(request, to: socketFolder(in: directory)).first else {
       throw LifecycleError(.unavailable, nil, "`borealis serve` does not run in \(directory), or runs as another user")
     }

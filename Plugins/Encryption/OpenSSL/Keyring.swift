@@ -127,7 +127,7 @@ package final class Keyring: DataEncryption {
     (rewrapped.keyName, rewrapped.wrappedKey) = try wrapped(dataKey(of: envelope))
     return rewrapped
   }
-  private func decode(_ bytes: [UInt8]) throws(KeyProviderError) -> KeyEnvelope {
+  func decode(_ bytes: [UInt8]) throws(KeyProviderError) -> KeyEnvelope {
     guard let envelope = KeyEnvelope(bytes) else {
       throw KeyProviderError(
         .invalid, key: keyName ?? "none", "the wrapped data key is damaged; restore it from a copy")
@@ -154,6 +154,7 @@ package final class Keyring: DataEncryption {
     return (envelope.bytes, envelope.messageCipher(dataKey))
   }
   package func protect(_ folder: SecretFolder) throws(KeyProviderError) {
+    adoptNewestVersion()
     try maintain(folder)
     state.withLock { $0.folders = $0.folders.filter { $0.path != folder.path } + [folder] }
   }
@@ -193,9 +194,25 @@ package final class Keyring: DataEncryption {
     let (holders, folders) = users
     var envelopes = holders.compactMap(\.storedEnvelope)
     for folder in folders { envelopes += try [envelope(of: folder)].compactMap(\.self) }
-    if let key { _ = try Self.probe(key) }
+    if let key { adopt(versionOf: try Self.probe(key)) }
     var seen: Set<[UInt8]> = []
     for envelope in envelopes where seen.insert(envelope.wrappedKey).inserted { _ = try unwrap(envelope) }
+  }
+  /// Makes new envelopes use the newest version of the current key, if that has versions and can be asked now.
+  package func adoptNewestVersion() {
+    let isVersioned: Bool = state.withLock { $0.wrappedKeys.values.contains { WrappedKey.version(of: $0) != nil } }
+    if isVersioned, let sample = try? key?.wrap(Crypto.random(32)) { adopt(versionOf: sample) }
+  }
+  private func adopt(versionOf sample: [UInt8]) {
+    guard let newest = WrappedKey.version(of: sample) else { return }
+    let outdated: [[UInt8]] = state.withLock { state in
+      let found: [[UInt8]] = state.wrappedKeys.filter { (WrappedKey.version(of: $0.value) ?? newest) < newest }.map(
+        \.key)
+      for dataKey in found { state.wrappedKeys[dataKey] = nil }
+      return found
+    }
+    // The cache is filled again now, so that an envelope can still be made during an outage of the key service.
+    for dataKey in outdated { _ = try? wrapped(dataKey) }
   }
   /// Whether the current key is a file, so that checking it needs no network request and can be done often.
   var isLocal: Bool { state.withLock { $0.key is FileKey } }

@@ -18,9 +18,15 @@ struct NodeKeyHeader {
     return Array(buffer)
   }
   private func envelope(in file: StorageFile) throws(StorageBackendError) -> KeyEnvelope? {
-    let bytes = try bytes(of: file)
-    guard bytes.starts(with: EncryptedFormat.nodeMagic) else { return nil }
+    Self.envelope(in: try bytes(of: file))
+  }
+  static func envelope(in bytes: [UInt8]) -> KeyEnvelope? {
+    guard bytes.count > 10, bytes.starts(with: EncryptedFormat.nodeMagic) else { return nil }
     return KeyEnvelope(Array(bytes[10...].prefix(Int(bytes[8]) + Int(bytes[9]) << 8)))
+  }
+  /// Returns the valid copies.
+  func envelopes() throws(StorageBackendError) -> [KeyEnvelope] {
+    try [envelope(in: .journalA), envelope(in: .journalB)].compactMap(\.self)
   }
   /// Whether the storage holds nothing but headers, which may be incomplete.
   private func isEmpty() throws(StorageBackendError) -> Bool {

@@ -30,9 +30,12 @@ final class SinkKeys: EnvelopeHolder {
   func rewrapEnvelope() {}
   var cached: [SIVCipher] { known.withLock { $0.map(\.cipher) } }
 
-  private static func name(of envelope: KeyEnvelope) -> String {
+  /// Returns the beginning of the names of all envelopes with the same data key.
+  static func prefix(of envelope: KeyEnvelope) -> String {
     "\(EncryptedFormat.keyFolder)key-\(Array(envelope.check.prefix(8)).hexDigits)-"
-      + Array(envelope.bytes.suffix(8)).hexDigits
+  }
+  private static func name(of envelope: KeyEnvelope) -> String {
+    prefix(of: envelope) + Array(envelope.bytes.suffix(8)).hexDigits
   }
   private func asking<T: Sendable>(
     _ body: @escaping @Sendable (Keyring) throws(KeyProviderError) -> T
@@ -41,7 +44,7 @@ final class SinkKeys: EnvelopeHolder {
       return try await onThread(throwing: { [keyring] () throws(KeyProviderError) in try body(keyring) })
     } catch { throw BackupSinkError(error.code == .unavailable ? .unavailable : .denied, "", "\(error)") }
   }
-  private func storedEnvelopes() async throws(BackupSinkError) -> [KeyEnvelope] {
+  static func storedEnvelopes(in base: any BackupSink) async throws(BackupSinkError) -> [KeyEnvelope] {
     var envelopes: [KeyEnvelope] = []
     for object in try await base.listAll(EncryptedFormat.keyFolder + "key-") {
       do throws(BackupSinkError) {
@@ -49,7 +52,7 @@ final class SinkKeys: EnvelopeHolder {
       } catch {
         // If the object has disappeared, a rotation in another process has replaced it, so the listing is repeated.
         if error.code == .notFound, try await base.list(object.name, after: nil, limit: 1).isEmpty {
-          return try await storedEnvelopes()
+          return try await storedEnvelopes(in: base)
         }
         guard error.code == .damaged else { throw error }
       }
@@ -59,7 +62,7 @@ final class SinkKeys: EnvelopeHolder {
   /// Returns the stored keys that can be unwrapped, and the error of the first one that cannot.
   func load() async throws(BackupSinkError) -> (keys: [Key], failure: BackupSinkError?) {
     var (keys, failure): ([Key], BackupSinkError?) = ([], nil)
-    for envelope in try await storedEnvelopes() {
+    for envelope in try await Self.storedEnvelopes(in: base) {
       do throws(BackupSinkError) {
         let dataKey = try await asking { keyring throws(KeyProviderError) in try keyring.dataKey(of: envelope) }
         keys.append(Key(envelope: envelope, cipher: envelope.messageCipher(dataKey)))
@@ -73,7 +76,17 @@ final class SinkKeys: EnvelopeHolder {
       if !known.contains(where: { $0.envelope.check == key.envelope.check }) { known.append(key) }
     }
   }
-  private func store(_ envelope: KeyEnvelope) async throws(BackupSinkError) {
+  /// Stores an envelope, and then deletes others with the same data key.
+  static func replace(_ old: [KeyEnvelope], with new: KeyEnvelope, in base: any BackupSink)
+    async throws(BackupSinkError)
+  {
+    try await store(new, in: base)
+    guard !old.isEmpty else { return }
+    for envelope in old { try await base.delete(name(of: envelope)) }
+    // A process with another key may have kept one of the deleted envelopes, and deleted this one.
+    try await store(new, in: base)
+  }
+  private static func store(_ envelope: KeyEnvelope, in base: any BackupSink) async throws(BackupSinkError) {
     let name = Self.name(of: envelope)
     // The name is derived from the contents, so an object with this name and different contents is damaged.
     do throws(BackupSinkError) {
@@ -123,10 +136,8 @@ final class SinkKeys: EnvelopeHolder {
         let new = try await asking { keyring throws(KeyProviderError) in
           try keyring.current(newest, isForced: isForced || copies.isEmpty)
         }
-        if !copies.contains(new) { try await store(new) }
-        for old in copies where old != new && (isForced || old.keyName != new.keyName) {
-          try await base.delete(Self.name(of: old))
-        }
+        let old: [KeyEnvelope] = copies.filter { $0 != new && (isForced || $0.keyName != new.keyName) }
+        if !copies.contains(new) || !old.isEmpty { try await Self.replace(old, with: new, in: base) }
         // Other sinks of this process, such as the archiver's, may use the same data key. They get the new envelope,
         // because `Keyring.check` tests the access to the user's keys by unwrapping every envelope in use. With the old
         // envelope, that test would still need the user's former key.

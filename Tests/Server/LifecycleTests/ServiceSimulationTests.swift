@@ -50,6 +50,12 @@
       case .ignoreAbilities: try await find(bug, during: .missingEngine, as: "misplaced instance")
       case .keepFailingHost: try await find(bug, during: .brokenServer, as: "no commit")
       case .trustOwnClock: try await find(bug, during: .clockAhead, as: "lost backup")
+      case .rotateOnlyRunningClusters, .forgetRetainedBackups:
+        try await find(bug, during: .newNamedKey, as: "lost data")
+      case .trustAbsentMachine: try await find(bug, during: .newDefaultKey, as: "lost data")
+      case .ignoreKeyVersions: try await find(bug, during: .newVersion, as: "lost data")
+      case .needAllKeys: try await find(bug, during: .denial, as: "no ")
+      case .ignoreRevocation: try await find(bug, during: .denial, as: "no commit: single")
       }
     }
     private func find(_ bug: ServiceBug, during fault: ServiceScenario.Fault, as finding: String) async throws {

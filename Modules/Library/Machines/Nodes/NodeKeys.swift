@@ -49,6 +49,7 @@ final class NodeKeys: Sendable {
       }
     }
   }
+  var wrappedKeys: [WrappedKey] { state.withLock { $0.keyring }?.nodeKeys ?? [] }
   func stop() { state.withLock { $0.watch }?.stop() }
 
   /// Rewraps the data keys of the running nodes if the roster has a later key.

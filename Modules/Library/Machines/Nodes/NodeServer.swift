@@ -110,6 +110,7 @@ public final class NodeServer: Sendable {
       with: .storageNodes { [self] node in state.withLock { $0.fleet }?.host(node)?.promisedEpoch })
     do throws(MachinesError) { if let membership { try become(membership) } } catch {
       rpc.close()
+      directory.release()
       throw error
     }
     rpc.listen(to: .machineState) { [self] (sender, other: MachineState) in
@@ -150,6 +151,8 @@ public final class NodeServer: Sendable {
     return (options.zone, free, hosts.map { ($0.name, $0.host?.statistics) })
   }
 
+  /// The data keys of the running nodes, as they are stored.
+  package var wrappedKeys: [WrappedKey] { directory.keys.wrappedKeys }
   /// Whether a host or a writer is connected.
   package var hasClients: Bool {
     !state.withLock { $0.hosts.isEmpty } || rpc.transport.peers(at: nil).contains(where: \.isWriter)

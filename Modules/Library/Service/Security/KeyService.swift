@@ -114,6 +114,27 @@ actor KeyService {
     return holds
   }
 
+  /// Adds keys for reading, first on the other hosts, so that this host's file names them only if all have them.
+  func learn(_ names: [String], isForwarded: Bool) async throws {
+    if !isForwarded, let host = definition.deployment.host {
+      let operation: ManagementOperation = SecurityOperation.learnKeys(names, isForwarded: true)
+      for (name, result) in await host.performOnOtherHosts({ _ in operation }) {
+        if case .failure(let error) = result { throw ManagementError(.failed, "host \(name): \(error)") }
+      }
+    }
+    let (fileWriter, directory) = (definition.fileWriter, definition.store.directory)
+    try await onThread(throwing: { [keyring] in
+      keyring.adoptKeys(of: try KeyName.keyring(nil, others: names, in: directory))
+      try fileWriter.edit { $0.setKey($0.key, reading: names) }
+    })
+  }
+  /// Returns the data keys of the storage nodes in this process as JSON.
+  func nodeKeys() async throws -> String {
+    let (keys, count): ([WrappedKey], Int) = (keyring.nodeKeys, await definition.cluster.status().nodes.count)
+    guard keys.count >= count else { throw ManagementError(.failed, "one of its storage nodes does not run") }
+    return StoredJSON.encode(keys)
+  }
+
   /// Whether `follow()` is due: the storage machines have a later key, and any delay after a failed attempt has passed.
   var isBehind: Bool { machines?.all.last != applied && machines != nil && SystemClock.now >= nextRetry }
   /// Applies the key to which another host has rotated.

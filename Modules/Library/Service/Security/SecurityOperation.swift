@@ -5,7 +5,7 @@ import BorealisMachines
 package enum SecurityOperation {
   static let (rotateKeyName, checkKeyName, followKeyName) = ("rotate-key", "check-key", "follow-key")
   static let (rotateSecretName, copySecretsName, accessName) = ("rotate-secret", "copy-secrets", "set-access")
-  static let (confirmAccessName, keepLoginsName) = ("confirm-access", "keep-logins")
+  static let (confirmAccessName, keepLoginsName, learnKeysName) = ("confirm-access", "keep-logins", "learn-keys")
 
   /// Rewraps the data keys with the key `name`, or with the newest version of the current key if `name` is nil.
   package static func rotateKey(to name: String?) -> ManagementOperation {
@@ -16,6 +16,13 @@ package enum SecurityOperation {
   static func check(_ key: VolumeKey) -> ManagementOperation {
     ManagementOperation(checkKeyName, arguments: ["key": key.name, "probe": key.probe])
   }
+  /// Lets all hosts read with further keys, such as the one to which the backup of a clone's source is about to change.
+  package static func learnKeys(_ names: [String], isForwarded: Bool = false) -> ManagementOperation {
+    ManagementOperation(
+      learnKeysName, arguments: ["keys": names.joined(separator: "\n"), "forwarded": "\(isForwarded)"])
+  }
+  /// Returns the `WrappedKey`s of the storage nodes in the cluster's process as JSON, or fails if a node does not run.
+  package static let listNodeKeys = ManagementOperation("list-node-keys")
   /// The operations with which a host makes the other hosts adopt a rotated key, or copy the changed secrets.
   static let (followKey, copySecrets) = (ManagementOperation(followKeyName), ManagementOperation(copySecretsName))
 

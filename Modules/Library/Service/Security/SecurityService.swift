@@ -131,6 +131,13 @@ final class SecurityService: ClusterFeature {
       try await definition.serialized { try await encrypted().follow() }
       return [:]
     }
+    hooks.operations[SecurityOperation.learnKeysName] = { [definition] arguments, _ in
+      let names: [String] = (arguments["keys"] ?? "").split(separator: "\n").map { String($0) }
+      let isForwarded: Bool = arguments["forwarded"] == "true"
+      try await definition.serialized { try await encrypted().learn(names, isForwarded: isForwarded) }
+      return [:]
+    }
+    hooks.operations[SecurityOperation.listNodeKeys.name] = { _, _ in ["keys": try await encrypted().nodeKeys()] }
     hooks.operations[SecurityOperation.raiseFormatLevel.name] = { _, cluster in
       try await onThread(throwing: { try cluster.raiseFormatLevel() })
       return [:]

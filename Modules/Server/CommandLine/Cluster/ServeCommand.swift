@@ -95,7 +95,9 @@ struct ServeCommand: AsyncParsableCommand {
       catalog. KmsKeyId selects another one as alias/NAME. You can repeat this option.
       """, valueName: "[name=]key"))
   var key: [String] = []
-  @Option(help: ArgumentHelp("The former default key, for the first run with a new one.", valueName: "key"))
+  @Option(
+    help: ArgumentHelp(
+      "A former key: the default one for the first run with a new one, or one that has moved.", valueName: "key"))
   var otherKey: [String] = []
   @Option(
     help: ArgumentHelp(

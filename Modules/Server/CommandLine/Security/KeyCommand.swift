@@ -3,6 +3,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisEncryption
+import BorealisLifecycle
 import BorealisService
 
 /// `borealis key`.
@@ -17,7 +18,7 @@ struct KeyCommand: ParsableCommand {
         borealis up /srv/orders --key file:/etc/orders.key
         borealis key rotate /srv/orders --to vault:transit/orders
       """,
-    subcommands: [Create.self, Check.self, Rotate.self, NoCommand<KeyCommand>.self],
+    subcommands: [Create.self, Check.self, Rotate.self, KeyStatusCommand.self, NoCommand<KeyCommand>.self],
     defaultSubcommand: NoCommand<KeyCommand>.self)
 
   struct Create: ParsableCommand {
@@ -64,9 +65,12 @@ struct KeyCommand: ParsableCommand {
     @Option(help: ArgumentHelp("The new key: \(KeyName.forms).", valueName: "key")) var to: String?
 
     func run() throws {
-      guard to == nil || !ControlClient.isManaged(directory) else {
+      let isManaged: Bool = ControlClient.isManaged(directory)
+      guard !ServiceCheck.isService(directory), !isManaged || to == nil && ControlClient.isRunning(directory) else {
         throw ControlError(
-          "`borealis serve` manages this cluster; restart it with the new --key, and the former one as --other-key")
+          "`borealis serve` manages this cluster or directory, and follows a new version of a key by itself. For "
+            + "another key, restart it with the new --key, and the former one as --other-key. `borealis key status` "
+            + "shows the progress")
       }
       let operation = SecurityOperation.rotateKey(to: try to.map(KeyName.normalized))
       let results = try ControlClient(directory: directory).perform(operation)

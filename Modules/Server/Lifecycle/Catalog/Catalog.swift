@@ -33,6 +33,10 @@ public struct Catalog: Codable, Equatable, Sendable {
   var keys: [String: String]?
   /// The references to replaced keys, which old backups may still need.
   var formerKeys: [String]?
+  /// The former keys and key versions that nothing needed when everything was last examined.
+  ///
+  /// It only keeps `borealis check` from naming them whenever a machine is absent, and never permits their removal.
+  var releasedKeys: [String]?
   /// The random label that makes the service's DNS names unique, or nil if the service has never run with
   /// `--hosts-file`.
   var nameLabel: String?

@@ -278,6 +278,8 @@ struct FleetDriver: Sendable {
       return .http(await respond(data))
     case .status: return .status(status(of: supervisor.store.current))
     case .check(let limits): return .check(await ServiceCheck(supervisor, limits: limits).report())
+    case .keyReport(let id):
+      do { return .keyReport(try supervisor.answer(keyReport: id)) } catch { return .refused("\(error)") }
     case .peer(let change): return await onThread { supervisor.answer(peer: change) }
     case .change(let change): return await onThread { answer(change: change) }
     case .setState(let name, let state):

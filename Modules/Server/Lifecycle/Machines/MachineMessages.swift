@@ -229,6 +229,8 @@ enum MachineRequest: Codable, Sendable {
   case resetEtcd(founders: [MachineIdentity.Member])
   /// Compares the readers of a host's cluster; a command repeats it with the same ID for as long as it gets `notReady`.
   case compareReaders(host: String, id: UInt64, seconds: Int)
+  case listKeys
+  case rewrap(MachineKeyList.Part, KeyChange)
   // Any machine accepts these requests, and forwards them to the leader.
   case http(Data)
   case status
@@ -236,6 +238,8 @@ enum MachineRequest: Codable, Sendable {
   case peer(MemberChange?)
   case setState(machine: String, MachineRecord.State)
   case change(ServiceChange)
+  /// Asks what needs a former key; a command repeats it with the same ID for as long as the reply has no report.
+  case keyReport(id: UInt64)
 }
 
 enum MachineReply: Codable, Sendable {
@@ -257,4 +261,6 @@ enum MachineReply: Codable, Sendable {
   case status(ServiceStatus)
   case check(ServiceCheck.Report)
   case peer(PeerState)
+  case keys(MachineKeyList)
+  case keyReport(KeyReport?)
 }

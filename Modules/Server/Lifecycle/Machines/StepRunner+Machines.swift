@@ -26,10 +26,12 @@ extension StepRunner {
     return true
   }
 
-  /// Returns whether a machine or the backup destination has a fault that keeps any volume from being created.
+  /// Returns whether a key, a machine or the backup destination has a fault that keeps the volume from being created.
   ///
   /// A restore then waits for the end of the fault, instead of failing permanently.
   func isHinderedByFault() -> Bool {
+    let source: ClusterRecord? = record.origin.flatMap { supervisor.store.current.owner(ofBackup: $0.cluster) }
+    if supervisor.keyProblem(of: record) != nil || supervisor.keyProblem(of: source) != nil { return true }
     guard let driver = supervisor.driver, platform.plantedBug != .giveUpDuringFault else { return false }
     let view: FleetView = driver.view(of: supervisor.store.current)
     let healthy = view.machines.keys.compactMap(view.report(of:)).filter { $0.canWrite && $0.isOverloaded != true }

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisEncryption
 import BorealisMachines
 import BorealisSystem
 
@@ -7,7 +8,7 @@ import BorealisSystem
 /// `SystemPlatform` is the real machine. The simulator runs the same leader and agents on a platform that runs one
 /// thread at a time on a virtual clock. Their code must therefore wait only through `platform`, must hold no lock but
 /// `Serialized` while it waits, and must not start or wake threads in the order of a `Set` or a `Dictionary`.
-protocol Platform: ClusterProcesses, MachineEquipment, ServiceBackups, Sendable {
+protocol Platform: ClusterProcesses, KeyStorage, MachineEquipment, ServiceBackups, Sendable {
   var plantedBug: ServiceBug? { get }
   var now: ContinuousClock.Instant { get }
   /// The time in nanoseconds since the Unix epoch.
@@ -89,6 +90,8 @@ protocol RunningNodes: Sendable {
   var hasClients: Bool { get }
   /// Whether a node has failed or could not be opened; blocks.
   var hasStoppedNode: Bool { get }
+  /// The data keys of the running nodes, as they are stored.
+  var wrappedKeys: [WrappedKey] { get }
   /// Stores a format level, unless the volume has reached it; blocks.
   func raiseFormatLevel(to level: Int) throws(MachinesError)
   func stop()

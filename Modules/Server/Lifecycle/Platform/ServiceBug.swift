@@ -46,4 +46,16 @@ enum ServiceBug: CaseIterable, Sendable {
   case leaveNodesStopped
   /// The keys of a deleted cluster stay in etcd.
   case keepKeys
+  /// A key rotation neither reaches nor reports a stopped or paused cluster.
+  case rotateOnlyRunningClusters
+  /// A machine that does not respond is taken to need no former key.
+  case trustAbsentMachine
+  /// A key rotation neither reaches nor reports the backups of deleted clusters and of copied snapshots.
+  case forgetRetainedBackups
+  /// A data key counts as current if it names the current key, whichever version has wrapped it.
+  case ignoreKeyVersions
+  /// A leader does not start unless all named keys work.
+  case needAllKeys
+  /// Storage nodes that have stopped because their key was denied stay stopped when it returns.
+  case ignoreRevocation
 }

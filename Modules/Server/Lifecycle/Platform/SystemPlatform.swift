@@ -80,7 +80,7 @@ extension ServiceLink: MachineLink {
   ) {
     serve { (peer: PeerID, request: MachineRequest, attachment: ArraySlice<UInt8>) -> MachineReply in
       switch request {
-      case .http, .status, .setState, .change, .check, .peer: await forUsers(request)
+      case .http, .status, .setState, .change, .check, .peer, .keyReport: await forUsers(request)
       case .storeText(let term, let version, _, let current):
         await onThread {
           let text = String(decoding: attachment, as: UTF8.self)

@@ -1,3 +1,4 @@
+import BorealisClusterDirectory
 import BorealisSystem
 
 /// An auto-reset event with the behavior of `ThreadSignal`, on the platform's clock.
@@ -22,6 +23,19 @@ func waitUntil(seconds: Int, _ isDone: () -> Bool) -> Bool {
     platform.sleep(milliseconds: 50)
   }
   return true
+}
+
+/// Runs `body` on a thread of its own, and throws if it has not ended in time; the thread then continues alone.
+func withDeadline<Value: Sendable>(seconds: UInt64, _ body: @escaping @Sendable () throws -> Value) throws -> Value {
+  let (outcome, done): (Guarded<Result<Value, any Error>?>, any Signal) = (Guarded(nil), platform.makeSignal())
+  platform.startThread("deadline") {
+    let result: Result<Value, any Error> = Result { try body() }
+    outcome.withLock { $0 = result }
+    done.raise()
+  }
+  done.wait(milliseconds: seconds * 1000)
+  guard let result = outcome.withLock({ $0 }) else { throw ControlError("it has not answered within \(seconds) s") }
+  return try result.get()
 }
 
 /// A value with a lock that may be held while the thread waits, for example for a disk or another machine.

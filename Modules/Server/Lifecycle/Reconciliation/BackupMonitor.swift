@@ -62,7 +62,7 @@ final class BackupMonitor: Sendable {
   func windows(of cluster: String) -> [ClosedRange<UInt64>] { entries.withLock { $0[cluster]?.windows } ?? [] }
   /// Runs `body` as the only user of a backup, so that a scrub leaves no records in a removed one; blocks.
   func claiming(_ cluster: String, _ body: () throws -> Void) rethrows {
-    while !claimed.withLock({ $0.insert(cluster).inserted }) { ThreadSignal().wait(milliseconds: 50) }
+    while !claimed.withLock({ $0.insert(cluster).inserted }) { platform.sleep(milliseconds: 50) }
     defer { claimed.withLock { _ = $0.remove(cluster) } }
     try body()
   }

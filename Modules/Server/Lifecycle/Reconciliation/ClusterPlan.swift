@@ -7,7 +7,7 @@ import BorealisClusterDirectory
 enum ClusterStep: Equatable, Sendable {
   /// The part of a cluster that a step changes; failures and retry delays are tracked for each subject.
   enum Subject: Hashable, Sendable {
-    case directory, start, stop, masterUser, parameters, settings, key, proxy, command, deployment, regions
+    case directory, start, stop, masterUser, parameters, settings, proxy, command, deployment, regions
     case instance(String)
     case endpoint(String)
     case snapshot(String)
@@ -25,7 +25,6 @@ enum ClusterStep: Equatable, Sendable {
   case forgetRegion(String)
   /// Tells the cluster what has changed in `network.json`, such as its DNS names and its storage limit.
   case setNames
-  case rotateKey
   /// Records the running engine version in the catalog, after a backtrack or a restore has undone a major upgrade.
   case recordVersion(String)
   case addInstance(InstanceRecord)
@@ -63,7 +62,6 @@ enum ClusterStep: Equatable, Sendable {
     case .set(let subject, _): subject
     case .forgetRegion: .regions
     case .setNames, .recordVersion: .settings
-    case .rotateKey: .key
     case .addInstance(let instance), .modifyInstance(let instance, _): .instance(instance.id)
     case .removeInstance(let id), .confirmInstance(let id), .forgetInstance(let id): .instance(id)
     case .setEndpoint(let id, _, _), .removeEndpoint(let id), .forgetEndpoint(let id): .endpoint(id)
@@ -181,7 +179,6 @@ struct ClusterPlan {
       if let values = changes[subject] { steps.append(.set(subject, values)) }
     }
     if hasOtherNames, record.placement == nil { steps.append(.setNames) }
-    if let key = target.key, let file = seen.file, file.key != key { steps.append(.rotateKey) }
     if record.placement != nil, seen.localRegion?.knownState == .writing {
       let gone = (status.regions ?? []).filter { $0.knownState == .silent && !target.regions.contains($0.name) }
       steps += gone.map { .forgetRegion($0.name) }

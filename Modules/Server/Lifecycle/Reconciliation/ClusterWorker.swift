@@ -43,6 +43,8 @@ final class ClusterWorker: Sendable {
   private let state: Guarded<State>
   /// Held during an observation, so that an older observation never overwrites a newer one.
   private let observing = Serialized(())
+  /// Held during a step, so that a key rotation does not change a directory in which the cluster starts.
+  let stepping = Serialized(())
   private let signal = platform.makeSignal()
 
   init(_ record: ClusterRecord, _ supervisor: Supervisor) {
@@ -129,7 +131,7 @@ final class ClusterWorker: Sendable {
     }
     defer { done.raise() }
     do {
-      try runner.run(step)
+      try stepping.withLock { _ in try runner.run(step) }
       state.withLock { $0.failures[step.subject] = nil }
     } catch { note(error, of: step, runner) }
     return true
@@ -197,7 +199,8 @@ final class ClusterWorker: Sendable {
   }
   private func storedWindow(isNeeded: Bool) -> ClosedRange<UInt64>? {
     if isNeeded, let known = state.withLock({ $0.window }), platform.now < known.until { return known.times }
-    let window = isNeeded ? try? BackupSource(process.directory, named: nil).summary().windows.last : nil
+    let keys: [String] = supervisor.store.current.allKeys
+    let window = isNeeded ? try? BackupSource(process.directory, named: nil, keys: keys).summary().windows.last : nil
     let times = window.map { $0.from.time...max($0.from.time, $0.to.time) }
     state.withLock { $0.window = isNeeded ? (times, platform.now + .seconds(300)) : nil }
     return times
@@ -223,7 +226,6 @@ extension ClusterStep.Subject {
   fileprivate var title: String {
     switch self {
     case .directory: "The creation, recovery or removal of the cluster's directory"
-    case .key: "The rotation of the key"
     case .proxy: "The change of the proxy"
     case .start: "The start of the cluster"
     case .stop: "The shutdown of the cluster"

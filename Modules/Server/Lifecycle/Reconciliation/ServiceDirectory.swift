@@ -123,15 +123,20 @@ final class ServiceDirectory: Sendable {
       try Files.write(text, to: authority, mode: 0o644)
     }
   }
-  /// Checks the user's keys, and uses the default key to encrypt the catalog and the certificate authority's private
-  /// key.
+  /// Uses the default key to encrypt the catalog and the certificate authority's private key.
+  ///
+  /// The named keys are not needed here, so that the withdrawal of one affects only its own clusters.
   private static func protect(_ folder: SecretFolder, _ options: LifecycleService.Options) throws {
     guard let key = options.keys[LifecycleService.Options.defaultKey] else {
       guard folder.isEncrypted else { return }
       throw ControlError("the service in \(folder.path) is encrypted; specify its key with --key")
     }
-    for name in options.keys.values.sorted() { _ = try Keyring.probe(KeyName.provider(name)) }
-    try KeyName.keyring(key, others: options.otherKeys).protect(folder)
+    do {
+      for name in platform.plantedBug == .needAllKeys ? options.keys.sortedValues : [key] {
+        _ = try Keyring.probe(platform.provider(ofKey: name))
+      }
+      try KeyName.keyring(key, others: options.otherKeys).protect(folder)
+    } catch { throw ControlError("the catalog cannot be opened without the service's default key: \(error)") }
     for name in ["catalog.json", "authority/ca.key"] { try folder.encryptInPlace("\(folder.path)/\(name)") }
   }
   /// Records the encryption keys of `options` in the catalog, and opens the audit trail.
@@ -146,12 +151,15 @@ final class ServiceDirectory: Sendable {
       try store.change { catalog in
         let former = Set(catalog.allKeys + options.otherKeys).subtracting(options.keys.values).sorted()
         (catalog.keys, catalog.formerKeys) = (options.keys.isEmpty ? nil : options.keys, former.isEmpty ? nil : former)
+        catalog.releasedKeys?.removeAll(where: options.keys.values.contains)
       }
-      let key = options.keys[LifecycleService.Options.defaultKey]
-      let others = store.current.allKeys.filter { $0 != key }
-      return try AuditTrail(
-        ofServiceIn: path, .init(name: "service", location: backupLocation(of: "service"), key: key, otherKeys: others))
+      return try AuditTrail(ofServiceIn: path, auditSettings(for: store.current))
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+  }
+  func auditSettings(for catalog: Catalog) -> AuditTrail.Settings {
+    let key: String? = catalog.keys?[LifecycleService.Options.defaultKey]
+    let others: [String] = catalog.allKeys.filter { $0 != key }
+    return AuditTrail.Settings(name: "service", location: backupLocation(of: "service"), key: key, otherKeys: others)
   }
   /// Lets another service open the directory.
   func unlock() {

@@ -32,7 +32,6 @@ struct StepRunner {
       // Clusters of earlier releases do not support this operation. A failure can be ignored, because the operation
       // only makes the cluster read the saved file sooner.
       _ = try? process.perform(ManagedOperation.names)
-    case .rotateKey: try process.perform(SecurityOperation.rotateKey(to: target.key))
     case .recordVersion(let version): try update { $0.engineVersion = version }
     case .addInstance(let instance):
       try target.network.save(in: directory)

@@ -26,6 +26,7 @@ final class Supervisor: Sendable {
   var driver: FleetDriver? { store.fleet.map { FleetDriver(fleet: $0, supervisor: self) } }
   let backups = BackupMonitor()
   let expiryClock: ExpiryClock
+  let keys = KeyRotation()
   let peers: PeerServices
   private let state = Guarded(State())
   private let maintenance = platform.makeSignal()
@@ -79,6 +80,7 @@ final class Supervisor: Sendable {
     for region in peers.regions { run { [self] in peers.follow(region, for: self) } }
     let workers = state.withLock { Array($0.workers.values) }
     _ = waitUntil(seconds: 5) { workers.allSatisfy { $0.observation != nil } }
+    if !options.keys.isEmpty { run { [self] in keys.run(for: self) } }
   }
   private func serveChecks() {
     do {
@@ -108,6 +110,7 @@ final class Supervisor: Sendable {
     maintenance.raise()
     store.backupDue.raise()
     backups.stopping.raise()
+    keys.due.raise()
     store.fleet?.end()
     let isIdle = waitUntil(seconds: withClusters ? 60 : store.fleet == nil ? 3 : 1) {
       state.withLock { $0.threads == 0 }
@@ -153,6 +156,11 @@ final class Supervisor: Sendable {
       state.workers[id] = nil
       return true
     }
+  }
+  /// Runs `body` while the worker of a cluster performs no step; blocks.
+  func betweenSteps<Value>(of id: String, _ body: () throws -> Value) rethrows -> Value {
+    guard let worker = state.withLock({ $0.workers[id] }) else { return try body() }
+    return try worker.stepping.withLock { _ in try body() }
   }
   func refresh(networks: Set<String>) {
     guard !networks.isEmpty else { return }

@@ -51,6 +51,17 @@ final class CatalogBackup: Sendable {
   /// Returns whether the destination answers a request now, and has accepted the last copy.
   func isReachable() -> Bool { problem == nil && (try? archive.copies(of: identity.id)) != nil }
 
+  /// Reads the data key of the newest copy in the destination, which has none if it is from before the service's key.
+  func wrappedKeys() throws -> [WrappedKey] {
+    try progress.withLock { _ in
+      guard let copy = try archive.newestCopies(of: identity.id).first else {
+        throw ControlError("\(address) has no copy of the catalog yet")
+      }
+      return try copy.wrappedKeys()
+    }
+  }
+  func hasOtherServices() throws -> Bool { try archive.copies().contains { !$0.hasPrefix("catalogs/\(identity.id)/") } }
+
   /// Stores a changed catalog, unless the last attempt has failed, in which case retrying is left to `maintain`.
   func update(_ catalog: Catalog) {
     if problem == nil { attempt(catalog, withHeartbeat: false) }

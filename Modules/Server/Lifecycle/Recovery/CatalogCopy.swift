@@ -80,6 +80,11 @@ struct CatalogCopy: Codable, Sendable {
     sealed = Data(cipher.seal(Array(StoredJSON.encode(contents).utf8), context: "catalog"))
   }
 
+  func wrappedKeys() throws(ControlError) -> [WrappedKey] {
+    guard let envelope else { return [] }
+    if let key = WrappedKey(envelope: Array(envelope)) { return [key] }
+    throw ControlError("the backup of the catalog in \(location) is damaged")
+  }
   /// Returns the contents, which are decrypted if necessary; blocks.
   func contents(_ keyring: Keyring?) throws -> Contents {
     if let plain { return plain }

@@ -31,7 +31,8 @@ struct ClusterBackup: Sendable {
   /// Returns the last commit at or before a point in the history that the cluster is writing.
   func resolveInCurrent(_ point: PointInTime) throws -> Found {
     try supervisor.views?.update(reference.cluster)
-    let source = try BackupSource(supervisor.layout.directory(of: reference.cluster), named: nil, for: point)
+    let source = try BackupSource(
+      supervisor.layout.directory(of: reference.cluster), named: nil, for: point, keys: keys)
     do { return (source, try source.resolve(point)) } catch {
       // Clients cannot change a restored or cloned cluster before it first becomes available. An earlier time therefore
       // selects the first commit that the cluster's backup can restore.
@@ -90,7 +91,8 @@ struct ClusterBackup: Sendable {
   /// Returns the last commit at or before an LSN, or nil if the cluster is not writing `history`.
   private func resolveInCurrent(_ history: String, at lsn: UInt64) throws -> Found? {
     try supervisor.views?.update(reference.cluster)
-    let source = try BackupSource(supervisor.layout.directory(of: reference.cluster), named: nil, for: .lsn(lsn))
+    let source = try BackupSource(
+      supervisor.layout.directory(of: reference.cluster), named: nil, for: .lsn(lsn), keys: keys)
     guard source.history.identifier == history else { return nil }
     if let found = try? Self.commit(in: source, at: lsn) { return found }
     // This waits until the cluster has archived all its commits, and has a base backup.

@@ -116,6 +116,12 @@ extension LifecycleService {
     _ cluster: ClusterRecord, finalSnapshot: String?, snapshotTags: [String: String], backupRetention: Duration,
     edit: @escaping @Sendable (inout Catalog, ClusterRecord) throws -> Void
   ) async throws(LifecycleError) -> ClusterRecord {
+    let keyProblem: String? = await onThread { [supervisor] in supervisor.keyProblem(of: cluster) }
+    if let keyProblem, finalSnapshot != nil, catalog.cluster(id: cluster.id)?.hasNoData == false {
+      throw cluster.stateError(
+        "cannot get a final snapshot, because \(keyProblem). Restore the key, or skip the final snapshot, in which "
+          + "case the backup and the snapshots are kept.")
+    }
     let request: @Sendable (inout Catalog, CommitMark?) throws -> ClusterRecord = { [self] catalog, commit in
       var cluster = try catalog.changeable(cluster)
       guard !cluster.hasDeletionProtection else {
@@ -136,7 +142,7 @@ extension LifecycleService {
       let seconds = UInt64(min(max(0, backupRetention.components.seconds), Int64(Int32.max)))
       let hasFailed =
         cluster.failure != nil || cluster.cannotStart == true || cluster.isRecovering == true
-        || cluster.placement?.lacksQuorum == true
+        || cluster.placement?.lacksQuorum == true || keyProblem != nil
         || supervisor.layout.hasLostDirectory(cluster)
       let isOnlyCopy = hasFailed && cluster.phase == .created && finalSnapshot == nil
       let expires: UInt64 = seconds == 0 ? 0 : SystemClock.wallClock + seconds * 1_000_000_000

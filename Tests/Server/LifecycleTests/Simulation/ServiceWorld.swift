@@ -25,6 +25,7 @@
     let root = (Files.exists("/dev/shm") ? "/dev/shm" : "/tmp") + "/service-" + UUID().uuidString.prefix(8)
     let bug: ServiceBug?
     let share = SimulatedDestination()
+    let keys = SimulatedKeys()
     var chance: DeterministicGenerator
     var machines: [SimulatedMachine] = []
     var links: [SimulatedLink] = []
@@ -92,6 +93,7 @@
       scheduler.discardEvents()
       for link in links { link.close() }
       machines = []
+      keys.revocations = [:]
       Files.removeAll(root)
     }
   }

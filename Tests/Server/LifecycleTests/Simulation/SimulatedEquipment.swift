@@ -45,7 +45,10 @@
     func installedEngines() -> [MachineFacts.Engine] {
       own.equipment.hasEngine ? [.init(name: "postgresql", series: "15", version: "15.18")] : []
     }
-    func fingerprint(ofKey reference: String) -> String? { own.equipment.hasRightKey ? "right" : own.name }
+    func fingerprint(ofKey reference: String) throws -> String? {
+      _ = try world.keys.wrap(with: reference)
+      return own.equipment.hasRightKey ? "right" : own.name
+    }
     func expiry(ofBundle path: String) -> Int64? {
       own.equipment.hasExpiringCertificate ? 1_800_086_400 : 2_000_000_000
     }

@@ -1,6 +1,7 @@
 #if Router && Etcd
   import Borealis
   import BorealisClusterDirectory
+  import BorealisEncryption
   import BorealisMachines
   import BorealisSystem
   import Foundation
@@ -95,8 +96,12 @@
         try Files.makeDirectory(options.directory, mode: 0o700)
         try Files.write("", to: options.directory + "/node.json", mode: 0o600)
       }
+      try world.keys.open(options.directory)
       let name = URL(fileURLWithPath: options.directory).lastPathComponent
       openVolumes.insert(name)
+      world.keys.revocations[options.directory] = { [self] error in
+        if openVolumes.remove(name) != nil { options.onRevoked(error) }
+      }
       return Handle { [self] in openVolumes.remove(name) }
     }
     func openRoster(of volume: String, at others: [String], for: String, zone: String, bundle: String) throws
@@ -121,6 +126,7 @@
       var hasStoppedNode = false
       let onStop: @Sendable () -> Void
       var hasClients: Bool { false }
+      var wrappedKeys: [WrappedKey] { [] }
       func raiseFormatLevel(to level: Int) {}
       func stop() { onStop() }
     }
@@ -133,6 +139,8 @@
       leader.run { [own, world] in
         platform.sleep(milliseconds: 100)
         guard own.equipment.hasRightKey else { throw ControlError("the key does not decrypt the catalog") }
+        // A real leader does not inherit the data key that a killed one has kept in memory.
+        SecretFolder(own.directory).release()
         let supervisor = try Supervisor(directory: own.directory, own.options, expiredLease: expiredLease)
         supervisor.start()
         supervisor.store.fleet?.onLoss.current = { leader.stopRequested.raise() }
@@ -157,6 +165,7 @@
     }
     func startProcess(in directory: String, program: String, options: [String], while isWanted: () -> Bool) throws {
       guard own.equipment.hasRightKey else { throw ControlError("the key does not decrypt the volume") }
+      try openKeys(ofHostIn: directory)
       try writing { try SimulatedHost(in: directory, on: own).start() }
       while isWanted(), host(in: directory)?.takesRequests == false { sleep(milliseconds: 50) }
     }
@@ -172,7 +181,8 @@
       return try lines.first.map { try JSONDecoder().decode(ClusterStatus.self, from: Data($0.utf8)) }
     }
     func perform(_ operation: ManagementOperation, in directory: String) throws -> [String: String] {
-      _ = try forward(operation.name, to: directory)
+      let keys: [String] = ["key", "keys"].compactMap { operation.arguments[$0] }
+      _ = try forward(([operation.name] + keys).joined(separator: "\n"), to: directory)
       return [:]
     }
     private func forward(_ line: String, to directory: String) throws -> [String] {
@@ -189,6 +199,7 @@
     }
     func deliver(_ line: String, to directory: String) throws -> [String] {
       guard let host = host(in: directory), host.takesRequests else { throw ControlError("the host is not running") }
+      try changeKeys(line, of: host)
       return line == "status" ? [host.status] : []
     }
 
@@ -231,6 +242,7 @@
           leader.world.machines.count { leader.serves(file.identifier, $0, at: file.nodes ?? []) } == 3
         }
         guard isOpen else { throw ControlError("a storage node does not respond") }
+        try leader.createKeys(of: file)
         try leader.writing { try file.save(in: directory) }
       }
     }

@@ -11,6 +11,8 @@
     var lastCommits: [String: UInt64] = [:]
     var lastAnswer: UInt64 = 0
     var isChanging = false
+    /// The name of the key for each cluster that does not get the default key.
+    var keyNames: [String: String] = [:]
     /// Whether every volume must stay on three machines, which it cannot if disks are lost.
     var countsCopies: Bool = true
     /// The catalog of the last leader that was reached.
@@ -72,7 +74,7 @@
         engineVersion: "15", network: name, port: 5432, backupLocation: "\(world.root)/backups/\(name)",
         masterUsername: "master")
       cluster.serverless = .init(minimum: pauses ? 0 : 1, maximum: 2, secondsUntilPause: 5)
-      cluster.keyName = entrance.options.keys.keys.min()
+      cluster.keyName = keyNames[name] ?? entrance.options.keys.keys.min()
       cluster.readerScaling = name == "clone1" ? "1-2 cpu 0.6" : nil
       cluster.origin = source.map {
         .init(cluster: $0, backupLocation: "\(world.root)/backups/\($0)", point: .latest, isCopied: false)

@@ -103,6 +103,7 @@
     private var hasStopped: Bool { state.withLock { $0.hasStopped } }
     /// The process that has last sent orders or a catalog replica.
     var leader: PeerID? { state.withLock { $0.leader } }
+    private var keyFiles: MachineKeyFiles { MachineKeyFiles(directory: directory, files: files, volumes: volumes) }
     private var own: MachineIdentity.Member { reports.identity.own }
 
     /// Waits up to a minute for the leader to move the instances to other machines, and then stops everything; blocks.
@@ -233,7 +234,9 @@
       case .sample(let host): return try hosts.sample(host)
       case .files(let host, let known): return try hosts.files(of: host, besides: known)
       case .resetEtcd(let founders): etcd.reset(founders: founders)
-      case .orders, .http, .status, .setState, .change, .check, .peer: break
+      case .listKeys: return .keys(try keyFiles.list(options, state.withLock { $0.orders }))
+      case .rewrap(let part, let change): try keyFiles.rewrap(part, change)
+      case .orders, .http, .status, .setState, .change, .check, .peer, .keyReport: break
       }
       return .done
     }

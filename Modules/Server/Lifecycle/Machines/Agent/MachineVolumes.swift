@@ -20,6 +20,9 @@
       var takeoverFailures: [String: Int] = [:]
       /// The volumes that have not been checked for stopped nodes since the disk was repaired.
       var unchecked: Set<String> = []
+      /// The volumes whose nodes have stopped themselves, because their key has been denied.
+      var revoked: Set<String> = []
+      var servers: [String: any RunningNodes] = [:]
       var isStopped = false
     }
     /// The time within which the nodes verify all data when the leader orders a scrub, in nanoseconds.
@@ -72,12 +75,29 @@
         state.garbage = garbage
         state.etcd = orders.etcdAddresses.map { address($0, MachineIdentity.Port.etcd) }
         for signal in state.threads.sortedValues { signal.raise() }
-        for name in orders.volumes.map(\.name) + garbage where state.threads[name] == nil {
-          let signal = platform.makeSignal()
-          state.threads[name] = signal
-          platform.startThread("volume") { [self] in run(name, signal) }
+        for name in orders.volumes.map(\.name) + garbage where state.threads[name] == nil { begin(name, &state) }
+      }
+    }
+    private func begin(_ name: String, _ state: inout State) {
+      let signal = platform.makeSignal()
+      state.threads[name] = signal
+      platform.startThread("volume") { [self] in run(name, signal) }
+    }
+    /// Calls `body` with the nodes of an open volume, or with nil; a closed volume is not opened or deleted meanwhile.
+    func holding<Value>(_ name: String, _ body: ((any RunningNodes)?) throws -> Value) rethrows -> Value {
+      let (server, isClosed): ((any RunningNodes)?, Bool) = state.withLock { state in
+        guard state.threads[name] == nil else { return (state.servers[name], false) }
+        state.threads[name] = platform.makeSignal()
+        return (nil, true)
+      }
+      defer {
+        state.withLock { state in
+          guard isClosed else { return }
+          state.threads[name] = nil
+          if !state.isStopped, state.orders[name] != nil || state.garbage.contains(name) { begin(name, &state) }
         }
       }
+      return try body(server)
     }
     /// Reopens each volume that has a stopped node, because a node does not retry after an error of its disk.
     func restartStoppedNodes() {
@@ -106,15 +126,19 @@
         // Except on a deletion or `stop`, unused nodes stay open for two seconds, so that gossip can bring the last
         // records to all of them.
         let isUnused = order == nil && (isGarbage || isStopped || platform.now - lastUse > .seconds(2))
-        let isBroken: Bool = state.withLock { $0.unchecked.remove(name) } != nil && open?.server.hasStoppedNode == true
+        let isBroken: Bool =
+          state.withLock { $0.revoked.remove(name) } != nil
+          || state.withLock { $0.unchecked.remove(name) } != nil && open?.server.hasStoppedNode == true
         // The nodes are also restarted when a scrub begins or ends, because they take `scrubPeriod` at their start.
         if let running = open, isUnused || isBroken || order.map({ $0.isScrub != running.isScrub }) == true {
           running.server.stop()
           open = nil
+          state.withLock { $0.servers[name] = nil }
           if isUnused, !isStopped, !isGarbage { Self.releaseLogSpace(in: path) }
         }
         if let order {
           let result = step(order, in: path, &open)
+          state.withLock { [server = open?.server] in $0.servers[name] = server }
           if state.withLock({ $0.states.updateValue(result, forKey: name) }) != result { changed.raise() }
           if platform.now >= nextMeasurement {
             sizes.measure(name)
@@ -161,6 +185,9 @@
           options.requiredFiles = requiredFiles
           options.scrubPeriod = order.isScrub ? Self.scrubPeriod : nil
           options.onEvent = { [log] level, text in if level != .info { log("volume \(order.name): \(text)") } }
+          if platform.plantedBug != .ignoreRevocation {
+            options.onRevoked = { [self] _ in state.withLock { _ = $0.revoked.insert(order.name) } }
+          }
           open = (try platform.startNodes(options), order.isScrub)
         }
       } catch { return .failed("\(error)") }
