@@ -520,6 +520,11 @@ PARTS = [
          tests=KEY_SERVICES, needs=("aws", "key-services")),
     Part("encryption-long", LONG, 300, 2400, security(encryption="sqlite mariadb mysql copies services machines"),
          alone=True, needs=(*AWS_MYSQL, "key-services", "etcd")),
+    Part("service-keys", LONG, 1300, 3600, security(service_keys="one_machine withdrawn_key machines returning_key"),
+         alone=True, needs=("aws", "key-services", "etcd"), needs_root=True),
+    Part("service-keys-0.5", LONG, 700, 3600,
+         'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
+         + security(service_keys="earlier_release"), alone=True, needs=("aws", "key-services"), needs_root=True),
     Part("encryption-ceph", LONG, 90, 1500, f"{CEPH_TOOL} {security(encryption='ceph')}", needs=("aws", "ceph")),
     Part("logins-long", LONG, 600, 3600,
          f"export BOREALIS_ROTATIONS=20; {security(logins='', audit='postgresql mariadb')}", alone=True,

@@ -57,6 +57,7 @@ class API(Deployment):
         self.secondary: Cluster | None = None
         self.was_global, self.has_group, self.is_outsider_allowed = False, False, False
         self.proxy_address = ""
+        self.keys: dict[str, str] = {}
         self.clients: dict[str, Any] = {}
         self.authority = str(self.work / "trusted.crt")
 
@@ -77,10 +78,9 @@ class API(Deployment):
             options += [f"--plugin={one}" for one in (*choices, f"backup-to=mine://{self.work}/mine")]
         else:
             options += self.replication_options() + ["--plugin", "balancing=least-connections"] * self.has_features
-        if self.is_encrypted:
-            self.tool("key", "create", self.work / "service.key")
-            options += ["--key", f"file:{self.work}/service.key"]
         self.service = Service(self.binary, *options)
+        if self.is_encrypted:
+            self.set_keys(["default", "orders"])
         self.service.environment |= self.environment
         self.service.work.rmdir()
         self.service.work, self.service.directory = self.work, self.work / "service"
@@ -98,6 +98,7 @@ class API(Deployment):
             BacktrackWindow=3600,
             DBClusterParameterGroupName=self.group_name(),
             StorageEncrypted=self.is_encrypted,
+            **{"KmsKeyId": "alias/orders"} if self.is_encrypted else {},
             EnableIAMDatabaseAuthentication=self.has_tokens,
             # An early minor version leaves room for patches.
             **{"EngineVersion": self.version + ".1" * self.has_features} if self.version else {},
@@ -108,11 +109,23 @@ class API(Deployment):
         create_schema(self.master(), self.has_tokens)
         self.writers.begin_epoch(read_state(self.writer()))
 
+    def set_keys(self, names: list[str]) -> None:
+        """Creates new keys with these names for the next start of the service."""
+        options = [one for one in self.service.options if not str(one).startswith(("--key=", "--other-key="))]
+        options += [f"--other-key={self.keys['default']}"] if self.keys else []
+        for name in names:
+            self.keys[name] = f"file:{self.work}/{name}{next(self.writers.numbers)}.key"
+            self.tool("key", "create", self.keys[name])
+        self.service.options = (*options, *(f"--key={name}={key}" for name, key in self.keys.items()))
+
+    def restart_with_options(self) -> None:
+        self.restart_service()
+
     def start_service(self) -> None:
         self.service.start()
         self.trust_service()
 
-    def restart_service(self, seconds: float = 0) -> None:
+    def restart_service(self, seconds: float = 0, is_healthy: bool = True) -> None:
         self.service.stop(signal.SIGKILL)
         time.sleep(seconds)
         self.start_service()

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 
 from deployment import Deployment, Operation  # isort: skip
 import api_deployments  # noqa: F401
+import api_keys  # noqa: F401
 import api_operations  # noqa: F401
 import api_settings  # noqa: F401
 import cluster_commands  # noqa: F401

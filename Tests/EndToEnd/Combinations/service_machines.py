@@ -125,14 +125,21 @@ class Machines(API):
         self.service.endpoint, self.service.directory = f"https://{address}:7480", self.work / self.front / "s"
         self.clients = {}
 
-    def restart_service(self, seconds: float = 0) -> None:
+    def restart_service(self, seconds: float = 0, is_healthy: bool = True) -> None:
         """Kills the leader together with the process of its machine."""
         name = next(one["record"]["name"] for one in self.eventually(self.machines)["machines"] if one["isLeader"])
         self.route(avoiding=name)
         self.stop(name, signal.SIGKILL)
         time.sleep(seconds)
         self.serve(name)
-        self.eventually(self.check_machines)
+        self.eventually(self.check_machines if is_healthy else self.machines)
+
+    def restart_with_options(self) -> None:
+        for name in NAMES:
+            self.route(avoiding=name)
+            self.stop(name, signal.SIGTERM)
+            self.serve(name)
+            self.eventually(self.check_machines)
 
     def kill_clusters(self) -> None:
         hosts = subprocess.run(["pgrep", "-f", f" up {self.work}/"], capture_output=True, text=True, check=False)

@@ -26,7 +26,7 @@ STEPS = {
     "backtracking": ("backtrack:0", "backtrack:0"),
     "restores with the original's settings": ("restore:1", "restore-snapshot:1"),
     "clones": ("clone:1", "restore-or-clone:2"),
-    "encryption and key rotation": ("rotate-key:0", ""),
+    "encryption and key rotation": ("rotate-key:0", "rotate-key:5 withdraw-key:1"),
     "allow-lists": ("allow-list:1", "security-group:0"),
     "IAM authentication": ("edit-credentials:0", ""),
     "pauses at 0 ACU": ("pause:0", "pause:0"),

@@ -64,7 +64,7 @@ def vault(path: str, body: object = None) -> Any:
 
 
 @contextlib.contextmanager
-def vault_server() -> Iterator[subprocess.Popen[bytes]]:
+def vault_server(*options: str) -> Iterator[subprocess.Popen[bytes]]:
     """A Vault with the transit keys `first` and `second`."""
     listen = f"127.0.0.1:{free_port()}"
     command = [
@@ -73,6 +73,7 @@ def vault_server() -> Iterator[subprocess.Popen[bytes]]:
         "-dev",
         "-dev-no-store-token",
         "-dev-root-token-id=test-root",
+        *options,
     ]
     environment = {"VAULT_ADDR": f"http://{listen}", "VAULT_TOKEN": "test-root"}
     with server([*command, f"-dev-listen-address={listen}"], f"http://{listen}/v1/sys/health", environment) as process:
