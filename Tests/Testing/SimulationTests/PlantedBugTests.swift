@@ -5,8 +5,9 @@ import Testing
 @Suite struct PlantedBugTests {
   /// Bugs that need too many seeds for this test; `make planted-bugs` covers them.
   ///
-  /// They need, respectively, two lagging nodes that answer first, and a torn write whose records look complete.
-  static let rare: [PlantedBug] = [.recoverWithTwoAnswers, .tornTailAccepted]
+  /// They need, respectively, two lagging nodes that answer first, a torn write whose records look complete, and a
+  /// chunk that loses records while it is being coalesced.
+  static let rare: [PlantedBug] = [.recoverWithTwoAnswers, .tornTailAccepted, .coalesceAroundLostRecord]
 
   @Test(
     "each planted bug is found, by a checker that should find it",
