@@ -112,8 +112,8 @@
         if number == resumeStep { users.lastCommits["paused"] = world.now }
         try step()
         checkPauses(during: fault)
-        // A slow leader can step down at any time, so the check waits briefly for its successor.
-        if number == checkStep, status == nil, number < 150 { checkStep += 1 }
+        // A slow leader can step down at any time, and its successor needs a few seconds to examine the machines.
+        if number == 120, status == nil { checkStep = 160 }
         if number == checkStep { checkReports(of: fault, on: victim, and: third) }
       }
 
