@@ -283,6 +283,15 @@ extension PostgreSQLTests {
           "startup FATAL:  recovery aborted because of insufficient parameter settings",
           "the writer's parameter settings are higher than this reader's"
         ),
+        (
+          "walreceiver FATAL:  could not receive timeline history file from the primary server: ERROR:  could not open "
+            + "file \"pg_wal/0D311CE1.history\": No such file or directory",
+          "the writer has begun a timeline that this reader's read point lacks"
+        ),
+        (
+          "walreceiver FATAL:  could not start WAL streaming: ERROR:  requested timeline 221322464 is not in this "
+            + "server's history", "the writer has begun a timeline that this reader's read point lacks"
+        ),
         ("client backend ERROR:  invalid input syntax: \"has already been removed\"", nil),
         ("checkpointer LOG:  checkpoint starting: time", nil),
       ] as [(String, String?)])

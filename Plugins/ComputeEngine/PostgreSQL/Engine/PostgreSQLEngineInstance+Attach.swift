@@ -126,7 +126,11 @@ extension PostgreSQLEngineInstance {
   private static let staleLines = [
     ("walreceiver", "has already been removed", "the writer has already removed WAL that this reader needs"),
     ("startup", "insufficient parameter settings", "the writer's parameter settings are higher than this reader's"),
+    ("walreceiver", "could not receive timeline history file", otherTimeline),
+    ("walreceiver", "is not in this server's history", otherTimeline),
   ]
+  /// A reader of a secondary Region can start before its volume has received the rewind of a new primary Region.
+  private static let otherTimeline: String = "the writer has begun a timeline that this reader's read point lacks"
   /// Passes a line of the server log to the log file, the cluster's log and `PostgreSQLOptions.onLog`.
   private static func emitLog(
     _ line: String, _ engine: PostgreSQLEngine, _ cluster: String, _ instance: InstanceIdentifier,
