@@ -69,7 +69,8 @@ extension ClusterEndpoint {
   ///   - connectTimeout: The time that a call waits for an available instance, or nil to keep the current value.
   ///   - statementTimeout: The time allowed for a statement, a transaction or each fetch of a `query` once there is a
   ///     connection. After that time, the call is cancelled. Unless it still succeeds or its outcome is unknown, it
-  ///     fails with `.engine` and `isTimeout`, and has changed nothing.
+  ///     fails with `.engine` and `isTimeout`, and has changed nothing. A commit that is still pending a second later
+  ///     has an unknown outcome.
   public func with(connectTimeout: Duration? = nil, statementTimeout: Duration) -> ClusterEndpoint {
     with(timeout: connectTimeout?.wholeMilliseconds ?? connectTimeoutMilliseconds, statementTimeout: statementTimeout)
   }

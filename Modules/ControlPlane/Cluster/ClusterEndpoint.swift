@@ -71,7 +71,8 @@ public final class ClusterEndpoint: Sendable {
       throw SQLError(
         .invalidArgument,
         "the call left a transaction open, which was rolled back because calls on an endpoint share no connection; "
-          + "use `transaction { }`, or a connection from `connect()`", sql: sql, instance: connection.instance.name)
+          + "use `transaction { }`, or a connection from `connect()`", sql: sql, instance: connection.instance.name
+      ).after(partialCommit: StatementWords.mayHaveCommitted(sql, isInTransaction: false))
     }
   }
   private let idle = Mutex<[PooledConnection]>([])
@@ -236,7 +237,7 @@ public final class ClusterEndpoint: Sendable {
   /// `MultipleWriters`, which can repeat a transaction after a conflict or a lost connection.
   ///
   /// - Throws: The error of `body`, after a rollback, or `SQLError`. If `isOutcomeUnknown` is true, the transaction may
-  ///   have been committed as a whole.
+  ///   have been committed as a whole, or `body` may have committed a part of it, as DDL does in MySQL.
   public func transaction<T: Sendable>(
     _ kind: TransactionKind = .write, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T {

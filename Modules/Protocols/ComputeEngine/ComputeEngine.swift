@@ -25,7 +25,9 @@ import BorealisVolumeHost
 /// 8. Parameters are written `$1`, `$2`, …, and the first value belongs to `$1` wherever that appears. A statement
 ///    fails if the number of values differs from the number of parameters.
 /// 9. When the calling task is cancelled, its statement ends promptly: it either fails with a non-retryable error and
-///    has no effect, or completes normally. The connection remains usable.
+///    has no effect, or completes normally. The connection remains usable. If a wait cannot be interrupted, as for a
+///    commit without a write quorum, the engine may close the connection instead. The error then has
+///    `isOutcomeUnknown` if a commit is pending, and later calls wait or fail until that commit is settled.
 ///
 /// `ComputeEngineConformance` tests this contract.
 public protocol ComputeEngine: Sendable {

@@ -12,7 +12,7 @@ package protocol InstanceConnection: PreparableConnection {
   associatedtype Attachment: EngineAttachment
   associatedtype Own: Sendable
   /// The engine's own connection, with the thread on which it runs.
-  associatedtype Thread: Sendable
+  associatedtype Thread: ConnectionThread
   /// The handle through which statements run on that thread.
   associatedtype Session
 
@@ -78,7 +78,7 @@ extension InstanceConnection {
 
   /// Creates the first thread, and closes the connection if that fails.
   package func open() async throws(SQLError) {
-    do throws(SQLError) { _ = try await current() } catch {
+    do throws(SQLError) { _ = try await attachedThread() } catch {
       close()
       throw error
     }
@@ -86,7 +86,7 @@ extension InstanceConnection {
   package func adopt(_ setup: SessionSetup) async throws(SQLError) -> Bool {
     // A wrapping engine may have prepared the connection with its own statements, which a reset would undo.
     guard !state.values.withLock({ $0.hasRunStatements }) else { return false }
-    try await apply(setup, to: current())
+    try await apply(setup, to: attachedThread())
     state.values.withLock { $0.setup = setup }
     return true
   }
@@ -104,12 +104,22 @@ extension InstanceConnection {
     if let thread { interrupt(thread) }
     guard !wasLost else { return }
     if wasBusy { instanceState.end(isInTransaction: false, isQuery: false, failed: true, commitNanoseconds: nil) }
-    if let thread { end(thread) }
+    if let thread {
+      if !instanceState.isTerminated { thread.interrupter.running?.detachCommit(into: instanceState.pendingCommits) }
+      end(thread)
+    }
     instanceState.disconnected()
   }
 
-  /// Returns the thread for the instance's current attachment, and creates it if necessary.
+  /// Returns the thread for a call, which outside a transaction first waits for the instance's pending commits.
   package func current() async throws(SQLError) -> Thread {
+    if state.values.withLock({ !$0.isInTransaction && !$0.isLost }) {
+      try await instanceState.pendingCommits.waitUntilSettled(on: instance)
+    }
+    return try await attachedThread()
+  }
+  /// Returns the thread for the instance's current attachment, and creates it if necessary.
+  private func attachedThread() async throws(SQLError) -> Thread {
     guard let attachment = await settledAttachment() else {
       close()
       throw lost("the instance has stopped; connect again")
@@ -131,6 +141,9 @@ extension InstanceConnection {
     }
     if let known { return known }
     let new = try await makeThread(on: attachment)
+    new.interrupter.owner = Interrupter.Owner(instance: instance.name, pending: instanceState.pendingCommits) {
+      [weak self] in self?.close()
+    }
     do throws(SQLError) { if let setup = state.setup { try await apply(setup, to: new) } } catch {
       end(new)
       throw error

@@ -73,6 +73,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
     }
   }
   let identifier: InstanceIdentifier
+  let pendingCommits = PendingCommits()
   private let values: Mutex<Values>
 
   /// Creates the state of an instance that is not attached yet.

@@ -45,37 +45,40 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
   ///
   /// Rows are delivered `batch` at a time, because a thread switch costs as much as tens of rows. The statement fails
   /// with `closed` if the connection is closed, and with `cancelled` if the consuming task is cancelled before the
-  /// statement starts. If the task is cancelled later, `interruption` stops the statement.
+  /// statement starts. If the task is cancelled later, `interruption` stops the statement, or abandons it with an
+  /// error that `abandoned` converts.
   ///
   /// `produce` runs the statement, and the rows that it leaves in the sink are delivered afterwards. `finished` is
   /// called once on the connection's thread before the last result, with the session (nil if closed) and the
   /// statement's error, if any. It returns the error that the task receives.
   package init<Session>(
     _ queue: SessionQueue<Session>, batch: Int, closed: Failure, cancelled: Failure, _ interruption: Interruption,
+    abandoned: @escaping @Sendable (SQLError) -> Failure,
     produce: @escaping @Sendable (Session, inout Sink) throws(Failure) -> Void,
     finished: @escaping @Sendable (Session?, Failure?) -> Failure?
   ) {
     self.interruption = interruption
-    // The reference is weak so that the statement ends when the consumer releases the feed.
+    // The references are weak so that the statement ends when the consumer releases the feed.
+    _ = interruption.wait { [weak self] (error: SQLError?) in self?.put(.failure(error.map(abandoned) ?? cancelled)) }
     queue.add { [weak self, weak queue, wanted] session in
-      let isWanted = interruption.begin()
-      defer { interruption.end() }
-      guard let session, isWanted else {
-        let error = isWanted ? closed : cancelled
-        self?.put(.failure(finished(session, error) ?? error))
-        return
+      let last: Answer? = interruption.run { () -> Answer in
+        guard let session else { return .failure(finished(nil, closed) ?? closed) }
+        var buffersAll = false
+        var sink = Sink(batch) { rows in
+          guard self?.put(.rows(rows)) != nil else { return false }
+          while !buffersAll, !wanted.wait(milliseconds: Self.pollMilliseconds) {
+            buffersAll = queue?.isAwaited != false || Interruption.isCancelled
+          }
+          return self != nil
+        }
+        var failure: Failure?
+        do throws(Failure) { try produce(session, &sink) } catch { failure = error }
+        if failure == nil { _ = sink.handOver() }
+        return finished(session, failure).map { .failure($0) } ?? .end
       }
-      var buffersAll = false
-      var sink = Sink(batch) { rows in
-        guard self?.put(.rows(rows)) != nil else { return false }
-        while !buffersAll, !wanted.wait(milliseconds: Self.pollMilliseconds) { buffersAll = queue?.isAwaited != false }
-        return self != nil
-      }
-      var failure: Failure?
-      do throws(Failure) { try produce(session, &sink) } catch { failure = error }
-      if failure == nil { _ = sink.handOver() }
-      let error = finished(session, failure)
-      self?.put(error.map { .failure($0) } ?? .end)
+      if let last { self?.put(last) }
+      // The task of a statement that was cancelled in the queue already has its error.
+      if !interruption.hasStarted { _ = finished(session, cancelled) }
     }
   }
   deinit { wanted.raise() }

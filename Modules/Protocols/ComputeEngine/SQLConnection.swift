@@ -2,7 +2,7 @@ public import BorealisClusterModel
 
 /// What a transaction may do.
 public enum TransactionKind: Sendable {
-  /// A read-only transaction that sees one consistent snapshot.
+  /// A transaction that sees one consistent snapshot, and in which a change of stored data fails with `.readOnly`.
   case read
   /// A read-write transaction; with SQLite it first waits for the write lock.
   case write
@@ -62,7 +62,9 @@ public protocol SQLConnection: AnyObject, Sendable {
   func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource
   /// Runs `body` as one transaction, which is rolled back if `body` throws.
   ///
-  /// `body` runs on the connection's thread. The call returns when the transaction is durable.
+  /// `body` runs on the connection's thread. The call returns when the transaction is durable. If the task is
+  /// cancelled, the next statement or the commit throws. If `body` commits a part of its work itself, as DDL does in
+  /// MySQL, that part remains, and every later `SQLError` has `isOutcomeUnknown`.
   func transaction<T: Sendable>(
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T
@@ -100,6 +102,9 @@ public protocol SQLRowSource: AnyObject, Sendable {
 }
 
 /// The rows of a statement as an asynchronous sequence; each iteration runs the statement again.
+///
+/// A statement that changes rows has finished before its first row is delivered, so it takes effect even if the
+/// iteration ends early. A query is cancelled in that case, which undoes what its functions have written.
 public struct SQLRows: AsyncSequence, Sendable {
   /// A row.
   public typealias Element = SQLRow

@@ -39,8 +39,9 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
   public var instance: String?
   /// Whether the transaction may have been committed despite the error.
   ///
-  /// If this is true, the commit may already have been sent when the instance stopped or the connection was lost. Check
-  /// whether the transaction's changes exist before you repeat the transaction.
+  /// If this is true, the commit was pending when the connection was lost, the task was cancelled or a timeout expired,
+  /// or a part of a script, a procedure or a transaction's closure may have committed before the error. Check on a new
+  /// connection to the writer which changes exist before you repeat the call.
   public let isOutcomeUnknown: Bool
   /// Whether a retry cannot succeed, because the cluster was stopped or the calling task was cancelled.
   public let isFinal: Bool
@@ -62,6 +63,19 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The error, marked as a cancellation if the current task is cancelled and the code is that of an interruption.
   package var notingCancellation: SQLError {
     code == .engine && stop == nil && Task.isCancelled ? stopped(by: .cancellation) : self
+  }
+  /// The error of a statement that is not started, because its call has been cancelled.
+  package static func cancelled(_ sql: String?, on instance: String?) -> SQLError {
+    SQLError(.engine, "the task was cancelled", sql: sql, instance: instance).stopped(by: .cancellation)
+  }
+  /// Returns the error with an unknown outcome if a part of its call may have committed, which a retry would repeat.
+  package func after(partialCommit: Bool) -> SQLError {
+    guard partialCommit, !isOutcomeUnknown else { return self }
+    var error = SQLError(
+      code, message + "; a part of the call may have been committed before this error", engineCode: engineCode,
+      sql: sql, instance: instance, isOutcomeUnknown: true, isFinal: isFinal)
+    error.stop = stop
+    return error
   }
 
   /// Creates an error.

@@ -48,24 +48,25 @@ package final class SessionQueue<Session>: Sendable {
   /// Runs `body` on the thread, and returns its result.
   ///
   /// It throws `closed` if the connection is closed, and `cancelled` if the task is cancelled before `body` starts.
-  /// `interruption` stops `body` if the task is cancelled later.
+  /// `interruption` stops or abandons `body` if the task is cancelled later.
   package func perform<T: Sendable>(
     closed: any Error, cancelled: any Error, _ interruption: Interruption,
     _ body: @escaping @Sendable (Session) throws -> T
   ) async throws -> T {
     try await withTaskCancellationHandler {
       try await withCheckedThrowingContinuation { continuation in
-        guard interruption.wait(refuse: { continuation.resume(throwing: cancelled) }) else {
-          return continuation.resume(throwing: cancelled)
+        let dismiss: Interruption.Dismissal = { (error: SQLError?) in
+          if let error { continuation.resume(throwing: error) } else { continuation.resume(throwing: cancelled) }
         }
+        guard interruption.wait(dismiss: dismiss) else { return continuation.resume(throwing: cancelled) }
         add { session in
-          guard interruption.begin() else { return }
-          let result = Result {
-            guard let session else { throw closed }
-            return try body(session)
+          let result: Result<T, any Error>? = interruption.run {
+            Result {
+              guard let session else { throw closed }
+              return try body(session)
+            }
           }
-          interruption.end()
-          continuation.resume(with: result)
+          if let result { continuation.resume(with: result) }
         }
       }
     } onCancel: {

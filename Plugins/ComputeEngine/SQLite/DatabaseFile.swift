@@ -1,3 +1,4 @@
+import BorealisComputeEngine
 import BorealisCore
 import BorealisFileSystem
 import BorealisSystem
@@ -63,6 +64,8 @@ final class DatabaseFile: Sendable {
   /// It applies even without a busy timeout, because background work must not cause `SQLITE_BUSY`. `FileMaintenance`
   /// normally holds the lock for only milliseconds.
   private static let maintenanceMilliseconds: UInt64 = 5000
+  /// The interval at which a connection that waits for the write lock checks whether its call has been cancelled.
+  private static let cancellationMilliseconds: UInt64 = 50
 
   /// The file, held open.
   let file: OpenFile
@@ -81,7 +84,7 @@ final class DatabaseFile: Sendable {
 
   /// Acquires the write lock unless another connection holds or awaits it; the call may wait for `FileMaintenance`.
   func tryAcquire(_ handle: UInt64) -> Bool { acquire(handle, timeoutMilliseconds: 0) }
-  /// Acquires the write lock in FIFO order, or returns false on a timeout.
+  /// Acquires the write lock in FIFO order, or returns false on a timeout or if the call is cancelled.
   func acquire(_ handle: UInt64, timeoutMilliseconds: UInt64) -> Bool {
     var timeout = timeoutMilliseconds
     var isOwner = false
@@ -100,7 +103,10 @@ final class DatabaseFile: Sendable {
       return waiter.signal
     }
     guard let signal else { return isOwner }
-    signal.wait(milliseconds: timeout)
+    let end: Instant = SystemClock.now.advanced(byMilliseconds: timeout)
+    while SystemClock.now < end, !Interruption.isCancelled {
+      if signal.wait(until: min(end, SystemClock.now.advanced(byMilliseconds: Self.cancellationMilliseconds))) { break }
+    }
     return state.withLock { state in
       if state.owner == handle { return true }
       state.queue.removeAll { $0.owner == handle }

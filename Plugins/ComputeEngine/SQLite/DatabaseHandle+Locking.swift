@@ -1,3 +1,4 @@
+import BorealisComputeEngine
 import BorealisCore
 import BorealisFileSystem
 import BorealisVolume
@@ -41,7 +42,7 @@ extension DatabaseHandle {
     if case .writer(let volume) = vfs.origin, volume.isFenced { throw VolumeError(.fenced, operation: "lock") }
     if vfs.origin.hasEnded { throw VolumeError(.closed, operation: "lock") }
     if let file, scope.intent == .write, !isTentative {
-      guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
+      guard waitForWriteLock(of: file) else { return Interruption.isCancelled ? SQLITE_INTERRUPT : SQLITE_BUSY }
       // Refuse if the connection reads another database file at an LSN before this file's last change. A commit after
       // that LSN may have moved rows from the other file to this file, and the connection would see them in both.
       if scope.handles.contains(where: {
@@ -89,7 +90,7 @@ extension DatabaseHandle {
   private func reserve() throws -> Int32 {
     guard let file else { return SQLITE_READONLY }
     if scope.intent == .write {
-      guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
+      guard waitForWriteLock(of: file) else { return Interruption.isCancelled ? SQLITE_INTERRUPT : SQLITE_BUSY }
     } else {
       guard file.tryAcquire(number) else { return SQLITE_BUSY }
     }

@@ -16,6 +16,7 @@ import Synchronization
 public final class SQLiteConnection: Sendable {
   private let queue = SessionQueue<SQLiteSession>()
   private let running = RunningStatement()
+  package let interrupter: Interrupter
 
   /// Opens a database.
   ///
@@ -34,6 +35,7 @@ public final class SQLiteConnection: Sendable {
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64, account: ThreadAccount?,
     isTentative: Bool = false, setUp: @escaping @Sendable (SQLiteSession, InterruptFlag) -> Void = { _, _ in }
   ) async throws(SQLiteError) {
+    interrupter = Interrupter(intervalMilliseconds: 5) { [running] in running.interrupt() }
     try await queue.start { [running] () throws(SQLiteError) in
       let session =
         isTentative
@@ -62,16 +64,15 @@ public final class SQLiteConnection: Sendable {
 
   /// Runs `body` with the connection's session, on the connection's thread.
   ///
-  /// If the task is cancelled, the running statement fails with `SQLITE_INTERRUPT`. If that statement writes, its
-  /// transaction is rolled back.
+  /// If the task is cancelled, the running statement and all later ones except `ROLLBACK` fail with
+  /// `SQLITE_INTERRUPT`. If the running statement writes, its transaction is rolled back. A commit that has been
+  /// submitted is not interrupted.
   public func perform<T: Sendable>(_ body: @escaping @Sendable (SQLiteSession) throws -> T) async throws -> T {
     try await queue.perform(
       closed: SQLiteConnection.closed, cancelled: SQLiteConnection.cancelled, interruption(), body)
   }
   /// Returns the handler that interrupts the running statement when its task is cancelled.
-  private func interruption() -> Interruption {
-    Interruption(intervalMilliseconds: 5) { [running] in running.interrupt() }
-  }
+  private func interruption() -> Interruption { Interruption(interrupter) }
   private static var cancelled: SQLiteError { SQLiteError(code: SQLITE_INTERRUPT, message: "the task was cancelled") }
   /// Runs `body` with the connection's session, blocking the calling thread until it returns.
   public func blockingPerform<T: Sendable>(_ body: @escaping @Sendable (SQLiteSession) throws -> T) throws -> T {
@@ -139,7 +140,8 @@ public final class SQLiteConnection: Sendable {
   ) -> RowFeed<SQLiteRow, SQLiteError> {
     let closed = SQLiteError(code: SQLITE_MISUSE, message: "the connection is closed", sql: sql)
     return RowFeed(queue, batch: 64, closed: closed, cancelled: SQLiteConnection.cancelled, interruption()) {
-      session, sink throws(SQLiteError) in
+      SQLiteError(code: SQLITE_INTERRUPT, message: $0.message, sql: sql, isOutcomeUnknown: $0.isOutcomeUnknown)
+    } produce: { session, sink throws(SQLiteError) in
       guard try session.isReadOnly(sql) else { return sink.rows = try session.query(sql, parameters: parameters) }
       try session.forEachRow(sql, parameters: parameters) { row in
         sink.rows.append(row)
@@ -151,6 +153,8 @@ public final class SQLiteConnection: Sendable {
     }
   }
 }
+
+extension SQLiteConnection: ConnectionThread {}
 
 /// Lets another thread interrupt a statement safely while its connection is open.
 private final class RunningStatement: Sendable {

@@ -14,6 +14,8 @@ public struct SQLiteError: Error, Sendable, CustomStringConvertible {
   /// The statement that failed, if any.
   public let sql: String?
   /// Whether the transaction may have been committed despite the error, because it was submitted but not confirmed.
+  ///
+  /// It is also true if a part of the call was committed before the error.
   public let isOutcomeUnknown: Bool
   /// The volume's error, if that was the cause.
   public let volumeError: VolumeError?
@@ -54,10 +56,10 @@ public struct SQLiteError: Error, Sendable, CustomStringConvertible {
   /// Returns this error with its outcome marked as unknown if earlier statements of the same SQL text were committed.
   ///
   /// That makes `isRetryable` false, which is necessary because a retry would repeat those statements.
-  func after(_ hasCommitted: Bool) -> SQLiteError {
+  func after(_ hasCommitted: Bool, _ what: String = "the preceding statements") -> SQLiteError {
     guard hasCommitted, !isOutcomeUnknown else { return self }
     return SQLiteError(
-      code: extendedCode, message: message + "; the preceding statements were committed", sql: sql,
+      code: extendedCode, message: message + "; \(what) were committed", sql: sql,
       isOutcomeUnknown: true, volumeError: volumeError)
   }
   /// Extracts the volume's error from an error of the VFS.

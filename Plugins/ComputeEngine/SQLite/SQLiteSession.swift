@@ -14,7 +14,7 @@ import CBorealisSQLite
 public final class SQLiteSession {
   /// What a transaction may do.
   public enum TransactionKind: Sendable {
-    /// The transaction reads from one snapshot.
+    /// The transaction reads from one snapshot, and a change of stored data fails with `SQLITE_READONLY`.
     case read
     /// The transaction acquires the write lock first, and can read and write.
     case write
@@ -31,7 +31,7 @@ public final class SQLiteSession {
   let authorizer = SessionAuthorizer()
   private var statements: [String: SQLiteStatement] = [:]
   private var order: [String] = []
-  /// Whether `transaction` began the current transaction as read-only.
+  /// Whether `transaction` is running a read-only transaction.
   private var isReading = false
   /// Whether `transaction` is running a body, whose result is withheld until it is durable.
   private var isInBody = false
@@ -43,6 +43,14 @@ public final class SQLiteSession {
   ///
   /// Such a transaction reads the latest version of each database, even if that version is not durable yet.
   private var isWriting = false
+  /// The number of statements that have submitted a transaction.
+  private var commits = 0
+  /// The value of `commits` when the outermost call of `transaction` began, or nil outside such a call.
+  private var commitsBeforeBody: Int?
+  /// Whether the body of `transaction` has committed something itself, so that no later error can undo all its work.
+  private var hasBodyCommitted: Bool { commitsBeforeBody.map { commits > $0 } ?? false }
+  /// Whether `rollBack` is running its statements, which a cancellation does not prevent.
+  private var isUndoing = false
   /// Receives the slow and the failed statements; only a session that has a log is visible to Performance Insights.
   var log: StatementLog? { didSet { log?.trace(handle) } }
 
@@ -168,7 +176,7 @@ public final class SQLiteSession {
   ) -> (failure: SQLiteError?, statement: SQLiteStatement?, rest: Substring) {
     if isAutocommit { scope?.intent = .read }
     scope?.lastError = nil
-    let (code, statement, rest) = SQLiteStatement.prepare(handle, part)
+    let (code, statement, rest) = Interruption.inEngine { SQLiteStatement.prepare(handle, part) }
     guard code != SQLITE_OK else { return (nil, statement, rest) }
     guard code == SQLITE_ERROR, let cause = scope?.lastError else { return (error(code, sql), nil, rest) }
     // If SQLite cannot read the database to check its cached schema, it ignores that error and reports a newer table as
@@ -183,6 +191,14 @@ public final class SQLiteSession {
   /// `isStreaming` means that `body` exposes each row to the client immediately.
   private func run(
     _ sql: String, _ parameters: [SQLiteValue], isStreaming: Bool = false, isKept: Bool = true,
+    _ body: (() -> SQLiteRow) -> Bool
+  ) throws(SQLiteError) {
+    do throws(SQLiteError) {
+      try Interruption.inEngine { () throws(SQLiteError) in try runLogged(sql, parameters, isStreaming, isKept, body) }
+    } catch { throw error.after(hasBodyCommitted) }
+  }
+  private func runLogged(
+    _ sql: String, _ parameters: [SQLiteValue], _ isStreaming: Bool, _ isKept: Bool,
     _ body: (() -> SQLiteRow) -> Bool
   ) throws(SQLiteError) {
     guard let log, let activity = scope?.activity else { return try runAll(sql, parameters, isStreaming, isKept, body) }
@@ -264,6 +280,7 @@ public final class SQLiteSession {
         message: "wrong number of parameters: \(parameters.count) given, \(statement.parameterCount) expected",
         sql: statement.sql)
     }
+    try admit(statement)
     declare(statement)
     // If the statement may commit, `declare` has told the VFS not to wait for durability, because `settle` waits
     // instead. That is undone afterward, because code that uses the raw `handle` never calls `settle`.
@@ -287,12 +304,27 @@ public final class SQLiteSession {
     let failure = code == SQLITE_DONE ? nil : error(code, statement.sql)
     let ended = statement.reset()
     let refusal = failure ?? (ended == SQLITE_OK ? nil : error(ended, statement.sql))
+    let hasSubmitted: Bool = scope?.hasSubmitted == true
+    if hasSubmitted { commits += 1 }
     // If the transaction has ended without an error, this statement was an explicit COMMIT or ROLLBACK.
     if isRolledBack, refusal == nil { isBegun = false }
     // Wait even after a failure, because an error can reveal data that is not durable yet.
     if isAutocommit || !isInBody { try settle(statement.sql) }
     if refusal == nil { boundNewJournals() }
-    if let refusal { throw refusal }
+    if let refusal { throw refusal.after(hasSubmitted, "the statement's preceding changes") }
+  }
+  /// Throws if a statement must not start, because its call has been cancelled or its transaction is read-only.
+  private func admit(_ statement: SQLiteStatement) throws(SQLiteError) {
+    guard !isUndoing else { return }
+    let mayCommit: Bool = !isReading && statement.mayCommitNow(isInTransaction: !isAutocommit)
+    let isWanted: Bool = mayCommit ? Interruption.permitCommit() : !Interruption.isCancelled
+    guard isWanted || statement.keyword == "rollback" else {
+      throw SQLiteError(code: SQLITE_INTERRUPT, message: "the task was cancelled", sql: statement.sql)
+    }
+    guard isReading, statement.changesStoredData() else { return }
+    throw SQLiteError(
+      code: SQLITE_READONLY, message: "a read-only transaction cannot write; use `transaction(.write)`",
+      sql: statement.sql)
   }
   /// Limits the memory of the rollback journals of newly attached databases, as `ConnectionSetup` does for the main
   /// database.
@@ -326,7 +358,9 @@ public final class SQLiteSession {
     let start = SystemClock.now
     defer { if scope.intent == .write { vfs.addCommitTime(since: start) } }
     do throws(VolumeError) {
-      try scope.activity.waiting(for: .commit) { () throws(VolumeError) in try vfs.waitUntilDurable(owed) }
+      try Interruption.inEngine { () throws(VolumeError) in
+        try scope.activity.waiting(for: .commit) { () throws(VolumeError) in try vfs.waitUntilDurable(owed) }
+      }
     } catch {
       throw SQLiteError(
         code: SQLITE_IOERR | 4 << 8,
@@ -360,20 +394,31 @@ public final class SQLiteSession {
   /// A nested call uses a savepoint. The outermost call returns when the transaction is durable.
   ///
   /// - Throws: The error of `body`, or `SQLITE_BUSY` on a lock timeout. If `isOutcomeUnknown` is set, the transaction
-  ///   may have been committed.
+  ///   may have been committed, or `body` has committed a part of it.
   public func transaction<T>(_ kind: TransactionKind = .write, _ body: () throws -> T) throws -> T {
     noteCommitByHandle()
     if isRolledBack { throw rolledBack("BEGIN") }
-    guard isAutocommit else { return try savepoint(body) }
+    let (wasReading, outerCommits) = (isReading, commitsBeforeBody)
+    (isReading, commitsBeforeBody) = (wasReading || kind == .read, outerCommits ?? commits)
+    defer { (isReading, commitsBeforeBody) = (wasReading, outerCommits) }
+    do {
+      guard isAutocommit else { return try savepoint(body) }
+      return try outermost(kind, body)
+    } catch let error as SQLiteError {
+      throw error.after(hasBodyCommitted)
+    } catch let error as SQLError {
+      throw error.after(partialCommit: hasBodyCommitted)
+    }
+  }
+  private func outermost<T>(_ kind: TransactionKind, _ body: () throws -> T) throws -> T {
     isInBody = true
     defer { isInBody = false }
     switch kind {
     case .read: try execute("BEGIN")
     case .write: try execute("BEGIN IMMEDIATE")
     }
-    isReading = kind == .read
     isBegun = true
-    defer { (isReading, isBegun) = (false, false) }
+    defer { isBegun = false }
     let result: T
     do {
       result = try body()
@@ -393,7 +438,10 @@ public final class SQLiteSession {
     return result
   }
   /// Prevents `isRolledBack` from mistaking a commit through the raw `handle` for a rollback.
-  private func noteCommitByHandle() { if isRolledBack, scope?.hasSubmitted == true { isBegun = false } }
+  private func noteCommitByHandle() {
+    guard isRolledBack, scope?.hasSubmitted == true else { return }
+    (isBegun, commits) = (false, commits + 1)
+  }
   private func rolledBack(_ sql: String) -> SQLiteError {
     SQLiteError(
       code: SQLITE_ABORT | 2 << 8,
@@ -420,6 +468,8 @@ public final class SQLiteSession {
   /// retried. The attempts are limited, because SQLite keeps an interrupt in effect while another statement is active,
   /// in which case every attempt fails.
   @discardableResult private func rollBack(_ sql: String) -> Bool {
+    isUndoing = true
+    defer { isUndoing = false }
     for _ in 0..<16 where !isAutocommit {
       do throws(SQLiteError) {
         try execute(sql)

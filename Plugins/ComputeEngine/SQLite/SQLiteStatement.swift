@@ -95,7 +95,29 @@ final class SQLiteStatement {
   ///
   /// Parallel Query and model calls may run a statement more than once, so neither feature is applied to a PRAGMA,
   /// which can have side effects.
-  private(set) lazy var isPragma = StatementKind.firstWord(of: sql) == "pragma"
+  private(set) lazy var isPragma = keyword == "pragma"
+  /// The first keyword in lowercase.
+  private(set) lazy var keyword: String = StatementKind.firstWord(of: sql)
+  /// Returns whether running the statement now may commit, which is narrower than `mayCommit`.
+  func mayCommitNow(isInTransaction: Bool) -> Bool {
+    guard mayCommit, isReadOnly == isInTransaction else { return false }
+    return keyword != "begin" && keyword != "savepoint" && keyword != "rollback"
+  }
+  /// Returns whether the statement may change something other than the temporary database.
+  func changesStoredData() -> Bool {
+    guard !isReadOnly, sqlite3_stmt_isexplain(handle) == 0 else { return false }
+    guard let program = Self.prepare(connection, ("EXPLAIN " + sql)[...]).statement else { return true }
+    var (code, changesTemporary) = (program.step(), false)
+    while code == SQLITE_ROW {
+      // The operands of this instruction are the database, which is 1 for the temporary one, and whether it is written.
+      if program.value(1) == .text("Transaction"), program.value(3) != .integer(0) {
+        guard program.value(2) == .integer(1) else { return true }
+        changesTemporary = true
+      }
+      code = program.step()
+    }
+    return code != SQLITE_DONE || !(changesTemporary || isPragma)
+  }
   /// Whether the text names a SQL function that calls a machine learning model.
   private(set) lazy var callsModels = sql.withCString { text in
     sqlite3_strlike("%ml!_%", text, 33) == 0

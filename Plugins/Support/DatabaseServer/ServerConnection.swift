@@ -47,7 +47,9 @@ package final class ServerConnection<
 
   package func settledAttachment() async -> Attachment? {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.changeMilliseconds)
-    while instanceState.withLock({ $0.own.isChanging && !$0.isTerminated }), SystemClock.now < deadline {
+    while instanceState.withLock({ $0.own.isChanging && !$0.isTerminated }), SystemClock.now < deadline,
+      !Task.isCancelled
+    {
       try? await Task.sleep(for: .milliseconds(2))
     }
     return instanceState.attachment
@@ -91,7 +93,7 @@ package final class ServerConnection<
         defer { cleanUp(session) }
         return (Result { try body(session) }, session.isInTransaction, session.isLost, SystemClock.now.nanoseconds)
       }
-    } catch { (result, isIn, isGone, ended) = (.failure(error), false, false, began) }
+    } catch { (result, isIn, isGone, ended) = (.failure(error), wasIn, false, began) }
     let failed = if case .failure = result { true } else { false }
     let took = isQuery || failed || isIn ? nil : ended - began
     settle(wasIn: wasIn, isIn: isIn, isQuery: isQuery, failed: failed, commitNanoseconds: took)

@@ -10,8 +10,13 @@ package protocol ServerSession: SQLSession, AnyObject {
   var isInTransaction: Bool { get }
   /// Whether the current statements cannot change data, so that a lost connection leaves no commit in doubt.
   var isReadOnly: Bool { get set }
+  var dialect: StatementWords.Dialect { get }
+  /// The number of calls that may have committed something.
+  var commits: Int { get }
   /// Starts a transaction.
   func begin(_ kind: TransactionKind) throws(SQLError)
+  /// Undoes what `begin` has changed in the session, after the transaction has ended.
+  func finishTransaction() throws(SQLError)
   /// Runs one statement and passes its rows to `body` as they arrive, until that returns false.
   func forEachRow(_ sql: String, parameters: [SQLValue], _ body: ([SQLRow]) -> Bool) throws(SQLError)
   /// Runs the statements of a setup.
@@ -42,17 +47,29 @@ extension ServerSession {
       throw SQLError(
         .invalidArgument, "a transaction is already in progress; commit it or roll it back first", instance: instance)
     }
-    try begin(kind)
-    let wasReadOnly = isReadOnly
-    isReadOnly = wasReadOnly || kind == .read
-    defer { isReadOnly = wasReadOnly }
-    let value: T
-    do { value = try body(self) } catch {
-      // The error of `body` is reported even if the rollback fails too. Nothing has been committed in either case.
-      if !isLost { _ = try? execute("ROLLBACK", parameters: []) }
-      throw error
+    let (wasReadOnly, closure) = (isReadOnly, ClosureSession(self, kind))
+    defer {
+      isReadOnly = wasReadOnly
+      insist { () throws(SQLError) in
+        if isInTransaction { try execute("ROLLBACK") }
+        try finishTransaction()
+      }
     }
-    _ = try execute("COMMIT", parameters: [])
-    return value
+    do {
+      try begin(kind)
+      isReadOnly = wasReadOnly || kind == .read
+      let value: T = try body(closure)
+      try execute("COMMIT")
+      return value
+    } catch let error as SQLError { throw closure.marked(error) }
+  }
+  /// Runs a step that must not be left out, and closes the connection if it fails.
+  ///
+  /// The step is repeated, because the interrupts of a cancelled call can hit it too.
+  private func insist(_ step: () throws(SQLError) -> Void) {
+    for _ in 0..<3 {
+      if isLost || (try? step()) != nil { return }
+    }
+    close()
   }
 }

@@ -1,14 +1,14 @@
 import BorealisComputeEngine
 
 /// A connection to a database server on a thread of its own.
-package final class ServerSessionThread<Session: ServerSession & SendableMetatype>: Sendable {
+package final class ServerSessionThread<Session: ServerSession & SendableMetatype>: ConnectionThread {
   package let cutter = SocketCutter()
   private let queue = SessionQueue<Session>()
-  private let cancel: @Sendable () -> Void
+  package let interrupter: Interrupter
   private let cancelled: SQLError
 
   private init(cancellation: String, cancel: @escaping @Sendable () -> Void) {
-    self.cancel = cancel
+    interrupter = Interrupter(intervalMilliseconds: 100, cancel)
     cancelled = SQLError(.engine, "the task was cancelled", engineCode: cancellation)
   }
   deinit { close() }
@@ -39,14 +39,16 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
     try await queue.perform(
       closed: SQLError(.connectionLost, "the connection is closed"), cancelled: cancelled, interruption(), body)
   }
-  private func interruption() -> Interruption { Interruption(intervalMilliseconds: 100, cancel) }
+  private func interruption() -> Interruption { Interruption(interrupter) }
   /// Ends the connection; the running statement fails.
   package func close() {
     queue.close()
-    cutter.cut()
+    // Only the server's reply shows that a pending commit is settled.
+    if !interrupter.hasPendingCommit { cutter.cut() }
   }
   /// Runs a statement whose rows are fetched on demand.
   ///
+  /// The rows of a statement that writes are withheld until it has ended, because the consumer may stop at any row.
   /// When the statement ends, `cleanUp` is called, and then `finished`, which returns the error to report, if any.
   package func feed(
     _ sql: String, cleanUp: (@Sendable (Session) -> Void)? = nil, parameters: [SQLValue],
@@ -54,10 +56,12 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
   ) -> RowFeed<SQLRow, SQLError> {
     let closed = SQLError(.connectionLost, "the connection is closed", sql: sql)
     return RowFeed(queue, batch: 256, closed: closed, cancelled: cancelled, interruption()) {
-      session, sink throws(SQLError) in
+      $0
+    } produce: { session, sink throws(SQLError) in
+      let isStreamed: Bool = StatementWords.onlyReads(sql, session.dialect)
       try session.forEachRow(sql, parameters: parameters) { more in
         sink.rows += more
-        return sink.handOverBatch()
+        return !isStreamed || sink.handOverBatch()
       }
     } finished: { [self] session, error in
       if let session { cleanUp?(session) }

@@ -144,6 +144,14 @@ import Testing
       // A closure that hides a COMMIT in its text cannot be validated, and is applied once under the lock.
       _ = try await us.writer.transaction { try $0.execute("INSERT INTO t (v) VALUES (1); COMMIT") }
       #expect(try await eu.writer.integer("SELECT count(*) FROM t") == 5)
+      let partial = await #expect(throws: SQLError.self) {
+        try await us.writer.transaction(maxAttempts: 3) { db in
+          try db.execute("INSERT INTO t (v) VALUES (1); COMMIT")
+          throw SQLError(.busy, "a conflict")
+        }
+      }
+      #expect(partial?.isOutcomeUnknown == true)
+      #expect(try await eu.writer.integer("SELECT count(*) FROM t") == 6)
     }
   }
   @Test func largeTransactionsAndSchemaChangesAreAppliedOnce() async throws {

@@ -183,6 +183,40 @@ import Testing
     }
   }
 
+  @Test func aCancelledTransactionStopsAtItsNextStatement() async throws {
+    try await onBoth { connection, _ in
+      let (hasBegun, goesOn, hasContinued) = (Flag(), ThreadSignal(), Flag())
+      let task = Task {
+        try await connection.transaction { session in
+          try session.execute("INSERT INTO t (id) VALUES (1)")
+          hasBegun.isOn = true
+          goesOn.wait()
+          try session.execute("INSERT INTO t (id) VALUES (2)")
+          hasContinued.isOn = true
+        }
+      }
+      try await waitUntil("the first row is inserted") { hasBegun.isOn }
+      task.cancel()
+      goesOn.raise()
+      #expect(await error { try await task.value }?.isCancelled == true)
+      #expect(try await ids(connection).isEmpty && !hasContinued.isOn)
+    }
+  }
+
+  @Test func aLostConnectionDoesNotUndoWhatTheClosureHasCommitted() async throws {
+    try await withHosts { writer, client in
+      let connection = try await client.cluster.patientWriter.connect()
+      let failure = await error {
+        try await connection.transaction { session in
+          try session.execute("INSERT INTO t (id) VALUES (1); COMMIT")
+          connection.close()
+        }
+      }
+      #expect(failure?.code == .connectionLost && failure?.isOutcomeUnknown == true)
+      #expect(try await writer.cluster.ids() == [1])
+    }
+  }
+
   @Test("When the writer's host vanishes, the outcome is unknown only where something may have been committed")
   func outcomes() async throws {
     try await withHosts { writer, client in

@@ -20,6 +20,7 @@ final class OptimisticWriter: Sendable {
   static let (attemptsMax, lossesMax) = (3, 20)
   /// The timeout for resolving an unknown outcome, for example while the cluster has no writer.
   private static let outcomeTimeout = Duration.seconds(600)
+  private static let outcomeTimeoutAfterCancellation = Duration.seconds(1)
 
   /// An endpoint that runs statements directly on the writer.
   let writer: ClusterEndpoint
@@ -102,19 +103,24 @@ final class OptimisticWriter: Sendable {
 
   /// Runs the closure directly on the writer, where it holds the write lock and needs no replay.
   private func runLocked<T: Sendable>(_ body: @escaping @Sendable (any SQLSession) throws -> T) async throws -> T {
-    let ran = Guarded<Result<T, any Error>?>(nil)
+    let (ran, hasEnded) = (Guarded<Result<T, any Error>?>(nil), Guarded(false))
     _ = try await attempting { ticket async throws(SQLError) in
       ran.withLock { $0 = nil }
       do {
         try await writer.transaction(.write) { session in
           try ticket.claim(in: session)
-          let result = Result { try body(RecordingSession(session, isRecording: false)) }
+          let guarded = RecordingSession(session, isRecording: false) { hasEnded.withLock { $0 = true } }
+          let result = Result { try body(guarded) }
           ran.withLock { $0 = result }
           _ = try result.get()
         }
         return .accepted
       } catch {
-        if let failure = error as? SQLError { return try await verdict(after: failure, of: ticket) }
+        if let failure = error as? SQLError {
+          // If a script has ended the transaction, the ticket shows only the outcome of its first part.
+          guard !hasEnded.withLock({ $0 }) else { throw failure }
+          return try await verdict(after: failure, of: ticket)
+        }
         ran.withLock { $0 = .failure(error) }
         return .conflict
       }
@@ -157,7 +163,15 @@ final class OptimisticWriter: Sendable {
     while true {
       // Use a separate task, so that one attempt to resolve the ticket is made even if the caller is canceled.
       let question = Task { [writer] in try await writer.transaction(.write) { try ticket.resolve(in: $0) } }
-      switch await question.result {
+      let answer: Result<Bool, any Error> = await withTaskCancellationHandler {
+        await question.result
+      } onCancel: {
+        Task {
+          try? await Task.sleep(for: Self.outcomeTimeoutAfterCancellation)
+          question.cancel()
+        }
+      }
+      switch answer {
       case .success(true): return .accepted
       case .success(false):
         return .lost(SQLError(.connectionLost, "the writer was lost, and the transaction was not committed"))
@@ -179,8 +193,13 @@ private final class RecordingSession: SQLSession {
   private let skipsValidation: Bool
   /// The record so far; nil once it has become too large, after which the closure's statements fail.
   private(set) var record: TransactionRecord? = TransactionRecord()
+  /// Called before a script that ends the transaction.
+  private let onEnd: () -> Void
 
-  init(_ session: any SQLSession, isRecording: Bool = true, skipsValidation: Bool = false) {
+  init(
+    _ session: any SQLSession, isRecording: Bool = true, skipsValidation: Bool = false, onEnd: @escaping () -> Void = {}
+  ) {
+    self.onEnd = onEnd
     (self.session, self.isRecording, self.skipsValidation) = (session, isRecording, skipsValidation)
   }
 
@@ -196,6 +215,7 @@ private final class RecordingSession: SQLSession {
     guard ![.commit, .rollback].contains(TransactionBoundary(sql)) else {
       throw SQLError(.invalidArgument, "a closure must not end its transaction; return or throw instead", sql: sql)
     }
+    if !StatementWords.isPlain(sql), StatementWords(sql, .sqlite).endsTransaction { onEnd() }
     let restart = SQLError(.busy, "the transaction is too large to be validated, and runs again on the writer")
     guard record != nil else { throw restart }
     let outcome = TransactionRecord.Outcome(of: sql, parameters, isQuery: isQuery, in: session)

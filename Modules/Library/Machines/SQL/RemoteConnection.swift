@@ -119,31 +119,38 @@ final class RemoteConnection: SQLBatchConnection, PreparableConnection {
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T {
     let outcome: Result<T, any Error> = try await inTurn { () async throws(SQLError) in
-      let number = nextNumber()
+      let (number, session) = (nextNumber(), Session(connection: self))
       return try await withTaskCancellationHandler {
-        await Result(awaiting: { () async throws(SQLError) in try await run(kind, number, body) })
+        await Result(awaiting: { () async throws(SQLError) in try await run(kind, number, session, body) })
       } onCancel: {
+        session.state.withLock { $0.isCancelled = true }
         post(.interrupt, number: number)
       }.get()
     }
     do { return try outcome.get() } catch let error as SQLError { throw error.notingCancellation }
   }
   private func run<T: Sendable>(
-    _ kind: TransactionKind, _ number: UInt64, _ body: @escaping @Sendable (any SQLSession) throws -> T
+    _ kind: TransactionKind, _ number: UInt64, _ session: Session,
+    _ body: @escaping @Sendable (any SQLSession) throws -> T
   )
     async throws(SQLError) -> Result<T, any Error>
   {
     _ = try await call(kind == .write ? .beginWriting : .beginReading, number: number)
-    var outcome = await onThread { [self] in Result { try body(Session(connection: self)) } }
+    var outcome = await onThread { Result { try body(session) } }
     if Task.isCancelled, case .success = outcome {
       outcome = .failure(SQLError(.engine, "the task was cancelled", instance: instance.name, isFinal: true))
     }
     switch outcome {
-    case .success: _ = try await call(.commit, mayCommit: kind == .write)
+    case .success:
+      do { _ = try await call(.commit, mayCommit: kind == .write) } catch { outcome = .failure(error) }
     // The caller needs the body's error. If the rollback is lost, the connection closes, which also rolls back.
     case .failure: _ = try? await call(.rollback)
     }
-    return outcome
+    // The other host marks the errors of statements itself, but it may not have seen this one.
+    guard kind == .write, case .failure(let error as SQLError) = outcome,
+      error.engineCode.isEmpty || error.code == .connectionLost
+    else { return outcome }
+    return .failure(error.after(partialCommit: session.state.withLock { $0.mayHaveCommitted }))
   }
 
   // MARK: Calls
@@ -203,16 +210,27 @@ final class RemoteConnection: SQLBatchConnection, PreparableConnection {
   }
 
   /// The statements of a transaction's body, which runs on a thread of its own.
-  private struct Session: SQLSession {
+  private struct Session: SQLSession, Sendable {
     let connection: RemoteConnection
+    let state = Guarded((isCancelled: false, mayHaveCommitted: false))
 
+    /// Throws if the call has been cancelled, and otherwise notes whether the statement may commit.
+    private func admit(_ sql: String) throws(SQLError) {
+      guard !state.withLock({ $0.isCancelled }) else { throw .cancelled(sql, on: connection.instance.name) }
+      guard connection.remote.role == .writer, StatementWords.mayHaveCommitted(sql, isInTransaction: true),
+        connection.remote.address != nil || StatementWords(sql, .sqlite).endsTransaction
+      else { return }
+      state.withLock { $0.mayHaveCommitted = true }
+    }
     func execute(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> Int {
-      try blocking { [connection] () async throws(SQLError) in
+      try admit(sql)
+      return try blocking { [connection] () async throws(SQLError) in
         try await connection.call(.execute, [sql], parameters, mayCommit: false).count
       }
     }
     func query(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> [SQLRow] {
-      try blocking { [connection] () async throws(SQLError) in
+      try admit(sql)
+      return try blocking { [connection] () async throws(SQLError) in
         try await connection.allRows(sql, parameters, isWithinBody: true)
       }
     }

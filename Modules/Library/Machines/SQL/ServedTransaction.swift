@@ -26,6 +26,8 @@ final class ServedTransaction: Sendable {
         do { try await connection.transaction(kind) { [self] in try serve($0) } } catch is RolledBack {
         } catch { reply.failure = error as? SQLError ?? SQLError(.engine, "\(error)") }
         answer(reply, isLast: true)
+        // The body of an abandoned transaction is still running, and must not wait for another statement.
+        abort()
       }
       if state.isCancelled { state.task?.cancel() }
     }

@@ -54,6 +54,9 @@
       return !["select", "insert", "update", "delete", "replace", "with"].contains(keyword)
     }
 
+    /// Whether the text is one call of a procedure.
+    var isCall: Bool { isSingle && keyword == "call" }
+
     /// Whether the statement may leave something in the session that later statements depend on.
     var changesSession: Bool { !isSingle || ["set", "use", "prepare", "lock", "create", "handler"].contains(keyword) }
 

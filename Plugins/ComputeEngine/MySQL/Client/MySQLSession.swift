@@ -51,8 +51,10 @@
     /// Statements fail with this error until the caller ends the transaction, because they would otherwise run in
     /// autocommit mode.
     private var abort: SQLError?
-    /// Whether DDL has committed the first part of the transaction that `begin` started.
-    private var hasCommittedPart = false
+    /// Whether `begin` has made the session read-only.
+    private var hasRestrictedSession = false
+    private(set) var commits = 0
+    var dialect: StatementWords.Dialect { .mysql }
 
     /// Connects to a server.
     ///
@@ -127,13 +129,28 @@
     }
     func begin(_ kind: TransactionKind) throws(SQLError) {
       if kind == .read {
-        // This setting lasts for only one transaction, so it is not reported as a change of the session.
-        let observer = exchange(&onSessionChange, with: nil)
-        defer { onSessionChange = observer }
-        try execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        // DDL and procedures can end a read-only transaction and then write, unless the whole session is read-only.
+        if !isReadOnly {
+          let isOldMariaDB: Bool = (100_000..<110_100).contains(mysql_get_server_version(connection))
+          let mode: String = isOldMariaDB ? "tx_read_only" : "transaction_read_only"
+          hasRestrictedSession = try runOwn("SELECT @@\(mode) LIMIT 1").first?[0] != 1
+        }
+        let restriction: String = hasRestrictedSession ? "SET SESSION TRANSACTION READ ONLY; " : ""
+        try runOwn(restriction + "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
       }
       try execute(kind == .read ? "START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT" : "START TRANSACTION")
       hasBegun = true
+    }
+    func finishTransaction() throws(SQLError) {
+      if hasRestrictedSession { try runOwn("SET SESSION TRANSACTION READ WRITE") }
+      hasRestrictedSession = false
+    }
+    /// Runs statements that count neither as commits nor as changes of the session.
+    @discardableResult
+    private func runOwn(_ sql: String) throws(SQLError) -> [SQLRow] {
+      let (observer, wasReadOnly) = (exchange(&onSessionChange, with: nil), exchange(&isReadOnly, with: true))
+      defer { (onSessionChange, isReadOnly) = (observer, wasReadOnly) }
+      return try query(sql, parameters: [])
     }
     @discardableResult
     func execute(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> Int {
@@ -154,7 +171,18 @@
       _ = try result.get()
     }
 
-    /// Sends statements and reads all their results, and returns the number of rows that the last one changed.
+    /// What the server has answered to one text.
+    private struct Reply {
+      /// The number of rows that the last statement changed.
+      var changed = 0
+      /// The number of complete results.
+      var results = 0
+      var hasRows = false
+      /// Whether the statement was canceled because its remaining rows are not wanted.
+      var wasCancelled = false
+      var error: SQLError?
+    }
+    /// Runs statements, and returns the number of rows that the last one changed.
     ///
     /// Once `onRow` returns false, the remaining rows are discarded. Outside a transaction, the statement is also
     /// canceled, and its error is then ignored unless the connection is lost.
@@ -168,40 +196,62 @@
         if sql != "ROLLBACK" { throw error }
       }
       let statement = try BoundStatement(sql, parameters, hasEscapes: hasEscapes)
-      let wasInTransaction = isInTransaction
-      if !wasInTransaction { hasCommittedPart = false }
+      let (wasInTransaction, commitsBefore) = (isInTransaction, commits)
       let mayCommit = !isReadOnly && statement.mayCommit(isInTransaction: wasInTransaction)
-      var isSuccessful = statement.bytes.withUnsafeBytes {
-        mysql_send_query(connection, $0.baseAddress?.assumingMemoryBound(to: CChar.self), UInt($0.count)) == 0
+      guard !mayCommit || Interruption.permitCommit() else { throw .cancelled(sql, on: instance) }
+      // Most procedures do not commit, which is proven if a savepoint still exists after the call.
+      let hasSavepoint: Bool =
+        mayCommit && hasBegun && statement.isCall && mysql_query(connection, "SAVEPOINT borealis_call") == 0
+      let reply: Reply = send(statement, as: sql, mayCommit: mayCommit, onRow: onRow)
+      let isIntact: Bool = hasSavepoint && !isLost && mysql_query(connection, "RELEASE SAVEPOINT borealis_call") == 0
+      if mayCommit, !isIntact {
+        let failure = reply.error.map { CommitHistory.Failure($0, after: reply.results) }
+        if CommitHistory.mayHaveCommitted(sql, wasInTransaction: wasInTransaction, failure: failure) { commits += 1 }
       }
-      if isSuccessful, mayCommit { onCommitSent?() }
-      isSuccessful = isSuccessful && mysql_read_query_result(connection) == 0
-      var (changed, wantsRows, wasCancelled) = (0, onRow != nil, false)
-      while isSuccessful {
-        changed = mysql_field_count(connection) == 0 ? Int(clamping: mysql_affected_rows(connection)) : 0
-        if let result = mysql_use_result(connection) {
-          let columns = ResultColumns(of: result)
-          while let row = mysql_fetch_row(result) {
-            guard wantsRows, onRow?(columns.row(row, of: result)) == false else { continue }
-            (wantsRows, wasCancelled) = (false, !wasInTransaction)
-            if wasCancelled { cancel?() }
-          }
-          mysql_free_result(result)
-        }
-        isSuccessful = mysql_errno(connection) == 0
-        guard isSuccessful, mysql_more_results(connection) != 0 else { break }
-        isSuccessful = mysql_next_result(connection) == 0
-      }
-      let error = isSuccessful ? nil : failure(of: sql, mayCommit: mayCommit)
       if statement.changesSession {
-        onSessionChange?(isSuccessful && statement.isSingle && sql.hasPrefix("SET SESSION sql_mode") ? sql : nil)
+        let setsMode: Bool = reply.error == nil && statement.isSingle && sql.hasPrefix("SET SESSION sql_mode")
+        onSessionChange?(setsMode ? sql : nil)
       }
       if hasBegun, !isLost, !hasStatus(SERVER_STATUS_IN_TRANS) {
         hasBegun = false
-        if sql != "COMMIT", sql != "ROLLBACK" { try continueTransaction(after: error, mayHaveCommitted: mayCommit) }
+        if sql != "COMMIT", sql != "ROLLBACK" { try continueTransaction(after: reply.error) }
       }
-      if let error, !wasCancelled || isLost { throw marked(error) }
-      return changed
+      if let error = reply.error, !reply.wasCancelled || isLost {
+        throw error.after(partialCommit: commits > commitsBefore)
+      }
+      return reply.changed
+    }
+    /// Sends statements, and reads all their results.
+    private func send(_ statement: BoundStatement, as sql: String, mayCommit: Bool, onRow: ((SQLRow) -> Bool)?) -> Reply
+    {
+      Interruption.inEngine { () -> Reply in
+        let wasInTransaction = isInTransaction
+        var isSuccessful = statement.bytes.withUnsafeBytes {
+          mysql_send_query(connection, $0.baseAddress?.assumingMemoryBound(to: CChar.self), UInt($0.count)) == 0
+        }
+        if isSuccessful, mayCommit { onCommitSent?() }
+        isSuccessful = isSuccessful && mysql_read_query_result(connection) == 0
+        var (reply, wantsRows) = (Reply(), onRow != nil)
+        while isSuccessful {
+          reply.changed = mysql_field_count(connection) == 0 ? Int(clamping: mysql_affected_rows(connection)) : 0
+          if let result = mysql_use_result(connection) {
+            let columns = ResultColumns(of: result)
+            while let row = mysql_fetch_row(result) {
+              reply.hasRows = true
+              guard wantsRows, onRow?(columns.row(row, of: result)) == false else { continue }
+              (wantsRows, reply.wasCancelled) = (false, !wasInTransaction)
+              if reply.wasCancelled { cancel?() }
+            }
+            mysql_free_result(result)
+          }
+          isSuccessful = mysql_errno(connection) == 0
+          if isSuccessful { reply.results += 1 }
+          guard isSuccessful, mysql_more_results(connection) != 0 else { break }
+          isSuccessful = mysql_next_result(connection) == 0
+        }
+        if !isSuccessful { reply.error = failure(of: sql, mayCommit: mayCommit) }
+        return reply
+      }
     }
     private func failure(of sql: String, mayCommit: Bool) -> SQLError {
       let failure = ServerFailure(of: connection)
@@ -215,23 +265,14 @@
     /// transaction.
     ///
     /// DDL commits implicitly, so a new transaction is started after it. After an error, `abort` is set instead.
-    private func continueTransaction(after error: SQLError?, mayHaveCommitted: Bool) throws(SQLError) {
-      hasCommittedPart = hasCommittedPart || mayHaveCommitted
-      abort = error.map(marked)
+    private func continueTransaction(after error: SQLError?) throws(SQLError) {
+      abort = error
       guard error == nil else { return }
       do throws(SQLError) { try execute("START TRANSACTION") } catch {
-        hasCommittedPart = true
-        throw marked(error)
+        abort = error
+        throw error
       }
-      (hasBegun, hasCommittedPart) = (true, true)
-    }
-    /// Makes an error not retryable if a repetition of the transaction would commit a part of it twice.
-    private func marked(_ error: SQLError) -> SQLError {
-      guard hasCommittedPart, error.isRetryable else { return error }
-      return SQLError(
-        error.code, error.message + "; DDL has already committed a part of the transaction",
-        engineCode: error.engineCode,
-        sql: error.sql, instance: instance, isFinal: true)
+      hasBegun = true
     }
   }
 

@@ -6,7 +6,7 @@
   ///
   /// The numbers are those of the error message references of MySQL and MariaDB.
   struct ServerFailure {
-    static let (accessDenied, unknownDatabase, unknownTable) = (1045, 1049, 1146)
+    static let (accessDenied, unknownDatabase, unknownTable, syntax) = (1045, 1049, 1146, 1064)
 
     private let number: UInt32
     private let state: String

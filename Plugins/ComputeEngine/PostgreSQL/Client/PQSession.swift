@@ -24,6 +24,8 @@ final class PQSession: ServerSession {
   /// Whether no statement can commit changes, as on a standby.
   var isReadOnly = false
   let connection: OpaquePointer
+  var dialect: StatementWords.Dialect { .postgreSQL }
+  private(set) var commits = 0
   private var isClosed = false
   private var preparedNames: Set<String> = []
 
@@ -107,6 +109,11 @@ final class PQSession: ServerSession {
   private func run(
     _ sql: String, _ parameters: [SQLValue], oneByOne: Bool = false, _ body: (OpaquePointer) -> Bool
   ) throws(SQLError) {
+    try Interruption.inEngine { () throws(SQLError) in try send(sql, parameters, oneByOne: oneByOne, body) }
+  }
+  private func send(
+    _ sql: String, _ parameters: [SQLValue], oneByOne: Bool, _ body: (OpaquePointer) -> Bool
+  ) throws(SQLError) {
     guard !isLost else {
       throw SQLError(.connectionLost, "the connection was lost; reconnect and try again", sql: sql, instance: instance)
     }
@@ -120,6 +127,7 @@ final class PQSession: ServerSession {
     let parameters = try convertingEarlyDates(parameters, of: sql)
     let isWithinTransaction = isInTransaction
     let mayCommit = !isReadOnly && StatementKind(sql).mayCommit(isInTransaction: isWithinTransaction)
+    guard !mayCommit || Interruption.permitCommit() else { throw .cancelled(sql, on: instance) }
     let isSent =
       parameters.isEmpty && !oneByOne
       ? PQsendQuery(connection, sql) == 1
@@ -134,7 +142,10 @@ final class PQSession: ServerSession {
     }
     if oneByOne { PQsetSingleRowMode(connection) }
     if mayCommit { onCommitSent?() }
-    try receive(sql, mayCommit, isWithinTransaction: isWithinTransaction, body)
+    let commitsBefore: Int = commits
+    do { try receive(sql, mayCommit, isWithinTransaction: isWithinTransaction, body) } catch {
+      throw error.after(partialCommit: commits > commitsBefore)
+    }
   }
 
   private func receive(
@@ -149,7 +160,9 @@ final class PQSession: ServerSession {
       switch PQresultStatus(result) {
       case PGRES_TUPLES_OK, PGRES_SINGLE_TUPLE, PGRES_COMMAND_OK, PGRES_EMPTY_QUERY:
         hasCompleted = hasCompleted || PQresultStatus(result) != PGRES_SINGLE_TUPLE
-        isRolledBack = String(cString: PQcmdStatus(result)) == "ROLLBACK"
+        let tag = String(cString: PQcmdStatus(result))
+        isRolledBack = tag == "ROLLBACK"
+        if !isReadOnly, tag.hasPrefix("COMMIT") || tag == "PREPARE TRANSACTION" { commits += 1 }
         if wantsMore, failure == nil, !body(result) {
           wantsMore = false
           // Cancelling would abort an open transaction, so in that case the remaining rows are read and discarded.
@@ -170,7 +183,9 @@ final class PQSession: ServerSession {
           failure
           ?? SQLError(
             .statement, "the replication protocol is not supported on this connection", sql: sql, instance: instance)
-      default: failure = failure ?? PQSession.error(result, sql, instance)
+      default:
+        if mayCommit, !isWithinTransaction, PQSession.mayHaveCommittedPart(sql, before: result) { commits += 1 }
+        failure = failure ?? PQSession.error(result, sql, instance)
       }
     }
     if isLost {
@@ -193,6 +208,23 @@ final class PQSession: ServerSession {
         .statement, "the transaction was rolled back instead of committed because one of its statements failed",
         sql: sql,
         instance: instance)
+    }
+    if mayCommit, !isRolledBack, !isInTransaction { commits += 1 }
+  }
+  /// Returns whether a statement outside a transaction is one that commits in steps, and had started when it failed.
+  private static func mayHaveCommittedPart(_ sql: String, before failure: OpaquePointer) -> Bool {
+    guard !StatementWords.isPlain(sql) else { return false }
+    // An error of class 42 without a context is about the statement's own text, names or privileges.
+    let isRejected: Bool = error(failure, nil, nil).state?.hasPrefix("42") == true
+    if isRejected, PQresultErrorField(failure, Int32(UInt8(ascii: "W"))) == nil { return false }
+    // Several statements form an implicit transaction, in which none of them can commit in steps.
+    let statements: [[String]] = StatementWords(sql, .postgreSQL).statements
+    guard statements.count == 1, let words = statements.first else { return false }
+    switch words[0] {
+    case "call": return true
+    case "do": return sql.lowercased().split { !$0.isLetter }.contains { $0 == "commit" || $0 == "call" }
+    case "create", "drop", "alter", "reindex": return words.contains("concurrently")
+    default: return false
     }
   }
   func lost(_ sql: String?, isOutcomeUnknown: Bool) -> SQLError {
@@ -242,4 +274,6 @@ final class PQSession: ServerSession {
   func begin(_ kind: TransactionKind) throws(SQLError) {
     _ = try execute(kind == .read ? "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY" : "BEGIN", parameters: [])
   }
+  /// Does nothing, because `begin` leaves the session unchanged.
+  func finishTransaction() {}
 }

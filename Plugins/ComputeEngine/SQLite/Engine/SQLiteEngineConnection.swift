@@ -88,7 +88,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
       settle(wasIn: wasIn, isIn: value.1, isQuery: isQuery, failed: (try? value.0.get()) == nil)
     } catch {
       outcome = .failure(error)
-      settle(wasIn: wasIn, isIn: false, isQuery: isQuery, failed: true)
+      settle(wasIn: wasIn, isIn: wasIn, isQuery: isQuery, failed: true)
     }
     do { return try outcome.get().0 } catch let error as SQLiteError {
       let isEnded = owner.isTerminated

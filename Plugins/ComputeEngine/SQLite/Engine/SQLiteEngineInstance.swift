@@ -204,7 +204,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   func waitWhileFenced() async {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.followMilliseconds)
     while case .reader(let reader, _)? = state.attachment?.storage, reader.isFenced, SystemClock.now < deadline {
-      try? await Task.sleep(for: .milliseconds(2))
+      do { try await Task.sleep(for: .milliseconds(2)) } catch { return }
     }
   }
   var isTerminated: Bool { state.isTerminated }
