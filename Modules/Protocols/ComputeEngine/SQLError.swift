@@ -64,6 +64,7 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
   package var notingCancellation: SQLError {
     code == .engine && stop == nil && Task.isCancelled ? stopped(by: .cancellation) : self
   }
+  package static let zeroByte = "a statement cannot contain a zero byte; pass the value as a parameter"
   /// The error of a statement that is not started, because its call has been cancelled.
   package static func cancelled(_ sql: String?, on instance: String?) -> SQLError {
     SQLError(.engine, "the task was cancelled", sql: sql, instance: instance).stopped(by: .cancellation)

@@ -18,6 +18,8 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
   public struct StringInterpolation: StringInterpolationProtocol, Sendable {
     fileprivate var sql = ""
     fileprivate var parameters: [SQLValue] = []
+    /// The text to add after the closing parenthesis of an empty list.
+    private var afterEmptyList: String?
 
     /// Creates an empty statement.
     public init(literalCapacity: Int, interpolationCount: Int) {
@@ -25,7 +27,12 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
       parameters.reserveCapacity(interpolationCount)
     }
     /// Adds a part of the statement.
-    public mutating func appendLiteral(_ literal: String) { sql += literal }
+    public mutating func appendLiteral(_ literal: String) {
+      guard let test = afterEmptyList.take(), let end = literal.firstIndex(where: { !$0.isWhitespace }),
+        literal[end] == ")"
+      else { return sql += literal }
+      sql += "\(literal[...end])\(test)\(literal[end...].dropFirst())"
+    }
     /// Adds a value as a parameter.
     public mutating func appendInterpolation(_ value: some SQLConvertible) {
       parameters.append(value.sqlValue)
@@ -34,6 +41,28 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
     /// Adds a value as a parameter; nil is NULL.
     public mutating func appendInterpolation(_ value: (some SQLConvertible)?) {
       appendInterpolation(value?.sqlValue ?? .null)
+    }
+    /// Adds each value as a parameter, with commas between them: `WHERE id IN (\(list: ids))`.
+    ///
+    /// The parentheses are added if the list follows `IN` directly. With an empty list, `IN` is false and `NOT IN` is
+    /// true.
+    public mutating func appendInterpolation(list values: some Sequence<some SQLConvertible>) {
+      let tail: [Character] = sql.reversed().prefix { $0.isLetter || $0.isWhitespace || $0 == "_" || $0 == "(" }
+      let before: [String] = StatementWords(String(tail.reversed()), .sqlite).statements.last ?? []
+      let isBare: Bool = before.last == "in"
+      if isBare { sql += "(" }
+      let count: Int = parameters.count
+      for value in values {
+        if parameters.count > count { sql += ", " }
+        appendInterpolation(value.sqlValue)
+      }
+      if parameters.count == count {
+        // Only SQLite accepts an empty list. A comparison with NULL is valid for every type, and its result is unknown.
+        sql += "NULL"
+        let operation: ArraySlice<String> = before.dropLast(before.last == "(" ? 1 : 0).suffix(2)
+        if operation.last == "in" { afterEmptyList = operation.first == "not" ? " IS NOT FALSE" : " IS TRUE" }
+      }
+      if isBare { appendLiteral(")") }
     }
     /// Adds the name of a table or a column, in quotes.
     public mutating func appendInterpolation(identifier name: String) {

@@ -160,6 +160,7 @@ public final class SQLiteSession {
     return try prepare(sql).isReadOnly
   }
   private func prepare(_ sql: String) throws(SQLiteError) -> SQLiteStatement {
+    try checkText(sql)
     let (failure, prepared, _) = prepareFirst(sql[...], of: sql)
     if let failure {
       log?.add(sql, nanoseconds: 0, error: failure.message)
@@ -169,6 +170,11 @@ public final class SQLiteSession {
       throw SQLiteError(code: SQLITE_MISUSE, message: "the SQL text contains no statement", sql: sql)
     }
     return prepared
+  }
+  /// Rejects a zero byte, at which SQLite would end the text.
+  private func checkText(_ sql: String) throws(SQLiteError) {
+    guard sql.withCString({ strlen($0) }) != sql.utf8.count else { return }
+    throw SQLiteError(code: SQLITE_MISUSE, message: SQLError.zeroByte, sql: sql)
   }
   /// Prepares the first statement in a part of `sql`.
   private func prepareFirst(
@@ -222,6 +228,7 @@ public final class SQLiteSession {
       defer { statements[sql] = known }
       return try run(known, parameters, body)
     }
+    try checkText(sql)
     var rest = sql[...]
     var isFirst = true
     var hasCommitted = false

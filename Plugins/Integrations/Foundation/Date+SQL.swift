@@ -4,9 +4,9 @@ public import Foundation
 extension Date: SQLConvertible {
   /// The date as TEXT in UTC with microseconds, such as `2026-03-01 12:00:00.250000Z`.
   ///
-  /// PostgreSQL accepts it as a `timestamptz`, and SQLite's date functions can read it. For the years 0 to 9999, the
-  /// texts sort in chronological order. A date that is not finite, or is more than about 292,000 years from 1970, is a
-  /// REAL number of seconds since 1970 instead.
+  /// PostgreSQL accepts it as a `timestamptz`, MySQL and MariaDB as a `DATETIME`, and SQLite's date functions can read
+  /// it. For the years 0 to 9999, the texts sort in chronological order. A date that is not finite, or is more than
+  /// about 292,000 years from 1970, is a REAL number of seconds since 1970 instead.
   public var sqlValue: SQLValue {
     guard let micros = Int64(exactly: (timeIntervalSince1970 * 1_000_000).rounded()) else {
       return .real(timeIntervalSince1970)

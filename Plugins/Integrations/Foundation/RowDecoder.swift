@@ -5,8 +5,9 @@ extension SQLRow {
   /// Decodes the row into a type whose properties are named after the columns.
   ///
   /// An optional property is nil if its column is NULL or missing. Unless a name matches exactly, case is ignored. A
-  /// property that is an array, a dictionary or a structure is decoded from JSON. A row with one column can also be
-  /// decoded as a single value.
+  /// property that is an array, a dictionary or a structure is decoded from JSON or from a PostgreSQL array. In JSON, a
+  /// `Date` is a timestamp in text form, or a number of seconds since 2001 as `JSONEncoder` writes it. A row with one
+  /// column can also be decoded as a single value.
   ///
   /// - Throws: `SQLError` with `.mismatch` if a column has the wrong type, or `.invalidArgument` if it is missing.
   public func decode<T: Decodable>(_ type: T.Type = T.self) throws -> T {
@@ -70,13 +71,17 @@ private struct Column: SingleValueDecodingContainer, Decoder {
   let value: SQLValue
   let name: String
   let codingPath: [any CodingKey]
+  var isArrayElement = false
   var userInfo: [CodingUserInfoKey: Any] { [:] }
 
   func decodeNil() -> Bool { value == .null }
   func decode<T: Decodable>(_ type: T.Type) throws -> T {
     if let convertible = type as? any SQLConvertible.Type {
-      guard let found = convertible.init(sqlValue: value) as? T else { throw mismatch(type) }
-      return found
+      let readings: [SQLValue] = isArrayElement ? ArrayText.readings(of: value) : [value]
+      for reading in readings {
+        if let converted = convertible.init(sqlValue: reading), let found = converted as? T { return found }
+      }
+      throw mismatch(type)
     }
     do { return try T(from: self) } catch is Nested { return try decodeJSON(type) }
   }
@@ -84,7 +89,13 @@ private struct Column: SingleValueDecodingContainer, Decoder {
     guard let data = Data(sqlValue: value) ?? String(sqlValue: value).map({ Data($0.utf8) }) else {
       throw mismatch(type)
     }
-    do { return try JSONDecoder().decode(type, from: data) } catch {
+    let decoder = JSONDecoder()
+    decoder.dateDecodingStrategy = .custom { (value: any Decoder) throws -> Date in
+      guard let text = try? String(from: value) else { return try Date(from: value) }
+      guard let date = Date(sqlValue: .text(text)) else { throw SQLError(.mismatch, "'\(text)' is not a timestamp") }
+      return date
+    }
+    do { return try decoder.decode(type, from: data) } catch {
       throw SQLError(.mismatch, "column \(name) does not hold the JSON of \(type): \(error)")
     }
   }
@@ -104,8 +115,38 @@ private struct Column: SingleValueDecodingContainer, Decoder {
   }
 
   func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> { throw Nested() }
-  func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw Nested() }
+  func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
+    guard case .text(let text) = value, let values = ArrayText.elements(of: text) else { throw Nested() }
+    return Elements(values: values, name: name, codingPath: codingPath)
+  }
   func singleValueContainer() throws -> any SingleValueDecodingContainer { self }
   /// Reports to `decode` that the type consists of several values.
   private struct Nested: Error {}
+}
+
+/// Decodes the elements of a PostgreSQL array.
+private struct Elements: UnkeyedDecodingContainer {
+  let values: [SQLValue]
+  let name: String
+  let codingPath: [any CodingKey]
+  var currentIndex = 0
+  var count: Int? { values.count }
+  var isAtEnd: Bool { currentIndex == values.count }
+
+  private mutating func next() throws -> Column {
+    guard !isAtEnd else { throw SQLError(.mismatch, "the array in column \(name) has only \(values.count) elements") }
+    currentIndex += 1
+    return Column(value: values[currentIndex - 1], name: name, codingPath: codingPath, isArrayElement: true)
+  }
+  mutating func decodeNil() -> Bool {
+    guard !isAtEnd, values[currentIndex] == .null else { return false }
+    currentIndex += 1
+    return true
+  }
+  mutating func decode<T: Decodable>(_ type: T.Type) throws -> T { try next().decode(type) }
+  mutating func nestedContainer<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
+    try next().container(keyedBy: type)
+  }
+  mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer { try next().unkeyedContainer() }
+  mutating func superDecoder() throws -> any Decoder { try next() }
 }

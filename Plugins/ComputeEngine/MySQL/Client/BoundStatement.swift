@@ -11,14 +11,19 @@
     private var keyword = ""
     /// Whether the text has only one statement, so that only comments and white space follow its first semicolon.
     private(set) var isSingle = true
+    /// Nil if no value is a date.
+    private var dates: DatePlaces?
 
     /// Binds `values` to the parameters outside of quotes and comments; without values, the text stays as it is.
     ///
     /// `hasEscapes` is whether a backslash in a string is an escape character in the session's SQL mode.
     ///
-    /// - Throws: `.statement` if the number of values is wrong, and `.invalidArgument` for a number that is not finite.
+    /// - Throws: `.statement` if the number of values is wrong, and `.invalidArgument` for a zero byte in the text
+    ///   or a number that is not finite.
     init(_ sql: String, _ values: [SQLValue], hasEscapes: Bool = true) throws(SQLError) {
       let text = Array(sql.utf8)
+      guard !text.contains(0) else { throw SQLError(.invalidArgument, SQLError.zeroByte, sql: sql) }
+      for case .text(let value) in values where dates == nil && DatePlaces.isDate(value) { dates = DatePlaces() }
       var (at, highest, hasEnded) = (0, 0, false)
       bytes.reserveCapacity(text.count)
       while at < text.count {
@@ -26,6 +31,7 @@
         let token = text[at..<end]
         at = end
         if isCode {
+          dates?.read(String(decoding: token.prefix(16), as: UTF8.self).lowercased())
           isSingle = isSingle && !hasEnded
           hasEnded = hasEnded || token.first == UInt8(ascii: ";")
           if keyword.isEmpty { keyword = String(decoding: token.prefix(16), as: UTF8.self).lowercased() }
@@ -54,6 +60,10 @@
       return !["select", "insert", "update", "delete", "replace", "with"].contains(keyword)
     }
 
+    /// The places of the dates, if the first statement changes nothing when it fails, and so can be repeated.
+    var repeatableDates: DatePlaces? {
+      ["insert", "replace", "update", "delete", "select", "with"].contains(keyword) ? dates : nil
+    }
     /// Whether the text is one call of a procedure.
     var isCall: Bool { isSingle && keyword == "call" }
 
@@ -80,7 +90,9 @@
         guard number.isFinite else { throw SQLError(.invalidArgument, "MySQL cannot represent \(number)", sql: sql) }
         // Without an exponent, the literal would be a DECIMAL.
         bytes += "\(number)\("\(number)".contains("e") ? "" : "e0") ".utf8
-      case .text(let text): append(text.utf8, characterSet: "utf8mb4")
+      case .text(let text):
+        append(text.utf8, characterSet: "utf8mb4")
+        if DatePlaces.isDate(text) { dates?.add(text, zoneAt: bytes.count - 3) }
       case .blob(let blob): append(blob, characterSet: "binary")
       }
     }

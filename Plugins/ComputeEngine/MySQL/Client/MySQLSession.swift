@@ -202,7 +202,14 @@
       // Most procedures do not commit, which is proven if a savepoint still exists after the call.
       let hasSavepoint: Bool =
         mayCommit && hasBegun && statement.isCall && mysql_query(connection, "SAVEPOINT borealis_call") == 0
-      let reply: Reply = send(statement, as: sql, mayCommit: mayCommit, onRow: onRow)
+      var reply: Reply = send(statement.bytes, as: sql, mayCommit: mayCommit, onRow: onRow)
+      var dates: DatePlaces? = statement.repeatableDates
+      while let error = reply.error, error.has(ServerFailure.wrongValue), reply.results == 0, !reply.hasRows, !isLost,
+        let bytes = dates?.adapting(statement.bytes, to: error.message)
+      {
+        guard !Interruption.isCancelled else { throw .cancelled(sql, on: instance) }
+        reply = send(bytes, as: sql, mayCommit: mayCommit, onRow: onRow)
+      }
       let isIntact: Bool = hasSavepoint && !isLost && mysql_query(connection, "RELEASE SAVEPOINT borealis_call") == 0
       if mayCommit, !isIntact {
         let failure = reply.error.map { CommitHistory.Failure($0, after: reply.results) }
@@ -222,11 +229,10 @@
       return reply.changed
     }
     /// Sends statements, and reads all their results.
-    private func send(_ statement: BoundStatement, as sql: String, mayCommit: Bool, onRow: ((SQLRow) -> Bool)?) -> Reply
-    {
+    private func send(_ bytes: [UInt8], as sql: String, mayCommit: Bool, onRow: ((SQLRow) -> Bool)?) -> Reply {
       Interruption.inEngine { () -> Reply in
         let wasInTransaction = isInTransaction
-        var isSuccessful = statement.bytes.withUnsafeBytes {
+        var isSuccessful = bytes.withUnsafeBytes {
           mysql_send_query(connection, $0.baseAddress?.assumingMemoryBound(to: CChar.self), UInt($0.count)) == 0
         }
         if isSuccessful, mayCommit { onCommitSent?() }

@@ -6,7 +6,8 @@
   ///
   /// The numbers are those of the error message references of MySQL and MariaDB.
   struct ServerFailure {
-    static let (accessDenied, unknownDatabase, unknownTable, syntax) = (1045, 1049, 1146, 1064)
+    static let (accessDenied, unknownDatabase, unknownTable) = (1045, 1049, 1146)
+    static let (syntax, wrongValue) = (1064, 1292)
 
     private let number: UInt32
     private let state: String

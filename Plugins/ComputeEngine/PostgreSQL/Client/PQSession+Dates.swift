@@ -5,22 +5,10 @@ extension PQSession {
   /// Rewrites timestamps before the year 1, such as `Date.distantPast`, in the only notation that PostgreSQL accepts.
   ///
   /// If there is such a value, the server is asked for the types of the parameters, so that no string is changed.
-  func convertingEarlyDates(_ values: [SQLValue], of sql: String) throws(SQLError) -> [SQLValue] {
+  func convertingEarlyDates(_ values: [SQLValue], as types: [Oid], of sql: String) throws(SQLError) -> [SQLValue] {
     guard values.contains(where: { Self.withEra($0) != nil }) else { return values }
-    func check(_ result: OpaquePointer?) throws(SQLError) {
-      guard let result, !isLost else { throw lost(sql, isOutcomeUnknown: false) }
-      guard PQresultStatus(result) == PGRES_COMMAND_OK else { throw PQSession.error(result, sql, instance) }
-    }
-    let prepared = PQValues.withParameters(values) { types, _, _, _ in
-      PQprepare(connection, "", sql, Int32(clamping: values.count), types)
-    }
-    defer { PQclear(prepared) }
-    try check(prepared)
-    let described = PQdescribePrepared(connection, "")
-    defer { PQclear(described) }
-    try check(described)
-    return values.enumerated().map { index, value in
-      PQValues.TypeNumber.dates.contains(PQparamtype(described, Int32(index))) ? Self.withEra(value) ?? value : value
+    return zip(values, try describe(sql, types)).map { value, type in
+      PQValues.TypeNumber.dates.contains(type) ? Self.withEra(value) ?? value : value
     }
   }
   /// Returns the text of a `Date` with its year counted BC, or nil for a later date or another value.

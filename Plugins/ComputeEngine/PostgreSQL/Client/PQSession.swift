@@ -28,6 +28,7 @@ final class PQSession: ServerSession {
   private(set) var commits = 0
   private var isClosed = false
   private var preparedNames: Set<String> = []
+  var typeChoices: [Int: TypeChoice] = [:]
 
   /// Connects to a server, and blocks for at most the timeout.
   ///
@@ -118,21 +119,22 @@ final class PQSession: ServerSession {
       throw SQLError(.connectionLost, "the connection was lost; reconnect and try again", sql: sql, instance: instance)
     }
     guard !sql.utf8.contains(0) else {
-      throw SQLError(.invalidArgument, "a statement cannot contain a zero byte", sql: sql, instance: instance)
+      throw SQLError(.invalidArgument, SQLError.zeroByte, sql: sql, instance: instance)
     }
     for case .text(let text) in parameters where text.utf8.contains(0) {
       throw SQLError(
         .invalidArgument, "a text value cannot contain a zero byte; use a blob", sql: sql, instance: instance)
     }
-    let parameters = try convertingEarlyDates(parameters, of: sql)
+    let declared: [Oid] = try types(of: parameters, in: sql)
+    let parameters = try convertingEarlyDates(parameters, as: declared, of: sql)
     let isWithinTransaction = isInTransaction
     let mayCommit = !isReadOnly && StatementKind(sql).mayCommit(isInTransaction: isWithinTransaction)
     guard !mayCommit || Interruption.permitCommit() else { throw .cancelled(sql, on: instance) }
     let isSent =
       parameters.isEmpty && !oneByOne
       ? PQsendQuery(connection, sql) == 1
-      : PQValues.withParameters(parameters) { types, values, lengths, formats in
-        PQsendQueryParams(connection, sql, Int32(parameters.count), types, values, lengths, formats, 0) == 1
+      : PQValues.withParameters(parameters) { values, lengths, formats in
+        PQsendQueryParams(connection, sql, Int32(parameters.count), declared, values, lengths, formats, 0) == 1
       }
     guard isSent else {
       // The server may have received and run the statement although sending failed.
@@ -144,6 +146,8 @@ final class PQSession: ServerSession {
     if mayCommit { onCommitSent?() }
     let commitsBefore: Int = commits
     do { try receive(sql, mayCommit, isWithinTransaction: isWithinTransaction, body) } catch {
+      // The types may have been chosen for an earlier schema.
+      if error.code == .statement, !parameters.isEmpty { typeChoices = [:] }
       throw error.after(partialCommit: commits > commitsBefore)
     }
   }

@@ -81,7 +81,7 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
   private func send(_ sql: String, _ parameters: [UserParameter]) throws(SQLError) {
     guard !session.isLost else { throw lost }
     let typed = parameters.map(Self.typed)
-    let isSent = PQValues.withParameters(typed.map(\.value)) { _, values, lengths, formats in
+    let isSent = PQValues.withParameters(typed.map(\.value)) { values, lengths, formats in
       PQsendQueryParams(session.connection, sql, Int32(typed.count), typed.map(\.type), values, lengths, formats, 0)
     }
     guard isSent == 1 else {

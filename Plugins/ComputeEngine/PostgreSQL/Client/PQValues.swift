@@ -14,9 +14,11 @@ enum PQValues {
     static let int8: Oid = 20
     static let int2: Oid = 21
     static let int4: Oid = 23
+    static let text: Oid = 25
     static let oid: Oid = 26
     static let float4: Oid = 700
     static let float8: Oid = 701
+    static let numeric: Oid = 1700
     /// The types date, timestamp and timestamptz.
     static let dates: [Oid] = [1082, 1114, 1184]
   }
@@ -43,14 +45,14 @@ enum PQValues {
     return stride(from: 2, to: bytes.count - 1, by: 2).map { digit(bytes[$0]) << 4 | digit(bytes[$0 + 1]) }
   }
 
-  /// Calls `body` with libpq's parameter arrays, which are valid only during the call.
-  ///
-  /// Only BLOB values have an explicit type. The server infers the others from their context or a cast like `$1::int8`.
+  /// Returns the type of each BLOB, and 0 for every other value, whose type the server then infers.
+  static func types(of values: [SQLValue]) -> [Oid] {
+    values.map { value -> Oid in if case .blob = value { TypeNumber.bytea } else { 0 } }
+  }
+  /// Calls `body` with libpq's arrays of values, lengths and formats, which are valid only during the call.
   static func withParameters<T>(
     _ values: [SQLValue],
-    _ body: (
-      UnsafePointer<Oid>, UnsafePointer<UnsafePointer<CChar>?>, UnsafePointer<Int32>, UnsafePointer<Int32>
-    ) -> T
+    _ body: (UnsafePointer<UnsafePointer<CChar>?>, UnsafePointer<Int32>, UnsafePointer<Int32>) -> T
   ) -> T {
     var bytes: [UInt8] = []
     var places: [(start: Int, count: Int)?] = []
@@ -69,24 +71,12 @@ enum PQValues {
       bytes.append(0)
     }
     // Each array gets an extra element that libpq ignores, because an empty array may have no base address.
-    let types = values.map { value -> Oid in if case .blob = value { TypeNumber.bytea } else { 0 } } + [0]
     let formats = values.map { value -> Int32 in if case .blob = value { 1 } else { 0 } } + [0]
     let lengths = places.map { Int32(clamping: $0?.count ?? 0) } + [0]
     return bytes.withUnsafeBytes { raw in
       let base = raw.bindMemory(to: CChar.self).baseAddress
       let pointers = places.map { place in place.flatMap { base?.advanced(by: $0.start) } } + [nil]
-      return types.withUnsafeBufferPointer { types in
-        pointers.withUnsafeBufferPointer { pointers in
-          lengths.withUnsafeBufferPointer { lengths in
-            formats.withUnsafeBufferPointer { formats in
-              guard let types = types.baseAddress, let pointers = pointers.baseAddress,
-                let lengths = lengths.baseAddress, let formats = formats.baseAddress
-              else { preconditionFailure("an array with an element has an address") }
-              return body(types, pointers, lengths, formats)
-            }
-          }
-        }
-      }
+      return body(pointers, lengths, formats)
     }
   }
   private static func text(_ number: Double) -> String {

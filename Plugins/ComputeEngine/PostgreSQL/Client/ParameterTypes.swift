@@ -1,0 +1,129 @@
+import BorealisComputeEngine
+import CBorealisPQ
+
+/// Chooses the types with which the numbers among a statement's values are sent.
+///
+/// The server infers the type of an untyped parameter from its context, so that an integer suits a boolean column or a
+/// function of `integer`. Without a context, as in `$1 <= $2`, it assumes text. A number is therefore sent untyped,
+/// unless it would become text or does not fit the inferred type, and the statement is also valid with its own type.
+struct ParameterTypes {
+  private typealias Number = PQValues.TypeNumber
+  /// Returns the types of all parameters if these are declared, or nil if the statement is then invalid.
+  typealias Describe = ([Oid]) throws(SQLError) -> [Oid]?
+  /// Everything about a value that affects the choice.
+  enum Shape: Equatable {
+    case int2, int4, int8
+    /// A real number whose text `numeric` reproduces exactly, and any other real number.
+    case plainReal, otherReal
+    /// Text in the form of a `numeric`, such as that of a `Decimal`, and any other text.
+    case decimalText, text
+    case null, blob
+
+    init(_ value: SQLValue) {
+      switch value {
+      case .null: self = .null
+      case .blob: self = .blob
+      case .integer(let n): self = Int16(exactly: n) != nil ? .int2 : Int32(exactly: n) != nil ? .int4 : .int8
+      // As a number, negative zero would lose its sign in a text column.
+      case .real(let number) where number == 0 && number.sign == .minus: self = .decimalText
+      case .real(let number): self = SQLValue.text("\(number)").decimalParts != nil ? .plainReal : .otherReal
+      case .text(let text): self = text.utf8.count <= 200 && value.decimalParts != nil ? .decimalText : .text
+      }
+    }
+    var isReal: Bool { self == .plainReal || self == .otherReal }
+    var isNumber: Bool { isReal || self == .int2 || self == .int4 || self == .int8 }
+    /// Whether this is a number that the inferred type does not treat as that number.
+    func isMisread(as type: Oid) -> Bool {
+      switch type {
+      case Number.text: isNumber
+      case Number.int2: isNumber && self != .int2
+      case Number.int4: isReal || self == .int8
+      case Number.int8: isReal
+      default: false
+      }
+    }
+  }
+  /// Above this number of values, those in equal contexts are tried together, as in a long list for `IN`.
+  private static let singleTrialsMax = 16
+
+  private let shapes: [Shape]
+  /// The types if no number is declared.
+  private let untyped: [Oid]
+  /// The two tokens before each parameter's first use, or nil if it is not used.
+  private var contexts: [[String]?]
+  private let onlyReads: Bool
+  /// Whether a number may be converted to text, which for `float8` would turn `2.0` into `2`.
+  private let mayBecomeText: Bool
+
+  init(_ sql: String, _ values: [SQLValue]) {
+    (shapes, untyped) = (values.map(Shape.init), PQValues.types(of: values))
+    let words: [String] = StatementWords(sql, .postgreSQL).statements.first ?? []
+    onlyReads = StatementWords.onlyReads(sql, .postgreSQL)
+    mayBecomeText = !onlyReads || words.contains { $0 == "|" || $0 == "text" }
+    contexts = values.map { _ in nil }
+    for (at, word) in words.enumerated().reversed() where word.hasPrefix("$") {
+      guard let number = Int(word.dropFirst()), values.indices.contains(number - 1) else { continue }
+      contexts[number - 1] = words[..<at].suffix(2).map { $0.hasPrefix("$") ? "$" : $0 }
+    }
+  }
+
+  /// Returns the types to declare; `inferred` is the result of `describe` if no number is declared.
+  func choose(inferred: [Oid]?, _ describe: Describe) throws(SQLError) -> [Oid] {
+    // The server reports a surplus value only if it has no type.
+    guard !contexts.contains(nil) else { return untyped }
+    guard let inferred else {
+      for isNarrow in [false, true] {
+        let trial: [Oid] = declaring(shapes.indices.filter { shapes[$0].isNumber }, in: untyped, isNarrow: isNarrow)
+        if try describe(trial) != nil { return trial }
+      }
+      return untyped
+    }
+    let misread: [Int] = shapes.indices.filter { needsType($0, inferredAs: inferred[$0]) }
+    guard !misread.isEmpty else { return untyped }
+    var (types, tried) = (untyped, Set([untyped]))
+    let trials: [([Int], Bool)] = [(misread, false)] + groups(of: misread).flatMap { [($0, false), ($0, true)] }
+    for (group, isNarrow) in trials where group.contains(where: { types[$0] == 0 }) {
+      let trial: [Oid] = declaring(group, in: types, isNarrow: isNarrow)
+      guard tried.insert(trial).inserted else { continue }
+      types = try accepting(trial, inferred: inferred, describe) ?? types
+    }
+    return types
+  }
+
+  private func needsType(_ index: Int, inferredAs type: Oid) -> Bool {
+    guard shapes[index].isMisread(as: type) else { return false }
+    // An integer column would round a real number that has a type, instead of rejecting it.
+    guard type == Number.text else { return onlyReads || !shapes[index].isReal }
+    // After the JSON operators `->`, `->>` and `-`, text is the key of an object, but an integer is an array's index.
+    let context: [String] = contexts[index] ?? []
+    return context != ["-", ">"] && context != [">", ">"] && context.last != "-"
+  }
+  private func groups(of indices: [Int]) -> [[Int]] {
+    guard indices.count > Self.singleTrialsMax else { return indices.map { [$0] } }
+    return Dictionary(grouping: indices) { contexts[$0] }.values.sorted { $0[0] < $1[0] }
+  }
+  /// Adds the types of some numbers; `isNarrow` suits functions that take `integer` but not `bigint`.
+  private func declaring(_ indices: [Int], in types: [Oid], isNarrow: Bool) -> [Oid] {
+    var types: [Oid] = types
+    for index in indices {
+      switch shapes[index] {
+      case .plainReal where mayBecomeText: types[index] = Number.numeric
+      case .plainReal, .otherReal: types[index] = Number.float8
+      case .int2 where isNarrow, .int4 where isNarrow: types[index] = Number.int4
+      default: types[index] = Number.int8
+      }
+    }
+    return types
+  }
+  /// Returns the types to use after a trial, or nil if it makes the statement invalid or misreads a text value.
+  private func accepting(_ trial: [Oid], inferred: [Oid], _ describe: Describe) throws(SQLError) -> [Oid]? {
+    guard let found = try describe(trial) else { return nil }
+    var types: [Oid] = trial
+    for index in shapes.indices where trial[index] == 0 && found[index] != inferred[index] {
+      if shapes[index] == .text { return nil }
+      if shapes[index] == .decimalText { types[index] = Number.numeric }
+    }
+    if types == trial { return trial }
+    return try describe(types) == nil ? nil : types
+  }
+}
