@@ -692,6 +692,12 @@ let package = Package(
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Tests/Plugins/RouterTests"),
     .testTarget(
+      name: "SQLCallTests",
+      dependencies: [
+        "Borealis", "BorealisFoundation", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisSystem",
+        "BorealisTestSupport",
+      ], path: "Tests/Plugins/SQLCallTests"),
+    .testTarget(
       name: "SQLiteTests",
       dependencies: [
         "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisMetadataStore", "BorealisSQLite", "BorealisSystem",

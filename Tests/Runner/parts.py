@@ -48,6 +48,7 @@ MYSQL_OUTSIDE = 'Tests/EndToEnd/Replication/mysql_outside.py "$BOREALIS"'
 MYSQL_OUTSIDE_LONG = "running errors backtrack backtrack_source copies master_user awake replacement regions"
 DIFFERENCES = 'Tests/EndToEnd/Replication/differences.py "$BOREALIS"'
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
+CALLS_ON_SERVERS = r"^SQLCallTests\.ServerCallTests/"
 KEY_SERVICES = r"^SecurityTests\.KeyServiceTests"
 S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
 CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
@@ -161,6 +162,8 @@ PARTS = [
     Part("crash", PRODUCT, 60, 900, tests=targets("Crash")),
     Part("crash-long", LONG, 200, 1800, "env BOREALIS_KILLS=200", tests=r"^CrashTests\.CrashTests/killNine"),
     Part("sqlite", CORE, 110, 900, tests=targets("SQLite"), width=4),
+    Part("sql-calls", PRODUCT, 10, 600, tests=targets("SQLCall"), skip=CALLS_ON_SERVERS, width=1),
+    Part("sql-calls-servers", LONG, 90, 1800, with_mysql("8.4"), tests=CALLS_ON_SERVERS, needs=("mysql", "mariadb")),
     Part("integrations", PRODUCT, 60, 900, tests=targets("GRDB", "Foundation", "Observability", "Shell"), width=4),
     Part("mount", PRODUCT, 70, 900, tests=targets("Mount"), skip=SLOW_MOUNT, builds=("CBorealisMountProbe",)),
     Part("mount-long", LONG, 60, 900, tests=SLOW_MOUNT, builds=("CBorealisMountProbe",)),
