@@ -81,6 +81,7 @@ extension Cluster {
   private func measure(isMoment: Bool) async {
     await readMeters()
     guard !isStopped else { return }
+    trimIdleConnections()
     let now = SystemClock.now
     count(until: now)
     var load = ClusterLoad(instances: ordered.filter { $0.leavingSince == nil }.map { self.load(of: $0, at: now) })
@@ -159,7 +160,17 @@ extension Cluster {
   }
   /// Returns the number of an instance's connections, excluding idle ones in the endpoints' pools.
   func clients(of member: Member) -> Int {
-    max(0, report(of: member).statistics.connections - (directory.entry(of: member.identifier)?.kept.count ?? 0))
+    max(0, report(of: member).statistics.connections - (directory.entry(of: member.identifier)?.idle.count ?? 0))
+  }
+  /// Closes the idle pooled connections that occupy the last quarter of a database server's limit.
+  ///
+  /// Drivers connect to the server directly, so the pool does not learn that one of them needs a place.
+  private func trimIdleConnections() {
+    for member in members {
+      guard let entry = directory.entry(of: member.identifier), entry.engine.address != nil else { continue }
+      let excess: Int = entry.engine.statistics.connections - member.scaler.bounds.connectionsMax * 3 / 4
+      for _ in 0..<max(0, min(excess, entry.idle.count)) { entry.idle.closeOldest() }
+    }
   }
   private func moment(_ load: ClusterLoad) -> LoadTrace.Moment {
     let samples = load.instances.map { load in

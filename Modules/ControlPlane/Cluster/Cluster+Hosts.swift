@@ -35,6 +35,10 @@ package struct OfferedInstance: Sendable {
   /// A number that changes whenever the instance's engine is restarted.
   package let run: UInt64
   package let engine: any EngineInstance
+  /// The idle pooled connections to `engine`.
+  package fileprivate(set) var idle = IdleConnections()
+  /// Whether `engine` only stands for an instance of another host.
+  fileprivate(set) var isRemote = true
 
   package init(
     _ member: EndpointMember, isDraining: Bool, isStale: Bool, isWarming: Bool, differs: Bool = false, run: UInt64,
@@ -96,10 +100,12 @@ extension Cluster {
   }
   /// The instances of this host.
   package nonisolated var offered: [OfferedInstance] {
-    directory.entries.map {
-      OfferedInstance(
-        $0.member, isDraining: $0.isDraining, isStale: $0.isStale, isWarming: $0.isWarming, differs: $0.differs,
-        run: $0.run?.number ?? 0, engine: $0.engine)
+    directory.entries.map { entry in
+      var offered = OfferedInstance(
+        entry.member, isDraining: entry.isDraining, isStale: entry.isStale, isWarming: entry.isWarming,
+        differs: entry.differs, run: entry.run?.number ?? 0, engine: entry.engine)
+      (offered.idle, offered.isRemote) = (entry.idle, false)
+      return offered
     }
   }
   /// Sets the instances of other hosts to which the endpoints also route.

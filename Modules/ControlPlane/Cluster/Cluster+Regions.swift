@@ -1,6 +1,7 @@
 import BorealisBackup
 import BorealisCapacityScaler
 import BorealisClusterModel
+import BorealisComputeEngine
 import BorealisCore
 import BorealisEndpointResolver
 import BorealisInstanceHost
@@ -94,7 +95,9 @@ package struct FloatingEndpoint: Sendable {
   package init(for described: ClusterConfiguration) {
     var configuration = ClusterConfiguration(described.identifier)
     configuration.multipleWriters = described.multipleWriters
-    endpoint = ClusterEndpoint(.cluster, EndpointDirectory(configuration))
+    let engine: (any ComputeEngine)? = described.regionalClusters.first?.cluster.engine ?? described.engine
+    let dialect: SQLDialect? = if let engine { SQLDialect(engine) } else { .sqlite }
+    endpoint = ClusterEndpoint(.cluster, EndpointDirectory(configuration, dialect: dialect, log: History()))
   }
   package func route(to instances: [OfferedInstance]) {
     _ = endpoint.directory.setRemoteInstances(instances.map(EndpointDirectory.Entry.init))
@@ -108,6 +111,6 @@ extension EndpointDirectory.Entry {
     self.init(
       instance: member.instance, role: member.role, zone: member.zone, isAvailable: member.isAvailable,
       engine: offered.engine, isDraining: offered.isDraining, isStale: offered.isStale, isWarming: offered.isWarming,
-      differs: offered.differs)
+      differs: offered.differs, idle: offered.idle, isRemote: offered.isRemote)
   }
 }

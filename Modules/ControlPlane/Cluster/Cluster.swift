@@ -114,7 +114,7 @@ public actor Cluster {
     host = LocalInstanceHost(
       cluster: configuration.identifier, engine: engine, access: access, options: options, archiving: archiving,
       features: configuration.features, onNotice: Cluster.listener(beginning, servers, activities))
-    directory = EndpointDirectory(configuration)
+    directory = EndpointDirectory(configuration, dialect: SQLDialect(engine), log: beginning.log)
     writer = ClusterEndpoint(.cluster, directory)
     reader = ClusterEndpoint(.reader, directory)
     fleet.onEvent { [log] event in log.add(.storage(event)) }
@@ -351,7 +351,7 @@ public actor Cluster {
   ///
   /// The name is not checked here. A statement on an unknown instance fails with `.unavailable`.
   public nonisolated func instance(_ instance: InstanceIdentifier) -> ClusterEndpoint {
-    ClusterEndpoint(.instance(instance), directory)
+    ClusterEndpoint(.instance(instance), directory, lone: directory.loneSettings(of: .instance(instance)))
   }
   /// The current instances, sorted by name.
   public nonisolated var instances: [InstanceIdentifier] { directory.allMembers.map(\.instance).sorted() }
@@ -363,7 +363,7 @@ public actor Cluster {
       let names = directory.customEndpoints.map(\.name).joined(separator: ", ")
       throw .notFound("custom endpoint '\(name)'; there are: \(names.isEmpty ? "none" : names)")
     }
-    return ClusterEndpoint(.custom(found), directory)
+    return ClusterEndpoint(.custom(found), directory, lone: directory.loneSettings(of: .custom(found)))
   }
   /// The instances whose scalers cannot be stored as text.
   package var instancesWithCustomScalers: [String] {

@@ -63,7 +63,7 @@ extension ClusterEndpoint {
     try await transaction(maxAttempts: tries, kind, body)
   }
 
-  /// Returns this endpoint with a statement timeout and its own connection pool.
+  /// Returns this endpoint with a statement timeout.
   ///
   /// - Parameters:
   ///   - connectTimeout: The time that a call waits for an available instance, or nil to keep the current value.

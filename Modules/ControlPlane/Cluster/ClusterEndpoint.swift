@@ -7,20 +7,30 @@ import Synchronization
 
 /// An endpoint of a cluster, on which an application runs statements or opens connections.
 ///
-/// Statements use a connection pool of the endpoint, and each statement is load-balanced separately. While no instance
+/// Statements use a connection pool of the cluster, and each statement is load-balanced separately. While no instance
 /// is available, as during a failover, a call waits for up to `connectTimeoutMilliseconds` and then throws
 /// `.unavailable`. A statement that was sent is not repeated automatically, unless the cluster has `MultipleWriters`,
 /// the feature that enables tentative transactions. `SQLError.isRetryable` reports whether the caller can safely repeat
 /// a statement.
 ///
-/// Calls share no session. Settings, temporary tables and session locks end with the call or the `transaction` that
-/// made them, and a call that leaves a transaction open fails with `.invalidArgument`. Use `with(setup:)` for settings
-/// that every call needs, and `connect()` for a session of your own. Only the built-in engines' own connections can be
-/// reset. Those of a custom or wrapping engine, or to a host of an earlier release, keep their settings between calls
+/// Calls share no session. Settings, temporary tables and session locks end with the script or the `transaction` that
+/// made them. A call that leaves a transaction open, or that only changes the session, fails with `.invalidArgument`.
+/// Use `with(setup:)` for settings that every call needs, and `connect()` for a session of your own. There are three
+/// exceptions:
+///
+/// - The endpoint keeps these settings for its later calls, and warns once: SQLite's `foreign_keys = ON` and
+///   `busy_timeout`; PostgreSQL's `statement_timeout`, `lock_timeout` and `idle_in_transaction_session_timeout`; and
+///   MySQL's `innodb_lock_wait_timeout`, `lock_wait_timeout`, `max_execution_time` and `max_statement_time`.
+/// - A setting that only affects speed or diagnostics, such as `cache_size` or `work_mem`, succeeds with a warning.
+/// - A setting to the value that it already has succeeds.
+///
+/// SQLite's `last_insert_rowid()`, `changes()` and `total_changes()` describe the calls of the current task. Similar
+/// functions of the other engines, such as `lastval()` and `LAST_INSERT_ID()`, throw unless they follow their statement
+/// in one script or transaction. The calls on a custom engine are not examined, and its connections keep their settings
 /// unless the endpoint has a setup.
 ///
-/// By default, a read sees every commit that was made earlier through the endpoints of the same `Cluster` value (see
-/// `Consistency.session`).
+/// By default, a read sees every commit that was made earlier through the endpoints of the same `Cluster` value, or on
+/// their connections (see `Consistency.session`).
 public final class ClusterEndpoint: Sendable {
   /// The commits that a statement on a reader is guaranteed to see.
   public enum Consistency: Sendable {
@@ -41,8 +51,15 @@ public final class ClusterEndpoint: Sendable {
     case global
   }
   private static let visibleMilliseconds: UInt64 = 1000
-  /// The maximum number of idle connections that the pool keeps for each instance.
-  static let idleMax = 16
+  typealias Body<T> = @Sendable (any SQLSession) throws -> T
+  /// The use of a connection that is requested.
+  enum Purpose {
+    case call
+    /// The caller of `connect()` gets the connection.
+    case own
+    /// The connection starts like that of a call, but is not reset, and shows what a statement changes.
+    case probe
+  }
 
   /// The name and the type of the endpoint.
   public let endpoint: Endpoint
@@ -55,14 +72,20 @@ public final class ClusterEndpoint: Sendable {
   private let latest: ClusterEndpoint?
   let statementTimeout: Duration?
   private let setup: [String]
+  let lone: LoneSettings
+  /// The statements that prepare the session of a pooled call.
+  var pooledSetup: [String] { setup + lone.statements }
+  /// Whether the endpoint works for another one, which has already checked its calls and applied `MultipleWriters`.
+  let isPlain: Bool
   /// A connection of the pool.
-  ///
-  /// It is reused only for the same `engine` object, because a restarted instance keeps its name but has a new engine.
   struct PooledConnection {
     let connection: any SQLConnection
     let engine: any EngineInstance
-    /// The engine's count of idle pooled connections, which do not prevent a pause.
-    let kept: IdleConnectionCount
+    /// The pool to which the connection returns, which belongs to `engine`.
+    let idle: IdleConnections
+    let key: IdleConnections.Key
+    /// Whether the connection itself restores its setup after each call.
+    var isResettable = true
     var isReusable = true
 
     /// Throws if a call has left a transaction open, which `release` then rolls back.
@@ -75,7 +98,6 @@ public final class ClusterEndpoint: Sendable {
       ).after(partialCommit: StatementWords.mayHaveCommitted(sql, isInTransaction: false))
     }
   }
-  private let idle = Mutex<[PooledConnection]>([])
   /// Runs the write transactions if the cluster has `MultipleWriters`.
   private let optimistic: OptimisticWriter?
 
@@ -83,10 +105,10 @@ public final class ClusterEndpoint: Sendable {
   init(
     _ endpoint: Endpoint, _ directory: EndpointDirectory, from zone: ZoneID? = nil, timeout: UInt64 = 10_000,
     _ consistency: Consistency = .session, latest: ClusterEndpoint? = nil, statementTimeout: Duration? = nil,
-    setup: [String] = [], isPlain: Bool = false
+    setup: [String] = [], lone: LoneSettings = LoneSettings(), isPlain: Bool = false
   ) {
     func plain(_ endpoint: Endpoint) -> ClusterEndpoint {
-      ClusterEndpoint(endpoint, directory, from: zone, timeout: timeout, setup: setup, isPlain: true)
+      ClusterEndpoint(endpoint, directory, from: zone, timeout: timeout, setup: setup, lone: lone, isPlain: true)
     }
     let takesWrites = if case .instance = endpoint { true } else { endpoint == .cluster }
     optimistic = (isPlain || !takesWrites ? nil : directory.multipleWriters).map {
@@ -94,6 +116,8 @@ public final class ClusterEndpoint: Sendable {
     }
     self.latest = latest
     self.setup = setup
+    self.lone = lone
+    self.isPlain = isPlain
     self.statementTimeout = statementTimeout
     self.endpoint = endpoint
     self.consistency = consistency
@@ -101,14 +125,8 @@ public final class ClusterEndpoint: Sendable {
     self.zone = zone
     connectTimeoutMilliseconds = timeout
   }
-  deinit {
-    for pooled in idle.withLock({ $0 }) {
-      pooled.kept.add(-1)
-      pooled.connection.close()
-    }
-  }
 
-  /// Returns this endpoint with another client zone, connect timeout or consistency, and its own connection pool.
+  /// Returns this endpoint with another client zone, connect timeout or consistency.
   ///
   /// A nil argument keeps the current value.
   public func with(
@@ -117,7 +135,8 @@ public final class ClusterEndpoint: Sendable {
     let timeout = connectTimeoutMilliseconds ?? self.connectTimeoutMilliseconds
     return ClusterEndpoint(
       endpoint, directory, from: zone ?? self.zone, timeout: timeout, consistency ?? self.consistency,
-      latest: consistency == nil ? latest(within: timeout) : nil, statementTimeout: statementTimeout, setup: setup)
+      latest: consistency == nil ? latest(within: timeout) : nil, statementTimeout: statementTimeout, setup: setup,
+      lone: lone.copy())
   }
   /// Returns this endpoint with reads that see the commits of all processes and Regions.
   @_disfavoredOverload
@@ -125,16 +144,16 @@ public final class ClusterEndpoint: Sendable {
     ClusterEndpoint(
       endpoint, directory, from: zone, timeout: connectTimeoutMilliseconds, .session,
       latest: ClusterEndpoint(.cluster, directory, timeout: connectTimeoutMilliseconds),
-      statementTimeout: statementTimeout, setup: setup)
+      statementTimeout: statementTimeout, setup: setup, lone: lone.copy())
   }
-  /// Returns this endpoint with statements that prepare every connection, and its own connection pool.
+  /// Returns this endpoint with statements that prepare every connection.
   ///
   ///     let writer = cluster.writer.with(setup: ["PRAGMA foreign_keys = ON"])
   ///
-  /// The statements replace any earlier setup. They also apply after a failover, and to connections from `connect()`.
-  /// They run again whenever a session is reset, which PostgreSQL and MySQL do after each call, so they should change
-  /// only the session. If one fails, the call that needed the connection throws its error. A connection that cannot be
-  /// reset is used for only one call.
+  /// The statements replace any earlier setup, and any settings that this endpoint has kept from calls. They also apply
+  /// after a failover, and to connections from `connect()`. They run again whenever a session is reset, which
+  /// PostgreSQL and MySQL do after each call, so they should change only the session. If one fails, the call that
+  /// needed the connection throws its error. A connection that cannot be reset is used for only one call.
   public func with(setup: [String]) -> ClusterEndpoint {
     ClusterEndpoint(
       endpoint, directory, from: zone, timeout: connectTimeoutMilliseconds, consistency, latest: latest,
@@ -143,10 +162,16 @@ public final class ClusterEndpoint: Sendable {
   func with(timeout: UInt64, statementTimeout: Duration) -> ClusterEndpoint {
     ClusterEndpoint(
       endpoint, directory, from: zone, timeout: timeout, consistency, latest: latest(within: timeout),
-      statementTimeout: statementTimeout, setup: setup)
+      statementTimeout: statementTimeout, setup: setup, lone: lone.copy())
   }
-  /// Returns `latest` with `timeout` as its connect timeout, and reuses its connection pool if the timeout is
-  /// unchanged.
+  /// This endpoint without the settings that its callers have made, for the statements of Borealis itself.
+  package var withoutLoneSettings: ClusterEndpoint {
+    guard directory.dialect != nil else { return self }
+    return ClusterEndpoint(
+      endpoint, directory, from: zone, timeout: connectTimeoutMilliseconds, consistency, latest: latest,
+      statementTimeout: statementTimeout, setup: setup, isPlain: isPlain)
+  }
+  /// Returns `latest` with `timeout` as its connect timeout.
   private func latest(within timeout: UInt64) -> ClusterEndpoint? {
     latest.map { $0.connectTimeoutMilliseconds == timeout ? $0 : $0.with(connectTimeoutMilliseconds: timeout) }
   }
@@ -166,10 +191,10 @@ public final class ClusterEndpoint: Sendable {
   /// - Throws: `.unavailable` if no instance accepted a connection within the connect timeout, and
   ///   `.tooManyConnections` if the instance has reached its limit.
   public func connect() async throws(SQLError) -> any SQLConnection {
-    let connection = try await acquire(reuse: false).connection
-    guard let optimistic, endpoint == .cluster, directory.tentativeReader(for: endpoint) != nil else {
-      return connection
-    }
+    let connection = try await acquire(for: .own).connection
+    guard optimistic != nil, endpoint == .cluster, directory.tentativeReader(for: endpoint) != nil,
+      let optimistic = withoutLoneSettings.optimistic
+    else { return connection }
     return OptimisticConnection(connection, optimistic)
   }
 
@@ -182,13 +207,16 @@ public final class ClusterEndpoint: Sendable {
     try await execute(sql, values: parameters.map(\.sqlValue))
   }
   func execute(_ sql: String, values: [SQLValue]) async throws(SQLError) -> Int {
+    try await checked(sql, values) { () async throws(SQLError) in try await executeUnchecked(sql, values: values) }
+  }
+  private func executeUnchecked(_ sql: String, values: [SQLValue]) async throws(SQLError) -> Int {
     if let changed = try await exactlyOnce(sql, { try $0.execute(sql, parameters: values) }) { return changed }
-    let pooled = try await acquire(reuse: true)
+    let pooled = try await acquire(toRun: sql)
     defer { release(pooled) }
     let changed = try await withStatementTimeout(statementTimeout) { () async throws(SQLError) in
       try await pooled.connection.execute(sql, parameters: values)
     }
-    noteAcknowledged(by: pooled.engine)
+    directory.noteAcknowledged(by: pooled.engine)
     try pooled.checkTransactionEnded(after: sql)
     return changed
   }
@@ -197,6 +225,9 @@ public final class ClusterEndpoint: Sendable {
     try await rows(sql, values: parameters.map(\.sqlValue))
   }
   func rows(_ sql: String, values: [SQLValue]) async throws(SQLError) -> [SQLRow] {
+    try await checked(sql, values) { () async throws(SQLError) in try await rowsUnchecked(sql, values: values) }
+  }
+  private func rowsUnchecked(_ sql: String, values: [SQLValue]) async throws(SQLError) -> [SQLRow] {
     if let rows = try await exactlyOnce(sql, { try $0.query(sql, parameters: values) }) { return rows }
     // With `MultipleWriters`, a SELECT is repeated if its connection is lost, because it changes nothing.
     guard optimistic != nil, StatementKind.firstWord(of: sql) == "select", StatementKind(sql).isWhole else {
@@ -205,13 +236,13 @@ public final class ClusterEndpoint: Sendable {
     return try await OptimisticWriter.repeating { () async throws(SQLError) in try await rowsOnce(sql, values: values) }
   }
   private func rowsOnce(_ sql: String, values: [SQLValue]) async throws(SQLError) -> [SQLRow] {
-    let pooled = try await acquire(reuse: true)
+    let pooled = try await acquire(toRun: sql)
     defer { release(pooled) }
     let rows = try await withStatementTimeout(statementTimeout) { () async throws(SQLError) in
       try await pooled.connection.rows(sql, parameters: values)
     }
     // A query can also commit changes, through `INSERT … RETURNING` or a function that writes.
-    noteAcknowledged(by: pooled.engine)
+    directory.noteAcknowledged(by: pooled.engine)
     try pooled.checkTransactionEnded(after: sql)
     return rows
   }
@@ -221,14 +252,19 @@ public final class ClusterEndpoint: Sendable {
   }
   func query(_ sql: String, values: [SQLValue]) -> SQLRows {
     SQLRows { () async throws(SQLError) in
-      let pooled = try await self.acquire(reuse: true)
-      do throws(SQLError) {
-        let source = try await pooled.connection.source(of: sql, parameters: values)
-        return PooledRowSource(source, of: sql, on: pooled, from: self)
-      } catch {
-        self.release(pooled)
-        throw error
+      try await self.checked(sql, values) { () async throws(SQLError) in try await self.source(of: sql, values: values)
       }
+    }
+  }
+  private func source(of sql: String, values: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
+    if isLoadedAtOnce(sql) { return LoadedRows(try await rowsOnce(sql, values: values)) }
+    let pooled = try await acquire(toRun: sql)
+    do throws(SQLError) {
+      let source = try await pooled.connection.source(of: sql, parameters: values)
+      return PooledRowSource(source, of: sql, on: pooled, from: self)
+    } catch {
+      release(pooled)
+      throw error
     }
   }
   /// Runs `body` as one transaction, and returns its result once the commit is durable.
@@ -241,6 +277,9 @@ public final class ClusterEndpoint: Sendable {
   public func transaction<T: Sendable>(
     _ kind: TransactionKind = .write, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T {
+    try await checked(kind, body) { try await transactionUnchecked(kind, $0) }
+  }
+  private func transactionUnchecked<T: Sendable>(_ kind: TransactionKind, _ body: @escaping Body<T>) async throws -> T {
     guard let optimistic else { return try await transactionOnce(kind, body) }
     guard kind == .write else { return try await OptimisticWriter.repeating { try await transactionOnce(kind, body) } }
     return try await limited { try await optimistic.transaction(body) }
@@ -252,17 +291,19 @@ public final class ClusterEndpoint: Sendable {
     async throws(SQLError) -> T?
   {
     guard optimistic != nil, OptimisticWriter.changesRows(sql) else { return nil }
-    do { return try await transaction(.write, body) } catch {
+    do { return try await transactionUnchecked(.write, body) } catch {
       throw error as? SQLError ?? SQLError(.engine, "\(error)", sql: sql)
     }
   }
   private func transactionOnce<T: Sendable>(
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T {
-    let pooled = try await acquire(reuse: true)
-    defer { release(pooled) }
-    let result = try await limited { try await pooled.connection.transaction(kind, body) }
-    if kind == .write { noteAcknowledged(by: pooled.engine) }
+    let pooled = try await acquire(for: .call)
+    let use = Guarded(pooled.newUse(directory.dialect))
+    defer { if use.withLock({ $0?.mayLeaveState }) == true { pooled.connection.close() } else { release(pooled) } }
+    let inspected: Body<T> = pooled.inspecting(body, use)
+    let result = try await limited { try await pooled.connection.transaction(kind, inspected) }
+    if kind == .write { directory.noteAcknowledged(by: pooled.engine) }
     return result
   }
   /// Runs a transaction with the statement timeout, and rethrows its errors unchanged.
@@ -274,15 +315,19 @@ public final class ClusterEndpoint: Sendable {
     }
     return try result.get()
   }
-  /// Records the writer's current LSN, which covers all commits so far, so that later reads can wait for it.
-  func noteAcknowledged(by engine: any EngineInstance) {
-    guard engine.role == .writer, let position = engine.position else { return }
-    directory.noteAcknowledged(position)
-  }
 
   // MARK: Connections
 
-  private func acquire(reuse: Bool) async throws(SQLError) -> PooledConnection {
+  private func acquire(toRun sql: String) async throws(SQLError) -> PooledConnection {
+    var pooled = try await acquire(for: .call)
+    do throws(SQLError) { try pooled.inspect(sql, directory.dialect) } catch {
+      release(pooled)
+      throw error
+    }
+    return pooled
+  }
+  func acquire(for purpose: Purpose) async throws(SQLError) -> PooledConnection {
+    let reuse: Bool = purpose == .call
     // For global consistency, query the writer first. That records its current LSN through `noteAcknowledged`, and
     // `isFresh` then waits until the reader has applied that LSN.
     if reuse, endpoint != .cluster { _ = try await latest?.rows("SELECT 1") }
@@ -295,16 +340,14 @@ public final class ClusterEndpoint: Sendable {
       // `isHeld` is true for this host's writer while the writer lease has expired.
       if let entry = directory.choose(endpoint, from: zone), !directory.isHeld(entry.instance) {
         if await isFresh(entry, reuse) {
-          if reuse, let pooled = takeIdle(to: entry.engine) { return pooled }
           do throws(SQLError) {
-            return try await prepare(entry.engine.connect(), to: entry, isPooled: reuse)
+            return try await connection(to: entry, for: purpose)
           } catch {
             // Retry if the instance has failed, because the cluster will soon notice that and replace the instance. A
             // pooled call also retries at the connection limit, because concurrent statements will return their
             // connections to the pool.
-            guard
-              error.code == .connectionLost || error.code == .unavailable || reuse && error.code == .tooManyConnections
-            else { throw error }
+            let waitsForPlace: Bool = purpose != .own && error.code == .tooManyConnections
+            guard error.code == .connectionLost || error.code == .unavailable || waitsForPlace else { throw error }
             last = error
           }
         } else {
@@ -332,36 +375,55 @@ public final class ClusterEndpoint: Sendable {
   }
   /// Returns a connection for tentative transactions to a reader of this process, or nil if none can be made.
   func lendTentative() async -> PooledConnection? {
-    guard let entry = directory.tentativeReader(for: endpoint),
-      let engine = entry.engine as? any TentativeEngineInstance,
-      await isFresh(entry, true)
-    else { return nil }
-    if let pooled = takeIdle(to: engine) { return pooled }
-    return try? await prepare(engine.connectTentatively(), to: entry, isPooled: true)
+    guard let entry = directory.tentativeReader(for: endpoint), await isFresh(entry, true) else { return nil }
+    return try? await connection(to: entry, for: .call, isTentative: true)
   }
-  /// Applies the endpoint's setup to a new connection, and closes the connection if that fails.
-  private func prepare(_ connection: any SQLConnection, to entry: EndpointDirectory.Entry, isPooled: Bool)
+  /// Takes a connection to an instance from the pool, or opens one.
+  private func connection(to entry: EndpointDirectory.Entry, for purpose: Purpose, isTentative: Bool = false)
     async throws(SQLError) -> PooledConnection
   {
-    var pooled = PooledConnection(connection: connection, engine: entry.engine, kept: entry.kept)
-    guard isPooled || !setup.isEmpty else { return pooled }
+    let key = IdleConnections.Key(
+      setup: purpose == .own ? setup : pooledSetup, isTentative: isTentative,
+      owner: directory.dialect == nil ? lone.owner : nil)
+    if purpose == .call, let item = entry.idle.take(key) {
+      return PooledConnection(
+        connection: item.connection, engine: entry.engine, idle: entry.idle, key: key, isResettable: item.isResettable)
+    }
+    let new = try await entry.idle.makingSpace { () async throws(SQLError) -> any SQLConnection in
+      guard isTentative, let engine = entry.engine as? any TentativeEngineInstance else {
+        return try await entry.engine.connect()
+      }
+      return try await engine.connectTentatively()
+    }
+    let isAdopted: Bool = try await prepare(new, SessionSetup(key.setup, isPooled: purpose == .call))
+    if purpose == .own, entry.role == .writer { directory.addOwn(new, to: entry.engine) }
+    return PooledConnection(
+      connection: new, engine: entry.engine, idle: entry.idle, key: key, isResettable: isAdopted,
+      isReusable: isAdopted || setup.isEmpty)
+  }
+  /// Applies a setup to a new connection, and closes the connection if that fails.
+  ///
+  /// - Returns: Whether the connection maintains the setup itself.
+  private func prepare(_ connection: any SQLConnection, _ setup: SessionSetup) async throws(SQLError) -> Bool {
+    guard setup.isPooled || !setup.statements.isEmpty else { return false }
     do throws(SQLError) {
-      let preparable = connection as? any PreparableConnection
-      if try await preparable?.adopt(SessionSetup(setup, isPooled: isPooled)) == true { return pooled }
-      for sql in setup { try await connection.execute(sql) }
+      if try await (connection as? any PreparableConnection)?.adopt(setup) == true { return true }
+      try await CallerCounters.using(nil) { () async throws(SQLError) in
+        for sql in setup.statements { try await connection.execute(sql) }
+      }
       if connection.isInTransaction { throw SessionSetup.openTransaction }
     } catch {
       connection.close()
       throw error.notingCancellation
     }
-    pooled.isReusable = setup.isEmpty
-    return pooled
+    return false
   }
   /// Returns whether an instance has the commits that the consistency level requires, after waiting briefly for them.
   ///
   /// `reuse` is false for `connect()`, which has no such requirement.
   private func isFresh(_ entry: EndpointDirectory.Entry, _ reuse: Bool) async -> Bool {
     guard reuse, consistency == .session, entry.role == .reader else { return true }
+    directory.noteOwnCommits()
     var lsn = directory.acknowledged
     // In a global database, commits may have gone to the primary Region by write forwarding. `forwarded` waits until
     // this Region has them, and returns an LSN of this Region's volume that includes them.
@@ -374,30 +436,11 @@ public final class ClusterEndpoint: Sendable {
     }
     return await entry.engine.waitUntilVisible(lsn, timeoutMilliseconds: Self.visibleMilliseconds)
   }
-  private func takeIdle(to engine: any EngineInstance) -> PooledConnection? {
-    let (found, dead) = idle.withLock { idle in
-      let dead = idle.filter { !$0.connection.isUsable }
-      idle.removeAll { !$0.connection.isUsable }
-      let i = idle.lastIndex { $0.engine === engine }
-      return (i.map { idle.remove(at: $0) }, dead)
-    }
-    found?.kept.add(-1)
-    for pooled in dead {
-      pooled.kept.add(-1)
-      pooled.connection.close()
-    }
-    return found
-  }
   func release(_ pooled: PooledConnection) {
     guard pooled.isReusable, pooled.connection.isUsable, !pooled.connection.isInTransaction else {
       return pooled.connection.close()
     }
-    let isKept = idle.withLock { idle in
-      guard idle.count(where: { $0.engine === pooled.engine }) < ClusterEndpoint.idleMax else { return false }
-      idle.append(pooled)
-      pooled.kept.add(1)
-      return true
-    }
-    if !isKept { pooled.connection.close() }
+    pooled.idle.add(
+      IdleConnections.Item(connection: pooled.connection, key: pooled.key, isResettable: pooled.isResettable))
   }
 }

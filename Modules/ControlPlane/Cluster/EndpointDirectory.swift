@@ -26,8 +26,10 @@ final class EndpointDirectory: Sendable {
     var isWarming = false
     /// Whether it is a reader whose data is known to differ from the writer's.
     var differs = false
-    /// The number of idle connections to the engine in the endpoints' pools.
-    var kept = IdleConnectionCount()
+    /// The idle connections to `engine`; a restarted instance keeps its name, but has a new engine and a new pool.
+    var idle = IdleConnections()
+    /// Whether the instance runs on another host, which reports only the connections that are in use.
+    var isRemote = false
   }
   private struct State: Sendable {
     var entries: [Entry] = []
@@ -55,6 +57,10 @@ final class EndpointDirectory: Sendable {
     var wake: (@Sendable () -> Void)?
     var routers: [@Sendable () async -> Void] = []
     var isCutOff = false
+    /// The settings that calls have made on instance endpoints and custom endpoints, which have no permanent value.
+    var loneSettings: [Endpoint: LoneSettings] = [:]
+    /// The warnings about sessions that have been reported.
+    var warnings: Set<String> = []
 
     /// The instances of this host as clients see them: a host that is cut off offers no writer, even if one still runs.
     var offered: [Entry] {
@@ -102,8 +108,15 @@ final class EndpointDirectory: Sendable {
   let tickets = Guarded<[CommitTicket]>([])
   private let state: Mutex<State>
   private let balancing: any EndpointResolver
+  /// The dialect of the cluster's engine, or nil for a custom engine.
+  let dialect: SQLDialect?
+  let counters = TaskCounters()
+  private let ownConnections = OwnConnections()
+  private let identifier: String
+  private let log: History<ClusterEvent>
 
-  init(_ configuration: ClusterConfiguration) {
+  init(_ configuration: ClusterConfiguration, dialect: SQLDialect?, log: History<ClusterEvent>) {
+    (self.dialect, identifier, self.log) = (dialect, configuration.identifier, log)
     (balancing, multipleWriters) = (configuration.balancing, configuration.multipleWriters)
     state = Mutex(State(customEndpoints: configuration.customEndpoints))
   }
@@ -117,7 +130,7 @@ final class EndpointDirectory: Sendable {
       if let i = state.entries.firstIndex(where: { $0.instance == entry.instance }) {
         let old = state.entries[i]
         state.entries[i] = entry
-        if old.engine === entry.engine { state.entries[i].kept = old.kept }
+        if old.engine === entry.engine { state.entries[i].idle = old.idle }
       } else {
         state.entries.append(entry)
       }
@@ -161,6 +174,7 @@ final class EndpointDirectory: Sendable {
     state.withLock { state in
       state.entries.removeAll { $0.instance == instance }
       state.resolvers.removeAll { $0.endpoint == .instance(instance) }
+      state.loneSettings[.instance(instance)] = nil
     }
   }
   func setCustomEndpoints(_ endpoints: [CustomEndpoint]) { state.withLock { $0.customEndpoints = endpoints } }
@@ -183,7 +197,11 @@ final class EndpointDirectory: Sendable {
           && ($0.isWarming, $0.differs) == ($1.isWarming, $1.differs)
       }
       guard !isSame, !state.isOver else { return false }
-      state.remoteEntries = entries
+      state.remoteEntries = entries.map { [old = state.remoteEntries] entry in
+        var entry: Entry = entry
+        entry.idle = old.first { $0.engine === entry.engine }?.idle ?? entry.idle
+        return entry
+      }
       return true
     }
   }
@@ -232,7 +250,36 @@ final class EndpointDirectory: Sendable {
 
   /// The LSN that reads must see in order to include all commits that were acknowledged to this process.
   var acknowledged: LSN { state.withLock { $0.acknowledged } }
-  func noteAcknowledged(_ lsn: LSN) { state.withLock { $0.acknowledged = max($0.acknowledged, lsn) } }
+  /// Records the writer's current LSN, which covers all commits so far, so that later reads can wait for it.
+  func noteAcknowledged(by engine: any EngineInstance) {
+    guard engine.role == .writer, let position = engine.position else { return }
+    state.withLock { $0.acknowledged = max($0.acknowledged, position) }
+  }
+  /// Makes later reads see the commits of a connection to the writer that `connect()` returns.
+  func addOwn(_ connection: any SQLConnection, to engine: any EngineInstance) {
+    noteOwnCommits()
+    ownConnections.add(connection, to: engine)
+  }
+  /// Advances `acknowledged` over the commits of the connections from `connect()`.
+  func noteOwnCommits() {
+    ownConnections.visitEngines { engine in
+      noteAcknowledged(by: engine)
+      // After a failover, only the new writer has a position that covers those commits.
+      for entry in entries where entry.role == .writer && entry.engine !== engine { noteAcknowledged(by: entry.engine) }
+    }
+  }
+  func loneSettings(of endpoint: Endpoint) -> LoneSettings {
+    state.withLock { state in
+      let settings: LoneSettings = state.loneSettings[endpoint] ?? LoneSettings()
+      state.loneSettings[endpoint] = settings
+      return settings
+    }
+  }
+  /// Reports a call's use of its session, unless the same message has been reported before.
+  func warnOnce(_ message: String) {
+    guard state.withLock({ $0.warnings.insert(message).inserted }) else { return }
+    Cluster.warn("sessionSetting", message, of: identifier, in: log)
+  }
   var forwarded: ForwardedCommits? {
     get { state.withLock { $0.forwarded } }
     set { state.withLock { $0.forwarded = newValue } }
@@ -311,16 +358,9 @@ final class EndpointDirectory: Sendable {
   }
 }
 
-/// Counts the idle pooled connections to one engine, which are not clients and so do not prevent a pause.
-final class IdleConnectionCount: Sendable {
-  private let number = Atomic(0)
-  var count: Int { number.load(ordering: .sequentiallyConsistent) }
-  func add(_ count: Int) { number.add(count, ordering: .sequentiallyConsistent) }
-}
-
 extension EndpointDirectory.Entry {
   var member: EndpointMember {
-    EndpointMember(
-      instance, role: role, zone: zone, isAvailable: isAvailable, connections: engine.statistics.connections)
+    let connections: Int = max(0, engine.statistics.connections - (isRemote ? 0 : idle.count))
+    return EndpointMember(instance, role: role, zone: zone, isAvailable: isAvailable, connections: connections)
   }
 }

@@ -29,7 +29,7 @@ final class PooledRowSource: SQLRowSource {
   /// Records the statement's commits and returns the connection, or returns nil if that has been done.
   private func finish() -> ClusterEndpoint.PooledConnection? {
     guard let pooled = pooled.withLock({ $0.take() }) else { return nil }
-    endpoint.noteAcknowledged(by: pooled.engine)
+    endpoint.directory.noteAcknowledged(by: pooled.engine)
     return pooled
   }
   func next() async throws(SQLError) -> [SQLRow] {

@@ -70,7 +70,8 @@ extension DefinitionService {
   }
   /// Runs a query on the writer, or returns nil if no writer responds within five seconds.
   func askWriter(_ sql: String) async -> [SQLRow]? {
-    await withTimeout(milliseconds: 5000) { [cluster] in try? await cluster.writer.rows(sql) }.flatMap(\.self)
+    await withTimeout(milliseconds: 5000) { [cluster] in try? await cluster.writer.withoutLoneSettings.rows(sql) }
+      .flatMap(\.self)
   }
   /// Runs `body`, which checks parameters or changes secrets, after all earlier calls of this method have finished.
   func serialized<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) async throws -> T {

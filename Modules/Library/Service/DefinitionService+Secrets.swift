@@ -53,7 +53,7 @@ extension DefinitionService {
         throw ManagementError(.invalidArgument, "the step must be start, switch or finish")
       }
       // This resumes a paused cluster, and waits for a failover to end.
-      _ = try await cluster.writer.rows("select 1")
+      _ = try await cluster.writer.withoutLoneSettings.rows("select 1")
       guard await cluster.writerState.writer?.address != nil || deployment.host == nil && deployment.region == nil
       else {
         throw ManagementError(
@@ -130,7 +130,7 @@ extension ServerEngine {
   /// Gives the superuser a password, which is generated if it is nil, and stores it.
   func changePassword(to wanted: String?, in running: Cluster) async throws {
     // This resumes a paused cluster, and waits for a failover to end.
-    _ = try await running.writer.rows("select 1")
+    _ = try await running.writer.withoutLoneSettings.rows("select 1")
     let change = try await onThread(throwing: { try engine.passwordChange(to: wanted) })
     do throws(SQLError) { try await run(passwordChange: change.statement, in: running) } catch {
       // The error's full description contains the statement, and so may contain the password.

@@ -34,6 +34,8 @@ package struct CommitTicket: Hashable, Sendable {
   }
   /// The client's next attempt, which may begin once the outcome of this one is known.
   package var next: CommitTicket { CommitTicket(client: client, attempt: attempt + 1) }
+  /// Returns whether a statement changes the table of tickets, and so is none of the caller's.
+  package static func isOwn(_ sql: String) -> Bool { sql.hasPrefix(insert) || sql == expire }
 
   /// Associates the current transaction with this attempt; call it before any other statement.
   package func claim(in session: any SQLSession) throws(SQLError) {

@@ -11,7 +11,7 @@ public struct EndpointMember: Hashable, Sendable {
   public var zone: ZoneID
   /// Whether the instance accepts new connections.
   public var isAvailable: Bool
-  /// The number of open connections to the instance.
+  /// The number of connections to the instance that are in use, which excludes the idle ones in the endpoints' pools.
   public var connections: Int
 
   /// Creates a member.

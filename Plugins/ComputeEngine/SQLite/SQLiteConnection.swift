@@ -135,13 +135,15 @@ public final class SQLiteConnection: Sendable {
   /// - Parameter finished: Called once on the connection's thread, before the feed reports its end or error. It
   ///   receives whether a transaction is open then, and whether the statement failed.
   func feed(
-    _ sql: String, parameters: [SQLiteValue],
+    _ sql: String, parameters: [SQLiteValue], caller: CallerCounters? = nil,
     finished: (@Sendable (_ isInTransaction: Bool, _ failed: Bool) -> Void)? = nil
   ) -> RowFeed<SQLiteRow, SQLiteError> {
     let closed = SQLiteError(code: SQLITE_MISUSE, message: "the connection is closed", sql: sql)
     return RowFeed(queue, batch: 64, closed: closed, cancelled: SQLiteConnection.cancelled, interruption()) {
       SQLiteError(code: SQLITE_INTERRUPT, message: $0.message, sql: sql, isOutcomeUnknown: $0.isOutcomeUnknown)
     } produce: { session, sink throws(SQLiteError) in
+      session.counters.caller = caller
+      defer { session.counters.caller = nil }
       guard try session.isReadOnly(sql) else { return sink.rows = try session.query(sql, parameters: parameters) }
       try session.forEachRow(sql, parameters: parameters) { row in
         sink.rows.append(row)

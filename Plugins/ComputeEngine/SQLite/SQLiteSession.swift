@@ -29,6 +29,7 @@ public final class SQLiteSession {
   /// The functions that call models, if the cluster has any.
   var models: ModelFunctions?
   let authorizer = SessionAuthorizer()
+  let counters = CounterOverlay()
   private var statements: [String: SQLiteStatement] = [:]
   private var order: [String] = []
   /// Whether `transaction` is running a read-only transaction.
@@ -114,7 +115,7 @@ public final class SQLiteSession {
   @discardableResult
   public func execute(_ sql: String, parameters: [SQLiteValue]) throws(SQLiteError) -> Int {
     try run(sql, parameters) { _ in true }
-    return Int(sqlite3_changes64(handle))
+    return Int(counters.inheritedChanges ?? sqlite3_changes64(handle))
   }
   /// Runs statements without caching their prepared forms.
   func executeOnce(_ sql: String) throws(SQLiteError) { try run(sql, [], isKept: false) { _ in true } }
@@ -265,6 +266,8 @@ public final class SQLiteSession {
   private func run(
     _ statement: SQLiteStatement, _ parameters: [SQLiteValue], _ body: (() -> SQLiteRow) -> Bool
   ) throws(SQLiteError) {
+    counters.begin(statement, on: handle)
+    defer { counters.end(on: handle) }
     guard let models else { return try runScanning(statement, parameters, body) }
     try models.run(statement, body) { [self] body throws(SQLiteError) in try runScanning(statement, parameters, body) }
   }

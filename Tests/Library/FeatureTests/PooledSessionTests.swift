@@ -17,15 +17,18 @@ import Testing
       for error in errors { #expect(error?.message.contains("transaction { }") == true) }
       try await writer.execute("BEGIN; INSERT INTO t VALUES (2); COMMIT")
       #expect(try await writer.integer("SELECT sum(v) FROM t") == 2)
-      // Ordinary statements keep the session, with its caches and this counter.
-      #expect(try await writer.integer("SELECT total_changes()") == 1)
+      // Ordinary statements keep the connection, with its caches.
+      let opened = cluster.writer.currentEngine?.statistics.connectionsOpened
+      try await writer.execute("INSERT INTO t VALUES (3)")
+      #expect(opened != nil && cluster.writer.currentEngine?.statistics.connectionsOpened == opened)
 
       let changes = [
         ("SELECT 1; /* */ PRAGMA query_only(1)", "PRAGMA query_only"),
         ("CREATE TABLE temp.u (v)", "SELECT count(*) FROM sqlite_temp_master"),
         ("ATTACH ':memory:' AS a", "SELECT count(*) FROM pragma_database_list WHERE name = 'a'"),
       ]
-      for (change, probe) in changes {
+      for (statements, probe) in changes {
+        let change = statements + "; SELECT 1"
         try await writer.execute(change)
         #expect(try await writer.integer(probe) == 0, "\(change)")
         for try await _ in writer.query(change) {}
@@ -44,7 +47,7 @@ import Testing
       try await writer.execute("CREATE TABLE p (id INTEGER PRIMARY KEY); CREATE TABLE c (p REFERENCES p)")
       for failsOver in [false, true] {
         if failsOver { try await cluster.failover() }
-        try await writer.execute("PRAGMA foreign_keys = OFF")
+        try await writer.execute("PRAGMA foreign_keys = OFF; SELECT 1")
         await withDiscardingTaskGroup { group in
           for _ in 0..<4 { group.addTask { _ = try? await writer.execute("INSERT INTO c VALUES (1)") } }
         }

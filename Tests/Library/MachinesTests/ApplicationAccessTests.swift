@@ -62,7 +62,8 @@ private final class Peer: MessageReceiver {
         "PRAGMA temp_store_directory", "SELECT load_extension('\(path)')",
       ]
       for sql in forbidden {
-        let reason = await refusal { try await application.patientWriter.execute(sql) }
+        // Without the second statement, the endpoint itself would refuse an ATTACH.
+        let reason = await refusal { try await application.patientWriter.execute(sql + "; SELECT 1") }
         #expect(reason.contains("authoriz") || reason.contains("fts3_tokenizer"), "\(sql): \(reason)")
       }
       #expect(!Files.exists(path))

@@ -43,12 +43,23 @@ import Testing
     #expect(call == SQLCall(step: .batch, session: 1, number: 2, values: ["a"]))
     try await onBoth { _, endpoint in
       await #expect(throws: SQLError.self) { try await endpoint.execute("BEGIN") }
-      try await endpoint.execute("PRAGMA foreign_keys = ON")
+      try await endpoint.execute("PRAGMA foreign_keys = ON; SELECT 1")
       #expect(try await endpoint.rows("PRAGMA foreign_keys")[0][0] == 0)
       let prepared = endpoint.with(setup: ["PRAGMA foreign_keys = ON"])
-      try await prepared.execute("PRAGMA foreign_keys = OFF")
+      try await prepared.execute("PRAGMA foreign_keys = OFF; SELECT 1")
       #expect(try await prepared.rows("PRAGMA foreign_keys")[0][0] == 1)
     }
+  }
+
+  @Test func countersFollowWhatEarlierReleasesRead() {
+    let counters = SessionCounters(lastRowID: -2, totalChanges: 3)
+    var suffix: [UInt8] = []
+    suffix.append(values: [-2, .null, 3])
+    var (call, reply) = (SQLCall(step: .execute, session: 1, texts: ["a"]), SQLReply(count: 1))
+    let (plainCall, plainReply) = (call.encoded, reply.encoded)
+    (call.counters, reply.counters) = (counters, counters)
+    #expect(call.encoded == plainCall + suffix && reply.encoded == plainReply + suffix)
+    #expect(SQLCall(call.encoded) == call && SQLReply(reply.encoded, of: "a", to: nil) == reply)
   }
 
   @Test func transactionsErrorsAndClosing() async throws {

@@ -39,6 +39,27 @@
         }
         let expected: [[SQLValue]] = [[1, "one"]]
         #expect(rows == expected)
+        try await checkSessions(cluster.writer)
+      }
+      private func checkSessions(_ db: ClusterEndpoint) async throws {
+        try await db.execute(
+          "CREATE TABLE numbered (id INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO numbered VALUES ()")
+        for sql in [
+          "USE information_schema", "SET sql_mode = ''", "SET @a = 1", "SET NAMES latin1", "SET foreign_key_checks = 0",
+          "CREATE TEMPORARY TABLE a (v INT)", "SELECT GET_LOCK('a', 0)", "SELECT LAST_INSERT_ID()",
+        ] {
+          let error = await #expect(throws: SQLError.self) { try await db.execute(sql) }
+          #expect(error?.message.contains("connect()") == true, "\(sql)")
+        }
+        for sql in ["SET NAMES utf8mb4", "SET autocommit = 1", "SET ROLE NONE", "SET innodb_lock_wait_timeout = 77"] {
+          try await db.execute(sql)
+        }
+        #expect(try await db.rows("SELECT @@innodb_lock_wait_timeout")[0][0] == 77)
+        let key: SQLValue = try await db.transaction { session in
+          try session.execute("INSERT INTO numbered VALUES ()")
+          return try session.query("SELECT LAST_INSERT_ID()")[0][0]
+        }
+        #expect(key == 2)
       }
     }
 

@@ -49,6 +49,7 @@ extension PostgreSQLTests {
         #expect(try await cluster.writer.rows("SELECT sum(n - id)::bigint FROM t")[0].get(0, as: Int.self) == 100_000)
         await #expect(throws: SQLError.self) { try await cluster.writer.execute("SELECT * FROM missing") }
         try await Self.checkPooledCalls(on: cluster.writer)
+        try await PooledSessionChecks(cluster: cluster).run()
         // The cluster's log has the servers' lines, from the first one on, and ends with it.
         let log = cluster.serverLog
         await cluster.stop()
@@ -68,7 +69,7 @@ extension PostgreSQLTests {
       let state = "SELECT current_setting('search_path'), current_setting('work_mem'), pg_backend_pid()"
       let before = try await writer.rows(state)
       #expect(before[0][0] == "a")
-      try await writer.execute("SET search_path = b; SET work_mem = 77")
+      try await writer.execute("SET search_path = b; SET work_mem = 77; SELECT 1")
       #expect(try await writer.rows(state) == before)
       for try await _ in writer.query("SELECT set_config('work_mem', '77', false)") {}
       #expect(try await writer.rows(state) == before)

@@ -226,9 +226,3 @@ final class OptimisticConnection: SQLBatchConnection {
     }
   }
 }
-
-private final class LoadedRows: SQLRowSource {
-  private let rows: Guarded<[SQLRow]>
-  init(_ rows: [SQLRow]) { self.rows = Guarded(rows) }
-  func next() async throws(SQLError) -> [SQLRow] { rows.withLock { exchange(&$0, with: []) } }
-}

@@ -72,6 +72,7 @@ final class OptimisticWriter: Sendable {
   {
     guard let pooled = await local.lendTentative() else { return nil }
     defer { local.release(pooled) }
+    CallerCounters.current?.rewind()
     let ran = Guarded<(TransactionRecord, Result<T, any Error>)?>(nil)
     // The transaction always throws, in order to roll back. If it fails before `body` has run, or the record becomes
     // too large, `ran` stays nil.
@@ -144,6 +145,7 @@ final class OptimisticWriter: Sendable {
       var isResolved = true
       defer { if isResolved { writer.directory.tickets.withLock { $0.append(ticket.next) } } }
       let verdict: Verdict
+      CallerCounters.current?.rewind()
       do { verdict = try await attempt(ticket) } catch {
         isResolved = !error.isOutcomeUnknown
         throw error
@@ -162,7 +164,9 @@ final class OptimisticWriter: Sendable {
     let deadline = ContinuousClock.now + Self.outcomeTimeout
     while true {
       // Use a separate task, so that one attempt to resolve the ticket is made even if the caller is canceled.
-      let question = Task { [writer] in try await writer.transaction(.write) { try ticket.resolve(in: $0) } }
+      let question = Task { [writer = writer.withoutLoneSettings] in
+        try await writer.transaction(.write) { try ticket.resolve(in: $0) }
+      }
       let answer: Result<Bool, any Error> = await withTaskCancellationHandler {
         await question.result
       } onCancel: {
@@ -172,7 +176,10 @@ final class OptimisticWriter: Sendable {
         }
       }
       switch answer {
-      case .success(true): return .accepted
+      case .success(true):
+        // The reply with the transaction's counters may have been lost.
+        CallerCounters.current?.values = SessionCounters()
+        return .accepted
       case .success(false):
         return .lost(SQLError(.connectionLost, "the writer was lost, and the transaction was not committed"))
       case .failure(let failure):

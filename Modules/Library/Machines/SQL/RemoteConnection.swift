@@ -162,8 +162,11 @@ final class RemoteConnection: SQLBatchConnection, PreparableConnection {
   private func call(
     _ step: SQLCall.Step, number: UInt64 = 0, _ texts: [String] = [], _ values: [SQLValue] = [], mayCommit: Bool? = nil
   ) async throws(SQLError) -> SQLReply {
-    let call = SQLCall(step: step, session: session, number: number, texts: texts, values: values)
+    var call = SQLCall(step: step, session: session, number: number, texts: texts, values: values)
+    let caller: CallerCounters? = step == .open ? nil : CallerCounters.current
+    if step.beginsCall { call.counters = caller?.values }
     let reply = try await reply(to: call, mayCommit: mayCommit)
+    caller?.values = reply.counters ?? SessionCounters()
     if let failure = reply.failure { throw failure.notingCancellation }
     return reply
   }

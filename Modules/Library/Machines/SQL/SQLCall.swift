@@ -34,6 +34,9 @@ struct SQLCall: Hashable, Sendable {
     ///
     /// If the engine has a new progress message, the reply has one row with that message.
     case progress
+
+    /// Whether the step, unless it is part of a transaction, begins a call of the connection's user.
+    var beginsCall: Bool { [.execute, .rows, .source, .batch, .beginReading, .beginWriting].contains(self) }
   }
   var step: Step
   /// The caller's number for the connection.
@@ -41,6 +44,8 @@ struct SQLCall: Hashable, Sendable {
   var number: UInt64 = 0
   var texts: [String] = []
   var values: [SQLValue] = []
+  /// The counters of the task that begins a pooled call; earlier releases ignore them.
+  var counters: SessionCounters?
 
   var encoded: [UInt8] {
     var bytes = [step.rawValue]
@@ -48,6 +53,7 @@ struct SQLCall: Hashable, Sendable {
     bytes.appendInteger(number)
     bytes.append(texts: texts)
     bytes.append(values: values)
+    bytes.append(counters: counters)
     return bytes
   }
 }
@@ -63,6 +69,8 @@ struct SQLReply: Hashable, Sendable {
   /// An LSN at or above everything that the instance shows or has acknowledged after the step; zero if it is unknown.
   var position = LSN.zero
   var rows: [SQLRow] = []
+  /// The current values of the counters that the call has sent; earlier releases never return them.
+  var counters: SessionCounters?
 
   var encoded: [UInt8] {
     let flags = [isInTransaction, hasMore, failure?.isOutcomeUnknown == true, failure?.isFinal == true]
@@ -74,6 +82,7 @@ struct SQLReply: Hashable, Sendable {
     bytes.append(texts: rows.first?.columns ?? [])
     bytes.appendInteger(UInt32(rows.count))
     for row in rows { bytes.append(values: row.values) }
+    bytes.append(counters: counters)
     return bytes
   }
 }
@@ -96,7 +105,7 @@ extension SQLCall {
       guard let step = Step(rawValue: try reader.u8()) else { return nil }
       return SQLCall(
         step: step, session: try reader.u64(), number: try reader.u64(), texts: try reader.texts(),
-        values: try reader.values())
+        values: try reader.values(), counters: reader.counters())
     }
     guard let call else { return nil }
     self = call
@@ -123,6 +132,7 @@ extension SQLReply {
         guard values.count == columns.count else { return nil }
         reply.rows.append(SQLRow(columns: columns, values: values))
       }
+      reply.counters = reader.counters()
       return reply
     }
     guard let reply else { return nil }
@@ -130,7 +140,21 @@ extension SQLReply {
   }
 }
 
+extension ByteReader {
+  /// Reads the optional counters at the end of a message.
+  fileprivate mutating func counters() -> SessionCounters? {
+    guard remaining > 0, let fields = try? values(), fields.count >= 3 else { return nil }
+    let numbers: [Int64?] = fields.map { if case .integer(let number) = $0 { number } else { nil } }
+    return SessionCounters(lastRowID: numbers[0], changes: numbers[1], totalChanges: numbers[2] ?? 0)
+  }
+}
+
 extension [UInt8] {
+  fileprivate mutating func append(counters: SessionCounters?) {
+    guard let counters else { return }
+    let numbers: [Int64?] = [counters.lastRowID, counters.changes, counters.totalChanges]
+    append(values: numbers.map { $0.map(SQLValue.integer) ?? SQLValue.null })
+  }
   fileprivate func decoded<T>(_ body: (inout ByteReader) throws(DecodeError) -> T?) -> T? {
     withUnsafeBytes { bytes in
       var reader = ByteReader(bytes, structure: "SQL between hosts")

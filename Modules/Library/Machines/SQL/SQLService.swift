@@ -20,6 +20,7 @@ final class SQLService: Sendable {
   }
   /// The number of ticks after which an unlisted session is closed, so that its locks do not outlive its client.
   private static let unclaimedMax = 50
+  private static let instanceGone = SQLError(.connectionLost, "the instance has stopped or changed its role")
 
   private let cluster: Cluster
   private let sessions = Guarded<[Key: Entry]>([:])
@@ -41,14 +42,15 @@ final class SQLService: Sendable {
     case .open, .wait:
       guard let instance = cluster.offered.first(where: { $0.member.instance.name == call.texts.first }),
         call.step == .wait || instance.member.isAvailable && instance.run == call.number
-      else { throw SQLError(.connectionLost, "the instance has stopped or changed its role") }
+      else { throw Self.instanceGone }
       if call.step == .wait, case .integer(let milliseconds)? = call.values.first {
         let shows = await instance.engine.waitUntilVisible(
           LSN(call.number), timeoutMilliseconds: UInt64(clamping: milliseconds))
         return SQLReply(count: shows ? 1 : 0)
       }
-      let connection = try await instance.engine.connect()
-      if key.isApplication { try await Self.confine(connection) }
+      let connection = try await ServedConnection(instance.idle) { [cluster] () async throws(SQLError) in
+        try await Self.connect(to: instance, of: cluster, isApplication: key.isApplication)
+      }
       let session = ServedSession(connection, instance.engine)
       sessions.withLock { $0.updateValue(Entry(session: session), forKey: key) }?.session.close()
       return SQLReply()
@@ -59,9 +61,23 @@ final class SQLService: Sendable {
       guard let session = sessions.withLock({ $0[key]?.session }) else {
         throw SQLError(.connectionLost, "the instance's host closed the connection because this host was unreachable")
       }
+      if call.step.beginsCall { try await session.served.resume() }
       try await cluster.awaitLease(for: session.instance)
       return await session.answer(call)
     }
+  }
+  /// Connects to an instance, provided that it has neither restarted nor changed its role.
+  private static func connect(to instance: OfferedInstance, of cluster: Cluster, isApplication: Bool)
+    async throws(SQLError) -> any SQLConnection
+  {
+    let connection = try await instance.idle.makingSpace { () async throws(SQLError) -> any SQLConnection in
+      guard let now = cluster.offered.first(where: { $0.engine === instance.engine }), now.member.isAvailable,
+        now.run == instance.run, now.member.role == instance.member.role
+      else { throw instanceGone }
+      return try await instance.engine.connect()
+    }
+    if isApplication { try await confine(connection) }
+    return connection
   }
 
   /// Denies a connection access to files outside the volume, or closes it if its engine cannot do that.
@@ -125,19 +141,20 @@ private final class ServedSession: Sendable {
     /// interrupted.
     var begun: UInt64 = 0
     var interrupted: UInt64 = 0
+    /// The counters that the caller has sent with its latest call.
+    var counters: CallerCounters?
     var isClosed = false
   }
   /// The target size of a reply; the row that reaches it is the last one in the reply.
   private static let replyBytes = 1 << 20
 
-  private let connection: any SQLConnection
+  let served: ServedConnection
   private let engine: any EngineInstance
   private let state = Guarded(State())
 
-  init(_ connection: any SQLConnection, _ engine: any EngineInstance) {
-    (self.connection, self.engine) = (connection, engine)
-  }
+  init(_ served: ServedConnection, _ engine: any EngineInstance) { (self.served, self.engine) = (served, engine) }
 
+  private var connection: any SQLConnection { served.connection }
   var instance: InstanceIdentifier { connection.instance }
 
   func close() {
@@ -146,12 +163,25 @@ private final class ServedSession: Sendable {
       return state
     }
     last.transaction?.abort()
-    connection.close()
+    served.close()
   }
   func answer(_ call: SQLCall) async -> SQLReply {
+    let counters: CallerCounters? = state.withLock { state in
+      if call.step.beginsCall, state.transaction == nil { state.counters = call.counters.map(CallerCounters.init) }
+      return state.counters
+    }
     var reply: SQLReply
-    do throws(SQLError) { reply = try await performLocally(call) } catch { reply = SQLReply(failure: error) }
+    do throws(SQLError) {
+      reply = try await CallerCounters.using(counters) { () async throws(SQLError) in try await performLocally(call) }
+    } catch { reply = SQLReply(failure: error) }
     (reply.isInTransaction, reply.position) = (connection.isInTransaction, engine.position ?? .zero)
+    reply.counters = counters?.values
+    // These three steps can overlap with others, so their end does not show that the connection is idle.
+    if ![.interrupt, .progress, .drop].contains(call.step), !reply.isInTransaction,
+      state.withLock({ $0.transaction == nil && $0.pendingRows.isEmpty })
+    {
+      served.suspend()
+    }
     return reply
   }
 
@@ -187,8 +217,7 @@ private final class ServedSession: Sendable {
     case .execute: return SQLReply(count: try await connection.execute(sql, parameters: call.values))
     case .batch:
       guard let setup = call.setup else { return await run(batch: call.texts) }
-      let isAdopted = try await (connection as? any PreparableConnection)?.adopt(setup)
-      return SQLReply(count: isAdopted == true ? 1 : 0)
+      return SQLReply(count: try await served.adopt(setup) ? 1 : 0)
     case .rows: return try await more(of: (connection.rows(sql, parameters: call.values)[...], nil), call.number)
     case .source:
       // This step does not wait for the first row, because the caller applies its statement timeout only to the `more`

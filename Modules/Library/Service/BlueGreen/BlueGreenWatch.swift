@@ -55,7 +55,7 @@ final class BlueGreenWatch: ClusterFeature {
   static func discardClosedConnections(of cluster: Cluster) async {
     for _ in 0..<100 {
       do throws(SQLError) {
-        _ = try await cluster.writer.rows("SELECT 1")
+        _ = try await cluster.writer.withoutLoneSettings.rows("SELECT 1")
         return
       } catch {
         guard error.code == .connectionLost || error.engineCode.hasSuffix("57P01") else { return }

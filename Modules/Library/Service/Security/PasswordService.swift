@@ -99,7 +99,7 @@ actor PasswordService {
     // one of them.
     for attemptsLeft in (0...16).reversed() {
       do throws(SQLError) {
-        _ = try await cluster.writer.rows("select 1")
+        _ = try await cluster.writer.withoutLoneSettings.rows("select 1")
         break
       } catch { if error.code != .connectionLost || attemptsLeft == 0 { throw error } }
     }

@@ -162,7 +162,7 @@ extension ServerEngine {
         return try await onThread(throwing: { () throws(SQLError) in try engine.alterMasterUser([statement]) })
       }
     #endif
-    _ = try await cluster.writer.execute(statement)
+    _ = try await cluster.writer.withoutLoneSettings.execute(statement)
   }
 }
 

@@ -33,6 +33,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
         $0.onProgress { text in self?.progress.withLock { $0 = text } }
         // A tentative transaction needs no log, because the writer logs and audits its statements when it replays them.
         if !isTentative { $0.log = log }
+        $0.counters.install(on: $0.handle)
         $0.enable(features, counts: counts, isInterrupted: $1)
       }
     } catch { throw SQLError(error, instance, isEnded: owner.isTerminated) }
@@ -80,7 +81,9 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     let outcome: Result<(T, Bool), any Error>
     do {
       let connection = try await current()
-      let value = try await connection.perform { session in
+      let value = try await connection.perform { [caller = CallerCounters.current] session in
+        session.counters.caller = caller
+        defer { session.counters.caller = nil }
         let result = Result { try body(session) }
         return (result, !session.isAutocommit)
       }
@@ -132,7 +135,8 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
   func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
     guard instanceState.begin(isInTransaction: isInTransaction) else { throw refusal(of: sql) }
     let wasIn = isInTransaction
-    let feed = try await currentForQuery(wasIn: wasIn).feed(sql, parameters: parameters) { [self] isIn, failed in
+    let thread = try await currentForQuery(wasIn: wasIn)
+    let feed = thread.feed(sql, parameters: parameters, caller: CallerCounters.current) { [self] isIn, failed in
       settle(wasIn: wasIn, isIn: isIn, isQuery: true, failed: failed)
     }
     return Source(self, feed)
