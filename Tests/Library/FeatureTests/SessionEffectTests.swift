@@ -101,7 +101,8 @@ import Testing
       #expect(warnings(of: cluster).isEmpty)
 
       try await db.execute("PRAGMA cache_size = 7")
-      try await plain.execute("PRAGMA foreign_keys = ON; CREATE TABLE u (v)")
+      let (off, on) = (route == .direct ? "" : "PRAGMA foreign_keys = OFF; SELECT 1; ", "PRAGMA foreign_keys = ON")
+      try await plain.execute(off + on + "; CREATE TABLE u (v)")
       #expect(warnings(of: cluster).map { $0.contains("cache_size") } == [true, false])
     }
   }

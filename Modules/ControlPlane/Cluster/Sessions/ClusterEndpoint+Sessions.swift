@@ -15,7 +15,7 @@ extension ClusterEndpoint {
     try await requireEffect(of: unused, hasParameters: !values.isEmpty, in: sql)
     let result: T = try await withCounters(isChanging: script.setsMemory, run)
     for statement in unused { settle(statement) }
-    if dialect == .sqlite, unused.isEmpty { warnOfForeignKeys(in: script) }
+    if dialect == .sqlite { warnOfForeignKeys(in: script) }
     return result
   }
   /// Runs a transaction by passing a checked form of `body` to `run`.
@@ -125,10 +125,9 @@ extension ClusterEndpoint {
           + "apply it to every call")
     }
   }
-  /// Warns of a script that turns foreign keys on for itself, because a schema often begins with that statement.
+  /// Warns of a script that leaves foreign keys on, as schemas and migrations often do, if later calls lack them.
   private func warnOfForeignKeys(in script: SessionScript) {
-    let changes: [SessionStatement] = script.statements.filter { $0.name == "foreign_keys" }
-    guard !changes.isEmpty, changes.allSatisfy({ $0.effect == .lone }),
+    guard script.statements.last(where: { $0.name == "foreign_keys" })?.effect == .lone,
       !pooledSetup.contains(where: { $0.lowercased().contains("foreign_keys") })
     else { return }
     directory.warnOnce(
