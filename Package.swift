@@ -623,7 +623,8 @@ let package = Package(
       name: "GRDBTests",
       dependencies: [
         "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisGRDB", "BorealisSQLite", "BorealisSystem",
-        "BorealisVolume", .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
+        "BorealisTestSupport", "BorealisVolume",
+        .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
       ], path: "Tests/Plugins/GRDBTests"),
     .testTarget(
       name: "LifecycleTests",

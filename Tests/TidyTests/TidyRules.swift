@@ -95,7 +95,7 @@ enum TidyRules {
   }
   /// Names that other packages, or the language, call by themselves.
   private static let witnesses: Set<Substring> = [
-    "defaultValueDescription",
+    "defaultValueDescription", "immediateInitialValue",
     "OutboundIn", "handlerAdded", "handlerRemoved", "channelReadComplete", "channelWritabilityChanged",
     "channelInactive", "allKeys", "nestedContainer", "nestedUnkeyedContainer", "callAsFunction",
   ]

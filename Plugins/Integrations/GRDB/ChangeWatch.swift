@@ -9,7 +9,7 @@
       let value = Mutex<Int?>(nil)
     }
     private struct State: Sendable {
-      var observations = 0
+      var observations: [PoolObservation] = []
       /// The number of the current polling loop; loops with a lower number stop.
       var generation = 0
     }
@@ -28,27 +28,34 @@
     }
 
     /// Registers an observation, and starts polling if it is the only one.
-    func begin() {
+    func begin(_ observation: PoolObservation) {
       let generation: Int? = state.withLock { state in
-        state.observations += 1
-        guard state.observations == 1 else { return nil }
+        state.observations.append(observation)
+        guard state.observations.count == 1 else { return nil }
         state.generation += 1
         return state.generation
       }
       if let generation { poll(generation) }
     }
     /// Unregisters an observation; polling stops after the last one.
-    func leave() { state.withLock { $0.observations -= 1 } }
+    func leave(_ observation: PoolObservation) { state.withLock { $0.observations.removeAll { $0 === observation } } }
     /// Stops polling before the connection is closed.
     func end() { state.withLock { $0.generation += 1 } }
 
     private func poll(_ generation: Int) {
-      guard state.withLock({ $0.generation == generation && $0.observations > 0 }) else { return }
+      guard state.withLock({ $0.generation == generation && !$0.observations.isEmpty }) else { return }
       queue.asyncWriteWithoutTransaction { [weak self] db in
         guard let self else { return }
-        // An error is ignored, because the next poll tries again. If the error persists, the application learns of it
-        // through its own reads.
-        try? notify(db)
+        do {
+          try notify(db)
+        } catch DatabaseError.SQLITE_BUSY, DatabaseError.SQLITE_INTERRUPT, DatabaseError.SQLITE_ABORT {
+          // These errors are transient, and the next poll tries again.
+        } catch {
+          // After a failover, for example, every read fails, and the observations must end with that error.
+          for observation in state.withLock({ $0.observations }) {
+            if observation.hasEnded { leave(observation) } else { observation.restart() }
+          }
+        }
         let later = DispatchTime.now() + .milliseconds(VolumeDatabasePool.observationIntervalMilliseconds)
         DispatchQueue.global().asyncAfter(deadline: later) { [weak self] in self?.poll(generation) }
       }

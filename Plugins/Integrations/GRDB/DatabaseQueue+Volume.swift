@@ -11,6 +11,9 @@
     /// instance, the queue is read-only, and each read sees the commits that the reader has applied when the read
     /// begins.
     ///
+    /// After a failover, the queue throws `SQLITE_IOERR` and must be reopened. A write that throws this error may have
+    /// been committed.
+    ///
     ///     let queue = try DatabaseQueue(borealis: vfs, "/orders.db")      // was: DatabaseQueue(path: "orders.db")
     ///     try queue.write { db in try Order(what: "tea").insert(db) }
     ///

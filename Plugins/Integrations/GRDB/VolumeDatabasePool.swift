@@ -17,6 +17,9 @@
   /// `ValueObservation` sees the commits of other connections, because the pool polls for changes every
   /// `observationIntervalMilliseconds` while observations exist.
   ///
+  /// The pool does not follow a failover. Afterwards, its reads and writes throw `SQLITE_IOERR`, and its observations
+  /// end with that error, so open a new pool. A write that throws this error may have been committed.
+  ///
   /// Differences from `DatabasePool`: no `makeSnapshot` (use a `read`), and observations fetch on the writing
   /// connection, as those of a `DatabaseQueue` do.
   public final class VolumeDatabasePool: Sendable {
@@ -185,11 +188,11 @@
       observation: ValueObservation<Reducer>, scheduling scheduler: some ValueObservationScheduler,
       onChange: @escaping @Sendable (Reducer.Value) -> Void
     ) -> AnyDatabaseCancellable {
-      let inner = writer._add(observation: observation, scheduling: scheduler, onChange: onChange)
-      watch.begin()
+      let inner = PoolObservation(observation, on: writer, scheduling: scheduler, onChange: onChange)
+      watch.begin(inner)
       return AnyDatabaseCancellable { [watch] in
         inner.cancel()
-        watch.leave()
+        watch.leave(inner)
       }
     }
   }
