@@ -205,40 +205,8 @@ struct VolumeOpener: Sendable {
   private func recover(
     voiding count: UInt64?, lost: [NodeID], driver: RebuildDriver? = nil
   ) throws(VolumeError) -> (metadata: VolumeMetadata, opened: OpenedVolume) {
-    var metadata: VolumeMetadata
-    var epoch: VolumeEpoch
-    while true {
-      do throws(MetadataStoreError) {
-        guard let found = try access.metadataStore.load() else {
-          throw MetadataStoreError(.notFound, "no volume exists in this storage location")
-        }
-        if found.isBeingCreated {
-          guard try RecordsProbe.firstHolder(access, until: deadline) != nil else {
-            throw MetadataStoreError(.notFound, "the creation of the volume was interrupted; create it again")
-          }
-          // Records are written only after creation has finished, so this metadata is an outdated copy.
-          try access.metadataStore.finishCreation(at: found.epoch)
-        }
-        metadata = found
-        metadata.isBeingCreated = false
-        epoch = try access.metadataStore.advanceEpoch(from: found.epoch, atLeast: access.peers.unusedEpoch)
-        break
-      } catch {
-        if error.code == .conflict, SystemClock.now < deadline { continue }
-        throw VolumeError(error, operation: "open")
-      }
-    }
-    guard options.policy.name == metadata.policy else {
-      throw VolumeError(
-        .invalidArgument, operation: "open",
-        detail: "the volume was created with policy '\(metadata.policy)', not '\(options.policy.name)'")
-    }
-    guard access.limits.pageSize == metadata.pageSize else {
-      throw VolumeError(
-        .invalidArgument, operation: "open",
-        detail: "the volume has a page size of \(metadata.pageSize) bytes, but the storage nodes use "
-          + "\(access.limits.pageSize)")
-    }
+    let (found, epoch) = try issueEpoch()
+    var metadata = found
     let limit = count ?? metadata.allocationLimit
     let excluded = DeclaredLosses.excluded(metadata: metadata.lostNodes, journals: [access.lostNodes()])
     let opened = try run(from: epoch, rebuild: driver) { epoch, opening in
@@ -253,15 +221,67 @@ struct VolumeOpener: Sendable {
       return recovery
     }
     if let group = opened.groups.map(\.configuration).first(where: options.policy.requiresMoreCopies) {
-      throw VolumeError(
-        .invalidArgument, operation: "open",
-        detail:
-          "the policy '\(metadata.policy)' now has the quorums \(options.policy.rule(members: group.members)), but "
-          + "the volume keeps \(group.rule), so a commit could be on fewer copies than the policy requires",
-        advice: "use the policy with which the volume was created, or restore a backup into a new volume")
+      throw raisedQuorum(over: group)
     }
     metadata.epoch = opened.epoch
     return (metadata, opened)
+  }
+
+  /// Issues a new epoch, but first refuses options that do not match the volume, so that a refusal fences no writer.
+  private func issueEpoch() throws(VolumeError) -> (VolumeMetadata, VolumeEpoch) {
+    while true {
+      var metadata: VolumeMetadata
+      do throws(MetadataStoreError) { metadata = try createdVolume() } catch {
+        if error.code == .conflict, SystemClock.now < deadline { continue }
+        throw VolumeError(error, operation: "open")
+      }
+      metadata.isBeingCreated = false
+      try checkOptions(against: metadata)
+      do throws(MetadataStoreError) {
+        let epoch = try access.metadataStore.advanceEpoch(from: metadata.epoch, atLeast: access.peers.unusedEpoch)
+        return (metadata, epoch)
+      } catch {
+        if error.code == .conflict, SystemClock.now < deadline { continue }
+        throw VolumeError(error, operation: "open")
+      }
+    }
+  }
+  private func createdVolume() throws(MetadataStoreError) -> VolumeMetadata {
+    guard let found = try access.metadataStore.load() else {
+      throw MetadataStoreError(.notFound, "no volume exists in this storage location")
+    }
+    if found.isBeingCreated {
+      guard try RecordsProbe.firstHolder(access, until: deadline) != nil else {
+        throw MetadataStoreError(.notFound, "the creation of the volume was interrupted; create it again")
+      }
+      // Records are written only after creation has finished, so this metadata is an outdated copy.
+      try access.metadataStore.finishCreation(at: found.epoch)
+    }
+    return found
+  }
+  private func checkOptions(against metadata: VolumeMetadata) throws(VolumeError) {
+    guard options.policy.name == metadata.policy else {
+      throw VolumeError(
+        .invalidArgument, operation: "open",
+        detail: "the volume was created with policy '\(metadata.policy)', not '\(options.policy.name)'")
+    }
+    guard access.limits.pageSize == metadata.pageSize else {
+      throw VolumeError(
+        .invalidArgument, operation: "open",
+        detail: "the volume has a page size of \(metadata.pageSize) bytes, but the storage nodes use "
+          + "\(access.limits.pageSize)")
+    }
+    if let group = QuorumProbe.weakerGroup(than: options.policy, access, until: deadline) {
+      throw raisedQuorum(over: group)
+    }
+  }
+  private func raisedQuorum(over group: GroupConfiguration) -> VolumeError {
+    VolumeError(
+      .invalidArgument, operation: "open",
+      detail:
+        "the policy '\(options.policy.name)' now has the quorums \(options.policy.rule(members: group.members)), but "
+        + "the volume keeps \(group.rule), so a commit could be on fewer copies than the policy requires",
+      advice: "use the policy with which the volume was created, or restore a backup into a new volume")
   }
 
   private func writerConfiguration(_ metadata: VolumeMetadata) -> VolumeWriterConfiguration {

@@ -52,7 +52,8 @@ extension VolumeWriterHost {
   ///   - timeoutMilliseconds: The timeout for recovery.
   /// - Returns: The open volume.
   /// - Throws: `.notFound` if the volume does not exist; `.unavailable`, naming the group and the missing nodes, if no
-  ///   read quorum responds before the timeout; `.fenced` if another writer opens the volume during recovery.
+  ///   read quorum responds before the timeout; `.fenced` if another writer opens the volume during recovery;
+  ///   `.invalidArgument` if the policy does not match the volume, which is checked before the writer is fenced.
   public static func open(
     on access: VolumeAccess, options: VolumeOptions = VolumeOptions(), succeeding former: Volume? = nil,
     lost: [NodeID] = [],
