@@ -20,6 +20,9 @@
 ///    `.invalid`.
 /// 8. Any number of calls may be in progress, from any task. No call blocks its thread, and a cancelled call ends
 ///    promptly.
+/// 9. Several sinks may use the same store at the same time, because commands, clones and other hosts open the backup
+///    of a running cluster. Each sink shows the writes and deletes of the others as soon as those calls have returned,
+///    so it must not rely on a cached listing, or remember that an object is present or absent.
 public protocol BackupSink: Sendable {
   /// Stores an object of at most 64 MiB, which is durable when the call returns.
   func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError)

@@ -55,7 +55,7 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 ///    fail for lack of space. A range that is released afterwards is no longer reserved.
 /// 6. A full disk causes `.noSpace`. Reads continue to work, and the same call succeeds once there is free space.
 /// 7. Calls may come from several threads at once, for the same file or for different files. Writes to overlapping
-///    ranges are never concurrent.
+///    ranges are never concurrent. A write can arrive during a sync of its file, and the next sync must cover it.
 /// 8. After `close`, every throwing call throws `.closed`. Reopening the same storage shows all durable data and,
 ///    unless there was a crash in between, everything that was written.
 /// 9. The same storage is open at most once. A second open throws `.locked` until the first backend is closed, or until
@@ -107,7 +107,7 @@ public protocol StorageBackend: Sendable {
   func findLoss() -> StorageBackendError?
   /// The number of bytes that can still be written, or nil if it is unknown.
   ///
-  /// The node reads it about once a second. The default is nil.
+  /// The node reads it about once a second. The default is nil, with which `borealis check` does not check the space.
   var freeBytes: ByteCount? { get }
 
   // MARK: Optional fast path (see StorageBackend+FastPath.swift)

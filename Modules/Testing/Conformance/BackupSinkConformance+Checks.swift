@@ -270,4 +270,40 @@ extension SinkTrial {
     }
     try await demandObject("kept", whole)
   }
+
+  // MARK: Several sinks
+
+  func sinksShareTheStore() async throws {
+    let second = try await reopened()
+    for (name, one, other) in [("v/a", self, second), ("w/b/c", second, self)] {
+      let whole = bytes(name, 5000)
+      // These calls fill any cache of the other sink.
+      _ = try await other.names()
+      _ = try? await other.sink.read(name, nil)
+      try await one.sink.write(name, whole)
+      try await one.demandObject(name, whole)
+      try demand(try await other.names() == [name], "'\(name)' is not listed after another sink has written it")
+      try await other.demandObject(name, whole)
+      try await other.sink.delete(name)
+      try demand(try await one.names().isEmpty, "'\(name)' is listed after another sink has deleted it")
+      try await one.demandError(.notFound, "a read of what another sink has deleted") {
+        _ = try await one.sink.read(name, nil)
+      }
+      try await one.sink.write(name, whole)
+      try demand(try await other.names() == [name], "'\(name)' is not stored again after another sink has deleted it")
+      try await one.sink.delete(name)
+    }
+    // A sink that keeps an index in the store must not overwrite the entries of the other one.
+    let (all, same) = ((10..<42).map { "v/\($0)" }, bytes("same", 100_000))
+    try await each(Array(all.indices)) { index in
+      let writer = index.isMultiple(of: 2) ? sink : second.sink
+      try await writer.write(all[index], bytes(all[index], 3))
+      if index < 8 { try await writer.write("w/same", same) }
+    }
+    for trial in [self, second, try await reopened()] {
+      let found = try await trial.names()
+      try demand(found == all + ["w/same"], "two sinks wrote \(all.count + 1) objects, and these are listed: \(found)")
+      try await trial.demandObject("w/same", same)
+    }
+  }
 }

@@ -24,7 +24,7 @@ public enum BackupSinkConformance {
     ///
     /// - Parameters:
     ///   - patience: how long cancelled calls may take to end.
-    ///   - open: creates a sink on that store, as a new process would. Earlier sinks are not used again.
+    ///   - open: creates a sink on that store, as a new process would. Only check 9 goes on using an earlier sink.
     /// - Throws: a description of the violation.
     public func run(
       patience: Duration = .seconds(30), _ open: @escaping @Sendable () async throws -> any BackupSink
@@ -58,6 +58,7 @@ public enum BackupSinkConformance {
     Check(name: "7 other names and sizes are invalid") { try await $0.illegalIsRefused() },
     Check(name: "8 many calls can be in progress") { try await $0.callsOverlap() },
     Check(name: "8 a cancelled call ends soon") { try await $0.cancelledCallsEnd() },
+    Check(name: "9 two sinks on one store see each other's changes") { try await $0.sinksShareTheStore() },
   ]
 }
 

@@ -1,11 +1,13 @@
 import BorealisCore
 import BorealisStorageBackend
+import Synchronization
 
 extension StorageBackendConformance {
   /// Checks items 7 to 9 of the `StorageBackend` contract: concurrent calls, closing and locking.
   static let lifetime: [Check] = [
     Check(name: "7 four threads on four files", needs: [], body: threadsOnFiles),
     Check(name: "7 four threads on one file", needs: [], body: threadsOnOneFile),
+    Check(name: "7 a sync covers what was written during another sync", needs: [.losePower], body: overlappingSyncs),
     Check(name: "8 after close every call throws closed", needs: [], body: closedThrows),
     Check(name: "8 opening again shows everything written", needs: [], body: openingAgain),
     Check(name: "8 what was synced survives close and loss of power", needs: [.losePower], body: closedAndLostPower),
@@ -52,6 +54,50 @@ private func threadsOnOneFile(_ trial: StorageTrial) throws {
   }
   try trial.expect(backend, .pages, at: 0, is: model, "after all threads")
   try trial.expect(try backend.size(of: .pages).value == 400_000, "size after all threads")
+}
+
+/// Checks that a write is durable after its own sync, although it arrived while another thread was syncing the file.
+///
+/// A later write could repair such a loss by marking the same block or file as changed again. The writes are therefore
+/// far apart, and the power is lost after every few of them.
+private func overlappingSyncs(_ trial: StorageTrial) throws {
+  let (writers, steps, distance) = (3, 2, 1 << 17)
+  var backend = try trial.place.open()
+  for round in 0..<24 {
+    let file = StorageFile.allCases[round / 2 % StorageFile.allCases.count]
+    let bytes = [UInt8](repeating: UInt8(round + 1), count: 1_024)
+    let unwritten = Countdown(writers * steps)
+    try onThreads(writers + 1) { [backend] index in
+      guard index > 0 else {
+        // This thread syncs almost continuously, so that the others overlap with it even on one processor.
+        for _ in 0..<5_000 where !unwritten.isOver {
+          try backend.put(file, at: 0, bytes)
+          try backend.sync(file)
+        }
+        return
+      }
+      for step in 0..<steps {
+        pause(milliseconds: 1)
+        try backend.put(file, at: UInt64((step * writers + index) * distance), bytes)
+        unwritten.step()
+        // With the pause, the other thread's sync usually ends before this one begins. Without it, they overlap.
+        if round.isMultiple(of: 2) { pause(milliseconds: 2) }
+        try backend.sync(file)
+      }
+    }
+    backend = try trial.place.losePower(seed: UInt64(round))
+    for place in 1...writers * steps {
+      try trial.expect(
+        backend, file, at: UInt64(place * distance), is: bytes, "written during another thread's sync, and then synced")
+    }
+  }
+}
+
+private final class Countdown: Sendable {
+  private let left: Atomic<Int>
+  init(_ count: Int) { left = Atomic(count) }
+  var isOver: Bool { left.load(ordering: .relaxed) == 0 }
+  func step() { left.subtract(1, ordering: .relaxed) }
 }
 
 private func closedThrows(_ trial: StorageTrial) throws {

@@ -22,7 +22,10 @@ import Testing
   }
 
   /// The far sink is slow, so that the checks meet objects on both sides and on their way.
-  @Test(arguments: BackupSinkConformance.checks) func spool(_ check: BackupSinkConformance.Check) async throws {
+  ///
+  /// Check 9 does not apply, because only one spool at a time may use the near sink.
+  @Test(arguments: BackupSinkConformance.checks.filter { !$0.name.hasPrefix("9 ") })
+  func spool(_ check: BackupSinkConformance.Check) async throws {
     let (near, far) = (InMemoryBackupSink(), FaultyBackupSink(InMemoryBackupSink(), fault: .slow(.milliseconds(1))))
     let last = Guarded<SpoolingBackupSink?>(nil)
     try await check.run {
@@ -55,12 +58,13 @@ enum Defect: String, CaseIterable {
   case takesCapitals = "7 other names and sizes are invalid"
   case takesOneCallAtATime = "8 many calls can be in progress"
   case hangsWhenCancelled = "8 a cancelled call ends soon"
+  case listsOnlyWhenOpened = "9 two sinks on one store see each other's changes"
 
   var sink: AlteredSink {
     var sink = AlteredSink()
     let count = Guarded(0)
     switch self {
-    case .forgets: break
+    case .forgets, .listsOnlyWhenOpened: break
     case .listsLate: sink.onList = { Array(try await $0.list($1, after: $2, limit: $3).dropLast()) }
     case .tears:
       // The half stays until somebody has looked, so that the test does not depend on the machine's speed.
@@ -152,7 +156,8 @@ enum Defect: String, CaseIterable {
     let sink = defect.sink
     await #expect(throws: ConformanceFailure.self) {
       try await check.run(patience: .seconds(defect == .hangsWhenCancelled ? 1 : 30)) {
-        defect == .forgets ? defect.sink : sink
+        if defect == .listsOnlyWhenOpened { return try await AlteredSink.indexing(sink.base) }
+        return defect == .forgets ? defect.sink : sink
       }
     }
   }

@@ -30,6 +30,21 @@ import Testing
     try await expect(sink, fails: "1 what was written is read", with: "notFound")
   }
 
+  @Test func aSinkSkipsAnObjectThatItHasWrittenBefore() async throws {
+    let (store, check) = (InMemoryBackupSink(), try #require(BackupSinkConformance.checks.last))
+    let failure = await #expect(throws: ConformanceFailure.self) {
+      try await check.run {
+        let written = Guarded<Set<String>>([])
+        return AlteredSink(
+          base: store,
+          onWrite: { base, name, bytes in
+            if written.withLock({ $0.insert(name).inserted }) { try await base.write(name, bytes) }
+          })
+      }
+    }
+    #expect(failure?.reason.contains("is not stored again") == true)
+  }
+
   @Test func aCancelledWriteReportsSuccess() async throws {
     let sink = AlteredSink(onWrite: { if !Task.isCancelled { try await $0.write($1, $2) } })
     try await expect(sink, fails: "6 ", with: "stored nothing")

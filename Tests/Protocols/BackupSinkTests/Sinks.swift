@@ -56,6 +56,25 @@ struct AlteredSink: BackupSink {
   }
   func delete(_ name: String) async throws(BackupSinkError) { try await typed { try await onDelete(base, name) } }
 
+  /// A sink that lists its store only now, and from then on keeps that list current with its own changes.
+  static func indexing(_ base: Base) async throws -> AlteredSink {
+    let index = Guarded(Set(try await base.names()))
+    return AlteredSink(
+      base: base,
+      onWrite: { base, name, bytes in
+        try await base.write(name, bytes)
+        index.withLock { _ = $0.insert(name) }
+      },
+      onList: { base, prefix, after, limit in
+        try await base.list(prefix, after: after, limit: limit).filter { one in index.withLock { $0.contains(one.name) }
+        }
+      },
+      onDelete: { base, name in
+        try await base.delete(name)
+        index.withLock { _ = $0.remove(name) }
+      })
+  }
+
   private func typed<Value>(_ call: () async throws -> Value) async throws(BackupSinkError) -> Value {
     do { return try await call() } catch { throw error as? BackupSinkError ?? .cancelled("") }
   }

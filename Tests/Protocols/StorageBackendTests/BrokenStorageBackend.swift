@@ -12,7 +12,7 @@ enum Flaw: String, CaseIterable, Sendable {
   case swallowsFailedSync, skipsWritesThatChangeNothing
   case reservationErases, reservationErasesBehindTheEnd, reservesNothing
   case swallowsNoSpace, staysFull, swallowsNoSpaceOfReservations
-  case sharesABuffer, writesWholeSectors
+  case sharesABuffer, writesWholeSectors, clearsDirtySetAfterUpload, joinsARunningSync
   case worksAfterClose, forgetsUnsyncedOnClose, losesSyncedWhenClosed, opensTwice
   case swallowsQueuedJobs, forgetsQueuedJobsWhenClosed
   case isReadyWithHalf
@@ -43,6 +43,7 @@ enum Flaw: String, CaseIterable, Sendable {
     case .swallowsNoSpaceOfReservations: "6 a reservation that finds no space throws noSpace and heals"
     case .sharesABuffer: "7 four threads on four files"
     case .writesWholeSectors: "7 four threads on one file"
+    case .clearsDirtySetAfterUpload, .joinsARunningSync: "7 a sync covers what was written during another sync"
     case .worksAfterClose: "8 after close every call throws closed"
     case .forgetsUnsyncedOnClose: "8 opening again shows everything written"
     case .losesSyncedWhenClosed: "8 what was synced survives close and loss of power"
@@ -72,6 +73,8 @@ final class BrokenPlace: StorageBackendPlace {
     var unsynced: [Write] = []
     var overlooked: [Write] = []
     var held: [Write] = []
+    var dirty: [Write] = []
+    var isSyncing = false
     var cut: [UInt8] = []
     var shared: [UInt8] = []
     var count = 0
@@ -190,6 +193,7 @@ final class BrokenStorageBackend: StorageBackend {
     }
     switch flaw {
     case .ignoresShortWrites: return try base.put(file, at: offset, Array(write.bytes.prefix(1 << 20)))
+    case .clearsDirtySetAfterUpload: return place.remembering { $0.dirty.append(write) }
     case .losesWrites where count % 7 == 0: return
     case .staysFull where wasFull: throw StorageBackendError(.noSpace, operation: "write", file: file)
     case .reordersWrites:
@@ -224,6 +228,19 @@ final class BrokenStorageBackend: StorageBackend {
   func sync(_ file: StorageFile) throws(StorageBackendError) {
     try releaseHeld()
     if flaw == .liesAboutSync { return }
+    if flaw == .clearsDirtySetAfterUpload {
+      for write in place.remembering({ $0.dirty }) { try base.put(write.file, at: write.offset, write.bytes) }
+      try base.sync(file)
+      usleep(200)
+      return place.remembering { $0.dirty = [] }
+    }
+    if flaw == .joinsARunningSync {
+      guard !place.remembering({ exchange(&$0.isSyncing, with: true) }) else { return }
+      defer { place.remembering { $0.isSyncing = false } }
+      try base.sync(file)
+      usleep(200)
+      return
+    }
     let hasWrites = place.remembering { memory in
       defer { memory.unsynced.removeAll { $0.file == file } }
       let writes = memory.unsynced.filter { $0.file == file }

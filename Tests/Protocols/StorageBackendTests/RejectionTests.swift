@@ -7,7 +7,10 @@ import Testing
   func isRejected(flaw: Flaw) throws {
     let check = try #require(StorageBackendConformance.checks.first { $0.name == flaw.check })
     // A planted race shows only in a run whose threads overlap.
-    let races: [Flaw] = [.sharesABuffer, .writesWholeSectors, .reservationErasesBehindTheEnd]
+    let races: [Flaw] = [
+      .sharesABuffer, .writesWholeSectors, .reservationErasesBehindTheEnd, .clearsDirtySetAfterUpload,
+      .joinsARunningSync,
+    ]
     let failure = #expect(throws: ConformanceFailure.self) {
       for _ in 0..<(races.contains(flaw) ? 100 : 1) { _ = try check.run { BrokenPlace(flaw) } }
     }

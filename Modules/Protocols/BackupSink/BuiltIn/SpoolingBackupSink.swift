@@ -7,6 +7,8 @@
 /// While `far` is unreachable, writes continue until `near` is full, and the objects in `near` can be read. Lists and
 /// deletes fail, because they need both sinks. Only one spool at a time may use `near`. The spool records the order of
 /// the writes there, in *marker* objects under `zz.spool/`.
+///
+/// Other sinks on `far` see an object only once it is forwarded, which is an exception to item 9 of the contract.
 public final class SpoolingBackupSink: BackupSink {
   private let spool: Spool
 
