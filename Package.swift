@@ -49,6 +49,7 @@ let package = Package(
     .library(name: "BorealisService", targets: ["BorealisService"]),
     .library(name: "BorealisServiceLifecycle", targets: ["BorealisServiceLifecycle"]),
     .library(name: "BorealisTCP", targets: ["BorealisTCP"]),
+    .library(name: "BorealisTesting", targets: ["BorealisTesting"]),
     .executable(name: "borealis", targets: ["BorealisMain"]),
     .executable(name: "borealis-lab", targets: ["BorealisLaboratory"]),
   ],
@@ -441,6 +442,7 @@ let package = Package(
         "Borealis", "BorealisEncryption", "BorealisGlobal", "BorealisLeadership", "BorealisSystem", "BorealisTCP",
       ],
       path: "Modules/Library/Machines"),
+    .target(name: "BorealisTesting", dependencies: ["Borealis"], path: "Modules/Library/Testing"),
     .target(
       name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Modules/Library/SQLShell"),
     .target(
@@ -582,8 +584,10 @@ let package = Package(
       ], path: "Tests/Storage/BackupTests"),
     .testTarget(
       name: "ClusterSeamTests",
-      dependencies: ["Borealis", "BorealisConformance", "BorealisMachines", "BorealisParsing", "BorealisSystem"],
-      path: "Tests/ControlPlane/ClusterSeamTests"),
+      dependencies: [
+        "Borealis", "BorealisConformance", "BorealisMachines", "BorealisParsing", "BorealisSystem",
+        "BorealisTestSupport", "BorealisTesting",
+      ], path: "Tests/ControlPlane/ClusterSeamTests"),
     .testTarget(
       name: "ClusterTests",
       dependencies: ["Borealis", "BorealisCluster", "BorealisInstanceHost", "BorealisSystem", "BorealisTestSupport"],
