@@ -633,6 +633,9 @@ PARTS = [
          f"for engine in mysql mariadb; do {with_mysql('8.4')} {MYSQL_USE} $engine "
          "kills accounts acknowledged --kills 200 --all-statements; done",
          needs=("mysql", "mariadb", "mysql-clients"), needs_root=True),
+    Part("driver-faults", LONG, 150, 1800,
+         f'{with_mysql("8.4")} /usr/bin/python3 Tests/EndToEnd/Features/driver_faults.py "$BOREALIS" '
+         "sqlite postgresql mariadb mysql", needs=("mysql", "mariadb", "mysql-clients")),
     Part("mysql-machines", LONG, 600, 3600,
          'for engine in mysql mariadb; do /usr/bin/python3 Tests/EndToEnd/Machines/run.py "$BOREALIS" planned servers '
          'machine_lost --engine $engine; '

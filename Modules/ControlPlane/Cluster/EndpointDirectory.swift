@@ -243,6 +243,8 @@ final class EndpointDirectory: Sendable {
   /// Sets the callback for the first connection attempt on a paused cluster; it must not block.
   func whenWanted(_ wake: @escaping @Sendable () -> Void) { state.withLock { $0.wake = wake } }
   func addRouter(_ follow: @escaping @Sendable () async -> Void) { state.withLock { $0.routers.append(follow) } }
+  /// Whether a router was started, or an endpoint has a listening address.
+  var hasFrontEnds: Bool { state.withLock { !$0.routers.isEmpty || !$0.addresses.isEmpty } }
   /// Waits until all routers that keep their own copy of the routes have applied the current entries.
   func awaitRouters() async { for follow in state.withLock({ $0.routers }) { await follow() } }
 

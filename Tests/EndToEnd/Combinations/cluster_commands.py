@@ -41,7 +41,7 @@ def failover(d: CommandLine, number: int) -> None:
 @operation("failures", when=lambda d: not d.should_be_paused)
 def kill_instance(d: CommandLine, number: int) -> None:
     place = writer_place(d)
-    # With a database server, only a commit of the cluster's own connections would trigger the second fault.
+    # A cluster with a database server refuses kill-during-commit.
     faults = ("kill-writer", "kill-writer" if d.is_server else "kill-during-commit", "kill", "isolate")
     fault, epoch = pick(faults, number), d.report(place)["epoch"]
     victim = pick(d.instances(place), number // 4)

@@ -125,6 +125,25 @@
       }
     }
 
+    @Test func aFaultInTheNextCommitIsRefusedBecauseItWouldMissTheRoutersClients() async throws {
+      try await routed(readers: 1) { cluster, _ in
+        let error = await #expect(throws: ClusterError.self) { try await cluster.chaos.killWriterDuringNextCommit() }
+        #expect(error.map { "\($0)" }?.contains("their commits cannot trigger this fault") == true)
+        // The refusal has armed nothing.
+        try await cluster.writer.execute("CREATE TABLE unharmed (n)")
+      }
+    }
+
+    @Test func aFaultInTheNextCommitReachesAProgramWithoutARouter() async throws {
+      var configuration = ClusterConfiguration("orders") { Reader() }
+      configuration.engine = EchoEngine()
+      try await Cluster.with(configuration) { cluster in
+        try await cluster.chaos.killWriterDuringNextCommit()
+        let error = await #expect(throws: SQLError.self) { try await cluster.writer.execute("CREATE TABLE t (n)") }
+        #expect(error?.isOutcomeUnknown == true)
+      }
+    }
+
     @Test("a failover moves the endpoint in place, and cuts those who talk to a writer that was replaced and runs on")
     func failover() async throws {
       try await routed(readers: 2) { cluster, router in

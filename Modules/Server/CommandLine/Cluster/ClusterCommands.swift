@@ -189,7 +189,7 @@ struct ChaosCommand: ParsableCommand {
     discussion: """
       The following faults are available:
         kill-writer          Kill the writer, as kill -9 would.
-        kill-during-commit   Kill the writer during its next commit.
+        kill-during-commit   Kill the writer during its next commit (SQLite only).
         kill INSTANCE        Kill an instance.
         isolate INSTANCE     Fail an instance's health checks while it keeps running.
         kill-node NODE       Kill a storage node.
