@@ -596,7 +596,7 @@ let package = Package(
       name: "ControlTests",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisEncryption", "BorealisMachines",
-        "BorealisRouter", "BorealisService", "BorealisSystem", "BorealisTestSupport",
+        "BorealisRouter", "BorealisService", "BorealisServiceLifecycle", "BorealisSystem", "BorealisTestSupport",
       ],
       path: "Tests/Library/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/Base/CoreTests"),

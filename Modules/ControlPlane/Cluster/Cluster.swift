@@ -52,6 +52,8 @@ public actor Cluster {
   ///
   /// The closure that it returns runs just before the instances are stopped, and can throw to prevent the backtrack.
   package nonisolated let backtrackPreparation = Callback<@Sendable () async -> BacktrackStep>()
+  /// Stops the service that runs the cluster in a directory, and waits until the directory is unlocked.
+  package nonisolated let ownerStop = Callback<@Sendable () async -> Void>()
   /// Runs after the cluster has stopped, for example to release the hold of an in-memory clone.
   var atEnd: (@Sendable () async -> Void)?
 

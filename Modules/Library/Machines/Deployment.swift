@@ -1,4 +1,5 @@
 public import Borealis
+import BorealisSystem
 
 /// A running configuration of any kind: a single cluster, one host, one Region, or a whole global database.
 ///
@@ -9,7 +10,10 @@ public import Borealis
 /// The parts of the configuration decide the kind. With `Region` parts, all Regions run in this process. With
 /// `ClusterHost.Options` or `RegionHost.Options` as a part, this process is one of several. With a `Directory` from
 /// `BorealisService`, the cluster runs in a cluster directory, as it does with `borealis up`.
-public struct Deployment: Sendable {
+///
+/// Keep the value until you call `stop()`. A deployment that is released earlier keeps running, and warns on standard
+/// error and with the event `clusterNotStopped`.
+public struct Deployment: Sendable, Stoppable {
   private enum Running {
     case cluster(Cluster)
     case host(ClusterHost)
@@ -27,9 +31,26 @@ public struct Deployment: Sendable {
       self.management = management
       self.task = task
     }
+    /// Stops the cluster, and returns when its directory is unlocked.
+    package func stop() async {
+      management.hooks.onStop()
+      _ = await task.result
+    }
+  }
+  /// Warns when the last copy of a deployment is released while its cluster runs.
+  private final class ReleaseWarning: Sendable {
+    let cluster: Guarded<Cluster?>
+
+    init(_ cluster: Cluster?) { self.cluster = Guarded(cluster) }
+    deinit {
+      cluster.withLock { $0 }?.warnIfNotStopped(
+        "the deployment was released without `stop()`, so its files stay open and its directory, if it has one, stays "
+          + "locked; keep the `Deployment` until you call `stop()`, or use `Deployment.with`")
+    }
   }
   private let running: Running
   package var owner: Owner?
+  private var releaseWarning: ReleaseWarning?
 
   /// Starts any configuration, with SQLite if it names no engine.
   ///
@@ -40,12 +61,15 @@ public struct Deployment: Sendable {
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> Deployment {
     let starters = configuration.deploymentParts.compactMap { $0 as? any DeploymentStarter }
     if Task.isCancelled { throw .stopped }
-    let deployment =
+    var deployment =
       if let starter = starters.last { try await starter.start(configuration) } else {
         try await start(configuration, observedBy: ClusterStart())
       }
-    guard Task.isCancelled else { return deployment }
-    await Task { await deployment.stop() }.value
+    guard Task.isCancelled else {
+      deployment.warnOnRelease()
+      return deployment
+    }
+    await Task { [deployment] in await deployment.stop() }.value
     throw .stopped
   }
   package static func start(_ configuration: ClusterConfiguration, observedBy start: ClusterStart)
@@ -63,6 +87,17 @@ public struct Deployment: Sendable {
     }
     guard let region else { return Deployment(running: .cluster(try await Cluster.start(plain, observedBy: start))) }
     return Deployment(running: .region(try await RegionHost.start(plain, region, observedBy: start)))
+  }
+
+  private mutating func warnOnRelease() {
+    // A plain cluster is all that its deployment has, and it warns by itself.
+    if case .cluster = running, owner == nil { return }
+    releaseWarning = ReleaseWarning(try? primary)
+  }
+  /// Returns an object whose `stop()` can replace that of the deployment, which therefore need not be kept.
+  private func handingOver<Part>(_ part: Part) -> Part {
+    if owner == nil { releaseWarning?.cluster.withLock { $0 = nil } }
+    return part
   }
 
   /// Starts a configuration, runs `body`, and stops the deployment whether `body` returns or throws.
@@ -107,21 +142,19 @@ public struct Deployment: Sendable {
 
   /// The global database, for switchovers and for access to each Region, or nil unless this process runs all Regions.
   public var globalDatabase: GlobalDatabase? {
-    if case .global(let database) = running { database } else { nil }
+    if case .global(let database) = running { handingOver(database) } else { nil }
   }
 
   /// This process's host of a multi-host cluster, or nil if the deployment is of another kind.
-  public var host: ClusterHost? { if case .host(let host) = running { host } else { nil } }
+  public var host: ClusterHost? { if case .host(let host) = running { handingOver(host) } else { nil } }
   /// This process's Region, or nil if there are no Regions or this process runs all of them.
-  public var region: RegionHost? { if case .region(let region) = running { region } else { host?.region } }
+  public var region: RegionHost? {
+    if case .region(let region) = running { handingOver(region) } else { host?.region }
+  }
 
   /// Stops all instances and storage nodes gracefully; acknowledged commits are already durable.
   public func stop() async {
-    if let owner {
-      owner.management.hooks.onStop()
-      _ = await owner.task.result
-      return
-    }
+    if let owner { return await owner.stop() }
     switch running {
     case .cluster(let cluster): await cluster.stop()
     case .host(let host): await host.stop()
@@ -130,6 +163,10 @@ public struct Deployment: Sendable {
     }
   }
 }
+
+extension ClusterHost: Stoppable {}
+extension RegionHost: Stoppable {}
+extension GlobalDatabase: Stoppable {}
 
 /// A configuration part that replaces the default way of starting a deployment.
 package protocol DeploymentStarter: ClusterPart {

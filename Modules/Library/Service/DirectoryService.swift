@@ -54,6 +54,10 @@ package struct DirectoryService: Sendable {
     }
     for await (var deployment, management) in started {
       deployment.owner = Deployment.Owner(directory: directory, management: management, task: task)
+      (try? deployment.primary)?.ownerStop.current = { [stopping] in
+        stopping.raise()
+        _ = await task.result
+      }
       return deployment
     }
     // The loop also ends if the caller is canceled. `task` is then still running, and must be told to stop.
