@@ -20,6 +20,8 @@ struct NodeMonitor: Sendable {
   /// The nodes that have caught up with the other copies since they last became reachable.
   private var caughtUp: Set<NodeID> = []
   fileprivate var disks: (space: [NodeID: DiskSpace], measuredAt: Instant) = ([:], .zero)
+  /// The nodes whose storage backends gave no free space in that measurement.
+  fileprivate var unmeasurable: [NodeID] = []
   fileprivate var isMeasuringDisks = false
   /// The storage nodes' current alerts, for example that a disk was rolled back to an older copy of itself.
   ///
@@ -69,6 +71,9 @@ struct NodeMonitor: Sendable {
   func disk(of node: NodeID, now: Instant) -> DiskSpace? {
     now < disks.measuredAt.advanced(byMilliseconds: Self.diskValidity) ? disks.space[node] : nil
   }
+  func isUnmeasurable(_ node: NodeID, now: Instant) -> Bool {
+    now < disks.measuredAt.advanced(byMilliseconds: Self.diskValidity) && unmeasurable.contains(node)
+  }
 }
 
 extension Cluster {
@@ -77,12 +82,15 @@ extension Cluster {
     guard !nodeMonitor.isMeasuringDisks else { return }
     nodeMonitor.isMeasuringDisks = true
     Task { [fleet] in
-      let (space, alerts) = await onThread { (fleet.measureDisks(), fleet.alerts) }
+      let (space, unmeasurable, alerts) = await onThread {
+        (fleet.measureDisks(), fleet.unmeasurableNodes(), fleet.alerts)
+      }
       nodeMonitor.alerts = alerts
       for alert in alerts where nodeMonitor.postedAlerts.insert(alert).inserted {
         post(ClusterEvent.Name(rawValue: alert.name), alert.message, level: .error)
       }
       nodeMonitor.disks = (space, SystemClock.now)
+      nodeMonitor.unmeasurable = unmeasurable
       nodeMonitor.isMeasuringDisks = false
     }
   }

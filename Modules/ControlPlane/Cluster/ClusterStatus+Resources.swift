@@ -40,3 +40,8 @@ extension Cluster {
       notEnforcedBecause: obstacle)
   }
 }
+
+extension ClusterStatus.Node {
+  /// Whether the node is running and can measure its free space, but has not done so recently.
+  package var lacksDiskMeasurement: Bool { isRunning && diskFreeBytes == nil && reportsFreeSpace != false }
+}

@@ -159,6 +159,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var unappliedLSN: UInt64?
     /// The sector size of the node's disk; above 512 bytes, the log is written through the page cache, which is slower.
     public var sectorBytes: UInt64?
+    /// False if the node's storage backend does not measure its free space; nil otherwise.
+    public var reportsFreeSpace: Bool?
   }
   /// The number of available copies, for the protection group that has the fewest.
   public struct Redundancy: Sendable, Codable, Hashable {
@@ -366,6 +368,7 @@ extension Cluster {
         lag = max(lag, best.value - status.scl.value)
       }
       let disk = report.disk ?? nodeMonitor.disk(of: place.node, now: now)
+      let isUnmeasurable = report.isUnmeasurable || nodeMonitor.isUnmeasurable(place.node, now: now)
       return ClusterStatus.Node(
         identifier: "\(place.node)", zone: report.machine?.zone ?? zoneName(place.zone), isRunning: statistics != nil,
         segments: volume == nil ? report.segments.count : groups.count { $0.index(of: place.node) != nil },
@@ -382,7 +385,7 @@ extension Cluster {
         isUnverified: statistics?.scrub?.isUnverified, fastScrubPercent: statistics?.scrub?.fastPercent,
         unrepairedSeconds: statistics?.scrub?.unrepairedSeconds, blockingPage: statistics?.scrub?.blockingPage,
         unappliedPage: statistics?.scrub?.unappliedPage, unappliedLSN: statistics?.scrub?.unappliedLSN,
-        sectorBytes: disk?.sector)
+        sectorBytes: disk?.sector, reportsFreeSpace: isUnmeasurable ? false : nil)
     }
   }
   /// Describes the segments that a replacement node on a storage machine still lacks, or returns nil if there are none.

@@ -144,7 +144,7 @@ extension HealthCheck {
       return isLow ? "has only \(ByteCount(free)) of free disk space out of \(ByteCount(total))" : nil
     },
     nodeRule("disk-space-unknown", .unknown) { _, node in
-      node.isRunning && node.diskFreeBytes == nil ? "has not reported its free disk space" : nil
+      node.lacksDiskMeasurement ? "has not reported its free disk space" : nil
     },
   ]
 

@@ -19,6 +19,8 @@ package struct NodeReport: Sendable {
   package let machine: (address: String, zone: String)?
   /// The disk space that its machine has reported; nil for a node of this process.
   package let disk: DiskSpace?
+  /// Whether its machine has reported that the storage backend does not measure free space.
+  package var isUnmeasurable = false
 
   package init(
     place: NodePlacement, statistics: StorageNodeStatistics?, segments: [ProtectionGroupID: SegmentStatus],
@@ -49,6 +51,11 @@ extension StorageFleet {
       disks[place.node] = (free, diskSize.current?(place), sectorSize.current?(place))
     }
     return disks
+  }
+
+  /// The running nodes of this process whose storage backends do not measure free space; blocks like `measureDisks`.
+  package func unmeasurableNodes() -> [NodeID] {
+    placements.map(\.node).filter { node in host(node).map { $0.freeBytes == nil } ?? false }
   }
 
   /// Reports on every node, in the order of the topology.

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisTestSupport
 import Foundation
 import Testing
 
@@ -24,6 +25,15 @@ import Testing
     try await Cluster.with(configuration) { try await $0.writer.rows("SELECT id FROM t")[0].get(0) }
   }
 
+  @Test func aBackendWithoutFreeBytesPassesTheCheckOfItsDisk() async throws {
+    let storage = Storage(.custom(metadataIn: directory) { _ in InMemoryStorageBackend() })
+    #expect(InMemoryStorageBackend().freeBytes == nil)
+    try await Cluster.with(ClusterConfiguration("orders") { storage }) { cluster in
+      try await waitUntil("a measurement") { await cluster.status().nodes.allSatisfy { $0.reportsFreeSpace == false } }
+      let findings = HealthCheck().findings(in: HealthCheck.Observation(await cluster.status(), now: 0))
+      #expect(!findings.contains { $0.reason.hasPrefix("disk-") })
+    }
+  }
   @Test func aRestartOpensTheVolume() async throws {
     try await create()
     #expect(try await read() == 7)

@@ -96,6 +96,31 @@ import Testing
     }
   }
 
+  @Test func aBackendWithoutFreeBytesIsHealthyAndAcceptsSegments() async throws {
+    struct Unmeasured: WrappingStorageBackend {
+      let base: any StorageBackend
+      var freeBytes: ByteCount? { nil }
+    }
+    NamedBackend.registered.withLock {
+      $0["unmeasured"] = { place, _, path in
+        Unmeasured(base: try FileStorageBackend(directory: "\(path)/data-\(place.node.value)"))
+      }
+    }
+    try await TestMachines.with { machines in
+      var configuration = ClusterConfiguration("orders") { Storage(.nodes(machines.addresses)) }
+      configuration.storage.remoteBackend = "unmeasured:none"
+      let cluster = try await Cluster.start(configuration)
+      machines.atEnd { await cluster.stop() }
+      try await eventually("no node lacks a measurement") {
+        await cluster.status().nodes.allSatisfy { $0.isRunning && !$0.lacksDiskMeasurement }
+      }
+      _ = try await Self.add("d", to: machines)
+      try await eventually("all machines accept segments") {
+        cluster.fleet.access.machines().count(where: \.hasFreeSpace) == 4
+      }
+    }
+  }
+
   /// Adds a machine to zone a, and returns the names of its nodes.
   private static func add(_ name: String, to machines: TestMachines) async throws -> [String] {
     try await onThread(throwing: {

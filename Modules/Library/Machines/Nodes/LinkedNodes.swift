@@ -90,9 +90,11 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
         return statistics
       }
       let state = states.first { $0.nodes.contains { $0.number == place.node.value } }
-      return NodeReport(
+      var report = NodeReport(
         place: place, statistics: statistics, segments: segments, machine: (machine.address, machine.zone),
         disk: state?.freeBytes.map { ($0, state?.totalBytes, state?.sectorBytes) })
+      report.isUnmeasurable = state?.isUnmeasurable == true
+      return report
     }
   }
 }

@@ -63,6 +63,8 @@ struct MachineState: Equatable, Sendable, Codable {
   /// The size of the disk and its free space, or nil if they are unknown.
   var totalBytes: UInt64?
   var freeBytes: UInt64?
+  /// Whether nodes are running, but their storage backend does not measure free space.
+  var isUnmeasurable: Bool { freeBytes == nil && nodes.contains { $0.running != nil } }
   /// Whether a writer of the volume is connected.
   @Defaulted var hasWriter = false
   /// The listening addresses of the hosts that have recently reported to this machine.

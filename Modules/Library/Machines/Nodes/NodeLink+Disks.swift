@@ -18,12 +18,12 @@ extension NodeLink {
     return roster.members.map { machine in
       let state = report(of: machine, in: roster, reports)
       let isFull = state?.nodes.contains { $0.running?.isFull == true } ?? true
+      // Require free space for four times the largest segment, because several segments can be copied to one machine at
+      // the same time. Storage that cannot be measured counts as free until a node finds it full.
+      let isLargeEnough = state?.isUnmeasurable == true || (state?.freeBytes ?? 0) / 4 > largest ?? 0
       return StorageMachine(
         nodes: roster.nodes(of: machine), capacity: state?.totalBytes ?? 0,
-        isDraining: roster.machines[machine].state == .draining,
-        // Require free space for four times the largest segment, because several segments can be copied to one machine
-        // at the same time.
-        hasFreeSpace: !isFull && (state?.freeBytes ?? 0) / 4 > largest ?? 0)
+        isDraining: roster.machines[machine].state == .draining, hasFreeSpace: !isFull && isLargeEnough)
     }
   }
 

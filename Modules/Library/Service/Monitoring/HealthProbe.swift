@@ -96,7 +96,7 @@ package struct HealthProbe: Sendable {
     guard let backup = status.backup, status.redundancy != nil else { return true }
     return status.instances.contains { $0.knownState == .changing }
       || backup.place != nil && backup.trouble == nil && (backup.latest == nil || backup.contentsVerifiedAt == nil)
-      || status.nodes.contains { $0.isRunning && $0.diskFreeBytes == nil }
+      || status.nodes.contains(where: \.lacksDiskMeasurement)
   }
 
   private func observation(_ client: ControlClient, isRegion: Bool, seconds: Int) throws(ControlError)
