@@ -552,6 +552,9 @@ let package = Package(
 
     .target(name: "BorealisTestSupport", path: "Tests/Testing/Support"),
     .target(name: "CBorealisAllocationCounter", path: "Tests/Testing/AllocationCounter"),
+    .executableTarget(
+      name: "BorealisHeapProbe", dependencies: ["Borealis", "CBorealisAllocationCounter"],
+      path: "Tests/Testing/HeapProbe"),
     // A program of its own, which the tests start: whoever serves a mount must not wait for it.
     .executableTarget(name: "CBorealisMountProbe", path: "Tests/Testing/MountProbe"),
     .testTarget(

@@ -156,6 +156,7 @@ PARTS = [
     Part("sim-coverage", LONG, 600, 3600, "make sim-coverage", computes=True),
     Part("tidy", PRODUCT, 30, 600, tests=targets("Tidy"), computes=True, width=1, reads_repository=True),
     Part("file-system", PRODUCT, 50, 900, tests=targets("FileSystem", "Allocation"), skip=SLOW_MODELS, width=1),
+    Part("heap-growth", LONG, 100, 1200, '"$BUILD/BorealisHeapProbe"', reads_repository=True),
     Part("models-long", LONG, 210, 1800, tests=SLOW_MODELS, computes=True, width=1),
     Part("storage-backends", CORE, 30, 900, tests=targets("StorageBackend")),
     Part("volumes", CORE, 90, 900, tests=targets("VolumeHost", "Transport"), width=4),

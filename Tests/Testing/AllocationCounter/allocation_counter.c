@@ -12,6 +12,13 @@ static _Atomic uint64_t count;
 uint64_t borealis_allocations(void) { return atomic_load_explicit(&count, memory_order_relaxed); }
 
 #ifdef __GLIBC__
+#include <malloc.h>
+
+uint64_t borealis_heap_bytes(void) {
+  struct mallinfo2 heap = mallinfo2();
+  return heap.uordblks + heap.hblkhd;
+}
+
 extern void *__libc_malloc(size_t);
 extern void *__libc_calloc(size_t, size_t);
 extern void *__libc_realloc(void *, size_t);
@@ -46,4 +53,6 @@ int posix_memalign(void **result, size_t alignment, size_t size) {
   *result = memory;
   return 0;
 }
+#else
+uint64_t borealis_heap_bytes(void) { return 0; }
 #endif

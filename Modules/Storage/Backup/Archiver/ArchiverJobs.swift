@@ -100,7 +100,13 @@ final class ArchiverJobs {
   /// Sleeps for `time`, or until `wake` is called for the job or the archiver stops.
   func sleep(_ job: Job, for time: Duration) async {
     guard !Task.isCancelled else { return }
-    let timer = Task { _ = try? await Task.sleep(for: time) }
+    let timer = Task {
+      // Swift keeps the memory of a cancelled sleep until its deadline, so a long sleep is divided into short ones.
+      let end = ContinuousClock.now + time
+      repeat {
+        try? await Task.sleep(until: min(end, .now + .seconds(60)))
+      } while !Task.isCancelled && ContinuousClock.now < end
+    }
     timers[job] = timer
     await timer.value
   }
