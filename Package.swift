@@ -25,6 +25,8 @@ let commit = (Context.environment["BOREALIS_COMMIT"] ?? "").filter {
 // modules with plugins. Modules/README.md describes each folder.
 let package = Package(
   name: "borealis",
+  // `Synchronization` needs macOS 15. Only the embedded library is meant to build there, and that is untested.
+  platforms: [.macOS(.v15)],
   products: [
     .library(name: "Borealis", targets: ["Borealis"]),
     .library(name: "BorealisSimulation", targets: ["BorealisSimulation"]),

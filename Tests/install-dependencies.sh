@@ -32,6 +32,7 @@
 #   image     mmdebstrap, Podman, and what compiles PostgreSQL
 #   compose   Docker Compose
 #   headers   the system headers of Debian 13 for amd64 and arm64, which are only unpacked
+#   zig       a C compiler that has the system headers of macOS
 #   guest     the tools that boot an emulated machine with systemd and cgroup v2
 #   roots     mmdebstrap, which creates the root file system of another Debian release
 #   helm      Helm and the schemas of Kubernetes
@@ -412,6 +413,16 @@ install_schemas() {
   "$prefix/bin/pip" install -q --disable-pip-version-check kubernetes-validate==1.37.0
 }
 
+install_zig() {
+  local prefix=$root/.build-zig release=ziglang==0.17.1
+  if [ "$(cat "$prefix/installed" 2>/dev/null)" = "$release" ]; then return; fi
+  python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
+  install_packages
+  python3 -m venv --clear "$prefix"
+  "$prefix/bin/pip" install -q --disable-pip-version-check "$release"
+  echo "$release" >"$prefix/installed"
+}
+
 for group in "$@"; do
   case $group in
   sqlite) want_sqlite ;;
@@ -495,6 +506,7 @@ for group in "$@"; do
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
   headers) install_headers amd64; install_headers arm64 ;;
+  zig) install_zig ;;
   guest) program debootstrap debootstrap; program qemu-system-x86_64 qemu-system-x86; program mkfs.ext4 e2fsprogs ;;
   roots) program mmdebstrap mmdebstrap ;;
   image)

@@ -617,6 +617,8 @@ PARTS = [
     Part("headers", CI, 60, 1200, 'Tests/EndToEnd/Platforms/headers.py "$BUILD"', computes=True, needs=("headers",)),
     Part("headers-all", LONG, 500, 3600, 'Tests/EndToEnd/Platforms/headers.py "$BUILD" --all', computes=True,
          needs=("headers",)),
+    Part("macos", LONG, 30, 900, "Tests/EndToEnd/Platforms/macos.py", computes=True, needs=("zig",),
+         reads_repository=True),
     *(Part(f"debian-{number}", LONG, 3000, 10800, f"Tests/EndToEnd/Platforms/debian.sh {name}", needs=("roots",),
            needs_root=True) for number, name in ((12, "bookworm"), (13, "trixie"))),
 

@@ -49,6 +49,13 @@ import Testing
       }
     }
   }
+  @Test("The product flushes with flushToDisk, because fsync does not reach the disk on macOS")
+  func nothingCallsFsync() {
+    for file in Self.files where file.path.hasPrefix("Modules/") || file.path.hasPrefix("Plugins/") {
+      let calls = file.code.filter { SourceText.words($0[...]).contains("fsync") && $0.contains("fsync(") }
+      #expect(calls.isEmpty, "\(file.path): \(calls)")
+    }
+  }
   @Test func messagesUseStandardTerms() {
     expectNone(Self.files.filter { !$0.path.hasPrefix("Tests/") }.flatMap(Terminology.violations(inMessagesOf:)))
   }

@@ -210,7 +210,7 @@ package enum FileOperations<Failure: SystemFailure> {
       let count = bytes[done...].withUnsafeBytes { Self.put(file, $0) }
       if count < 0 { isWritten = errno == EINTR } else { done += count }
     }
-    isWritten = isWritten && fsync(file) == 0
+    isWritten = isWritten && flushToDisk(file) == 0
     let code = errno
     close(file)
     guard isWritten else {
@@ -251,7 +251,7 @@ package enum FileOperations<Failure: SystemFailure> {
     let directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard directory >= 0 else { throw failed(parent, "could not open the directory") }
     defer { close(directory) }
-    guard fsync(directory) == 0 else { throw failed(parent, "could not fsync the directory") }
+    guard flushToDisk(directory) == 0 else { throw failed(parent, "could not fsync the directory") }
   }
   /// Makes the name of a directory that the caller has just created durable, where that is possible.
   ///

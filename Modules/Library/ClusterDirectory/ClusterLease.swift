@@ -100,7 +100,7 @@ public final class ClusterLease: Sendable {
       return String(cString: strerror(errno))
     }
     // A failed flush matters only after a power loss, when the cluster would count as stopped instead of killed.
-    _ = fsync(file)
+    _ = flushToDisk(file)
     return nil
   }
   /// Returns the number at the start of a file, or nil if there is none.

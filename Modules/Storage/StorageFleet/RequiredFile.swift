@@ -59,7 +59,7 @@ package final class RequiredFile: Sendable {
     guard descriptor >= 0 else { return }
     defer { close(descriptor) }
     // Only clean pages are evicted. If the flush fails, the read that follows finds what has reached the device.
-    _ = fsync(descriptor)
+    _ = flushToDisk(descriptor)
     #if os(Linux)
       _ = posix_fadvise(descriptor, 0, 0, Int32(POSIX_FADV_DONTNEED))
     #endif
@@ -75,7 +75,7 @@ package final class RequiredFile: Sendable {
     defer { if descriptor >= 0 { close(descriptor) } }
     guard Files.version(of: path) == version else { return false }
     guard descriptor >= 0, pwrite(descriptor, bytes, bytes.count, 0) == bytes.count,
-      ftruncate(descriptor, off_t(bytes.count)) == 0, fsync(descriptor) == 0
+      ftruncate(descriptor, off_t(bytes.count)) == 0, flushToDisk(descriptor) == 0
     else {
       let number: Int32 = descriptor >= 0 ? errno : openError
       throw SystemError(.file, path, "could not rewrite the damaged file: \(Files.reason(number))", number: number)

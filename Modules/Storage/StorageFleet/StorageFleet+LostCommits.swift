@@ -134,7 +134,7 @@ extension StorageFleet {
       case .failure(let error): throw SystemError(.file, "\(lost.node)", "could not read its data: \(error)")
       }
     }
-    guard fflush(file) == 0, fsync(descriptor) == 0 else { throw failure() }
+    guard fflush(file) == 0, flushToDisk(descriptor) == 0 else { throw failure() }
     try Files.move(new, to: path)
   }
 }

@@ -28,7 +28,7 @@ extension ObjectTree {
       let count = bytes[done...].withUnsafeBytes { write(file.descriptor, $0.baseAddress, $0.count) }
       if count >= 0 { done += count } else if errno != EINTR { number = errno }
     }
-    if number == 0, fsync(file.descriptor) != 0 { number = errno }
+    if number == 0, flushToDisk(file.descriptor) != 0 { number = errno }
     guard number == 0 else {
       file.discard()
       throw failure(number, name, "could not write the object")
@@ -148,7 +148,7 @@ extension ObjectTree {
     guard descriptor >= 0 else { throw failure(errno, name, "could not open the object's directory") }
     defer { close(descriptor) }
     // Some network file systems cannot flush a directory, and return EINVAL.
-    guard fsync(descriptor) == 0 || errno == EINVAL else {
+    guard flushToDisk(descriptor) == 0 || errno == EINVAL else {
       throw failure(errno, name, "could not fsync the object's directory")
     }
   }

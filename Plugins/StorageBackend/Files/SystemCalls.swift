@@ -186,7 +186,7 @@ struct Descriptor: Sendable {
   /// Flushes a directory's entries.
   func flushDirectory() throws(SystemFailure) {
     do throws(SystemFailure) {
-      try retrying { fsync(number) }
+      try retrying { flushToDisk(number) }
     } catch {
       // Some file systems have nothing to flush for a directory, and return EINVAL.
       if error.number != EINVAL { throw error }

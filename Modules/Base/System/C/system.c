@@ -105,7 +105,7 @@ static inline uint32_t shifted(uint32_t zeros[4][256], uint32_t c) {
 }
 
 #if defined(__x86_64__)
-#define CRC_TARGET __attribute__((target("sse4.2")))
+#define CRC_TARGET __attribute__((target("sse4.2,crc32")))
 #define CRC_8(c, v) ((uint32_t)_mm_crc32_u64((c), (v)))
 #define CRC_1(c, v) _mm_crc32_u8((c), (v))
 #elif defined(__aarch64__)
@@ -165,13 +165,20 @@ int borealis_punch_hole(int descriptor, int64_t offset, int64_t length) {
 #endif
 }
 
+int borealis_sync(int descriptor) {
+#if defined(__APPLE__)
+  // On macOS, fsync leaves the data in the disk's cache. It is used only on file systems that lack the full flush.
+  if (fcntl(descriptor, F_FULLFSYNC) == 0) return 0;
+  if (errno != ENOTSUP && errno != ENOTTY && errno != EINVAL) return -1;
+#endif
+  return fsync(descriptor);
+}
+
 int borealis_data_sync(int descriptor) {
 #if defined(__linux__)
   return fdatasync(descriptor);
-#elif defined(__APPLE__)
-  return fcntl(descriptor, F_FULLFSYNC);
 #else
-  return fsync(descriptor);
+  return borealis_sync(descriptor);
 #endif
 }
 

@@ -112,7 +112,7 @@ extension AuditTrail {
       guard Files.exists(pending) else { return nil }
       try withPending { descriptor, _ in
         // An error of this flush is ignored, because storing the records in the destination also makes them durable.
-        fsync(descriptor)
+        _ = flushToDisk(descriptor)
         try Files.move(pending, to: sending)
       }
     }

@@ -152,7 +152,7 @@ package final class AuditTrail: Sendable {
       guard size < (isFrequent || isGap ? 1 : 2) * Self.pendingBytesMax else {
         throw ControlError("\(folder)/pending is full, because the backup destination does not take its records")
       }
-      guard write(descriptor, line, line.count) == line.count, isFrequent || fsync(descriptor) == 0 else {
+      guard write(descriptor, line, line.count) == line.count, isFrequent || flushToDisk(descriptor) == 0 else {
         throw ControlError("cannot write \(folder)/pending; check the free space of its disk")
       }
       // A record that needs no sync may have created the file, so its directory entry may not be durable yet. The

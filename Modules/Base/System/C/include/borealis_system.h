@@ -23,6 +23,9 @@ int64_t borealis_read_cached(int descriptor, void *bytes, size_t length, int64_t
 /// Returns 1 if an open file is on tmpfs (Linux only).
 int borealis_is_in_memory(int descriptor);
 
+/// Flushes a file or a directory to the disk, including the disk's own cache. Returns 0, or -1 with errno.
+int borealis_sync(int descriptor);
+
 /// Flushes a file's data and the metadata that is needed to read it. Returns 0, or -1 with errno.
 int borealis_data_sync(int descriptor);
 
