@@ -675,6 +675,11 @@ let package = Package(
         .product(name: "MetricsTestKit", package: "swift-metrics", condition: .when(traits: ["Observability"])),
       ], path: "Tests/Plugins/ObservabilityTests"),
     .testTarget(
+      name: "OracleTests",
+      dependencies: [
+        "Borealis", "BorealisCore", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisTestSupport",
+      ], path: "Tests/Library/OracleTests"),
+    .testTarget(
       name: "PostgreSQLFailoverTests",
       dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisTestSupport"],
       path: "Tests/Plugins/PostgreSQLFailoverTests"),
