@@ -43,8 +43,9 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
   /// Ends the connection; the running statement fails.
   package func close() {
     queue.close()
-    // Only the server's reply shows that a pending commit is settled.
-    if !interrupter.hasPendingCommit { cutter.cut() }
+    // Only the server's reply shows that a pending commit is settled. MySQL and MariaDB send none if a script was
+    // interrupted between two statements, but they close a connection whose input has ended once they are idle.
+    if interrupter.hasPendingCommit { cutter.endSending() } else { cutter.cut() }
   }
   /// Runs a statement whose rows are fetched on demand.
   ///

@@ -38,6 +38,12 @@ package final class SocketCutter: Sendable {
       _ = Darwin.close(descriptor)
     #endif
   }
+  /// Tells the server that no further request follows; its replies can still be read.
+  func endSending() {
+    state.withLock { state in
+      if state.socket >= 0 { shutdown(state.socket, Int32(SHUT_WR)) }
+    }
+  }
   package func cut() {
     state.withLock { state in
       state.isCut = true

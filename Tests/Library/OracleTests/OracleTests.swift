@@ -82,7 +82,7 @@ private struct Campaign {
       return true
     }
     try await waitUntil("the reader is available") { tested.reader.members.contains { $0.role == .reader } }
-    // Each program gets its own pool, because a setting can stay in force for an endpoint.
+    // Each program gets its own endpoint, because a setting can stay in force for an endpoint.
     let endpoint: ClusterEndpoint = tested.writer.with(connectTimeout: .seconds(120))
     return try await withThrowingTaskGroup(of: [Oracle.Verdict].self) { group in
       for tables in callers {

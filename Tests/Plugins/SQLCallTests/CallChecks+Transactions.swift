@@ -9,7 +9,7 @@ extension CallChecks {
       aReadOnlyTransactionCannotWrite, aScriptReportsWhatItHasCommitted, aScriptThatHasCommittedNothingSaysSo,
       aClosureThatHasCommittedIsNotRepeated, aProcedureReportsWhatItMayHaveCommitted, anAbandonedStreamKeepsItsWrites,
       aCancelledTransactionStops, aCancelledCallLeavesAnOpenTransactionOpen, aTimeoutEndsTheWaitForALock,
-      aTimeoutEndsTheWaitForAQuorum,
+      aScriptThatIsInterruptedBetweenStatementsIsSettled, aTimeoutEndsTheWaitForAQuorum,
     ]
   }
 
@@ -134,6 +134,20 @@ extension CallChecks {
       goesOn.raise()
       let error = try await failure { try await task.value }
       #expect(error.isCancelled && !error.isOutcomeUnknown && !hasContinued.isOn, "\(error)")
+      #expect(try await ids().isEmpty)
+    }
+  }
+
+  /// After most interrupts during a commit, the server neither continues the script nor finishes its reply.
+  private func aScriptThatIsInterruptedBetweenStatementsIsSettled() async throws {
+    guard isMySQL else { return }
+    let script = (1...20_000).map { "INSERT INTO t VALUES (\($0))" }.joined(separator: "; ")
+    for _ in 1...4 {
+      let task = Task { try await db.execute(script) }
+      try await waitUntil("the first row is stored") { try await !ids().isEmpty }
+      task.cancel()
+      if case .failure(let error) = await task.result { #expect((error as? SQLError)?.isOutcomeUnknown == true) }
+      try await eventually("the call is settled", seconds: 120) { try await db.execute("DELETE FROM t") > 0 }
       #expect(try await ids().isEmpty)
     }
   }

@@ -202,13 +202,13 @@
       // Most procedures do not commit, which is proven if a savepoint still exists after the call.
       let hasSavepoint: Bool =
         mayCommit && hasBegun && statement.isCall && mysql_query(connection, "SAVEPOINT borealis_call") == 0
-      var reply: Reply = send(statement.bytes, as: sql, mayCommit: mayCommit, onRow: onRow)
+      var reply: Reply = send(statement.bytes, as: sql, isSingle: statement.isSingle, mayCommit: mayCommit, onRow)
       var dates: DatePlaces? = statement.repeatableDates
       while let error = reply.error, error.has(ServerFailure.wrongValue), reply.results == 0, !reply.hasRows, !isLost,
         let bytes = dates?.adapting(statement.bytes, to: error.message)
       {
         guard !Interruption.isCancelled else { throw .cancelled(sql, on: instance) }
-        reply = send(bytes, as: sql, mayCommit: mayCommit, onRow: onRow)
+        reply = send(bytes, as: sql, isSingle: statement.isSingle, mayCommit: mayCommit, onRow)
       }
       let isIntact: Bool = hasSavepoint && !isLost && mysql_query(connection, "RELEASE SAVEPOINT borealis_call") == 0
       if mayCommit, !isIntact {
@@ -229,7 +229,9 @@
       return reply.changed
     }
     /// Sends statements, and reads all their results.
-    private func send(_ bytes: [UInt8], as sql: String, mayCommit: Bool, onRow: ((SQLRow) -> Bool)?) -> Reply {
+    private func send(
+      _ bytes: [UInt8], as sql: String, isSingle: Bool, mayCommit: Bool, _ onRow: ((SQLRow) -> Bool)?
+    ) -> Reply {
       Interruption.inEngine { () -> Reply in
         let wasInTransaction = isInTransaction
         var isSuccessful = bytes.withUnsafeBytes {
@@ -245,7 +247,8 @@
             while let row = mysql_fetch_row(result) {
               reply.hasRows = true
               guard wantsRows, onRow?(columns.row(row, of: result)) == false else { continue }
-              (wantsRows, reply.wasCancelled) = (false, !wasInTransaction)
+              // The server never finishes its reply to a script that is canceled between two statements.
+              (wantsRows, reply.wasCancelled) = (false, isSingle && !wasInTransaction)
               if reply.wasCancelled { cancel?() }
             }
             mysql_free_result(result)
