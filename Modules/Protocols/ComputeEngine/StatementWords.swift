@@ -4,7 +4,7 @@
 /// character. The text is not parsed, so the statements in the body of a routine count separately, unless they are in
 /// quotes or belong to a SQLite trigger.
 package struct StatementWords {
-  package enum Dialect: CaseIterable, Sendable { case sqlite, postgreSQL, mysql }
+  package enum Dialect: CaseIterable, Sendable { case sqlite, postgresql, mysql }
 
   /// The statements that are not empty.
   package private(set) var statements: [[String]] = []
@@ -12,9 +12,8 @@ package struct StatementWords {
 
   package init(_ sql: String, _ dialect: Dialect) {
     self.dialect = dialect
-    var scanner = TokenScanner(text: Array(sql.utf8), dialect: dialect)
     var words: [String] = []
-    while let word = scanner.next() {
+    for word in Self.tokens(of: sql, dialect) {
       let isTrigger: Bool = dialect == .sqlite && words.first == "create" && words.prefix(3).contains("trigger")
       if word != ";" || isTrigger && words.suffix(2) != [";", "end"] {
         words.append(word)
@@ -23,6 +22,20 @@ package struct StatementWords {
       }
     }
     if !words.isEmpty { statements.append(words) }
+  }
+  private static func tokens(of sql: String, _ dialect: Dialect) -> [String] {
+    var (text, tokens): (String, [String]) = (sql, [])
+    text.withUTF8 { bytes in
+      var scanner = SQLScanner(bytes, dialect)
+      while let token = scanner.next() {
+        switch token.kind {
+        case .string, .quotedName: tokens.append("'")
+        case .number where tokens.last == "$": tokens[tokens.count - 1] += token.text
+        case .word, .number, .symbol: tokens.append(token.text)
+        }
+      }
+    }
+    return tokens
   }
 
   private static let changes: Set<String> = ["insert", "update", "delete", "merge"]
@@ -83,79 +96,5 @@ package struct StatementWords {
         }
       }
     }
-  }
-}
-
-/// Splits SQL text into the tokens of `StatementWords`.
-private struct TokenScanner {
-  let text: [UInt8]
-  let dialect: StatementWords.Dialect
-  var at = 0
-
-  mutating func next() -> String? {
-    while at < text.count, skipBlank() {}
-    guard at < text.count else { return nil }
-    if skipQuotes() { return "'" }
-    let start: Int = at
-    at += 1
-    while Self.isWord(text[start]), at < text.count, Self.isWord(text[at]) { at += 1 }
-    return String(decoding: text[start..<at], as: UTF8.self).lowercased()
-  }
-
-  private func has(_ part: String) -> Bool { text[at...].starts(with: part.utf8) }
-  private static func isWord(_ byte: UInt8) -> Bool {
-    (97...122).contains(byte | 32) || (48...57).contains(byte) || byte == 36 || byte == 95 || byte >= 128
-  }
-
-  /// Skips white space or a comment, and returns whether there was any.
-  private mutating func skipBlank() -> Bool {
-    let isMySQL: Bool = dialect == .mysql
-    if text[at] <= 32 {
-      at += 1
-    } else if has("--") && (!isMySQL || at + 2 == text.count || text[at + 2] <= 32) || isMySQL && has("#") {
-      at = text[at...].firstIndex(of: 10) ?? text.count
-    } else if isMySQL, has("/*!") || has("/*M!") {
-      // The server runs the contents of such a comment, which follow a version number.
-      at += has("/*!") ? 3 : 4
-      while at < text.count, (48...57).contains(text[at]) { at += 1 }
-    } else if has("/*") {
-      var depth: Int = 0
-      repeat {
-        let step: Int = has("*/") ? -1 : has("/*") && (depth == 0 || dialect == .postgreSQL) ? 1 : 0
-        depth += step
-        at += step == 0 ? 1 : 2
-      } while depth > 0 && at < text.count
-    } else {
-      return false
-    }
-    return true
-  }
-  /// Skips a string or a quoted name, and returns whether there was one.
-  private mutating func skipQuotes() -> Bool {
-    switch Unicode.Scalar(text[at]) {
-    case "'": skip(to: text[at], hasEscapes: dialect == .mysql)
-    case "\"": skip(to: text[at])
-    case "`" where dialect != .postgreSQL: skip(to: text[at])
-    case "[" where dialect == .sqlite: skip(to: UInt8(ascii: "]"))
-    case "e" where dialect == .postgreSQL && has("e'"), "E" where dialect == .postgreSQL && has("E'"):
-      at += 1
-      skip(to: text[at], hasEscapes: true)
-    case "$" where dialect == .postgreSQL:
-      guard let end = text[(at + 1)...].firstIndex(where: { $0 == 36 || !Self.isWord($0) }), text[end] == 36 else {
-        return false
-      }
-      let tag: ArraySlice<UInt8> = text[at...end]
-      at = text[(end + 1)...].firstRange(of: tag)?.upperBound ?? text.count
-    default: return false
-    }
-    return true
-  }
-  private mutating func skip(to quote: UInt8, hasEscapes: Bool = false) {
-    repeat {
-      at += 1
-      while at < text.count, text[at] != quote { at += hasEscapes && text[at] == UInt8(ascii: "\\") ? 2 : 1 }
-      at = min(at + 1, text.count)
-      // A doubled quote continues the string.
-    } while at < text.count && text[at] == quote
   }
 }

@@ -1,3 +1,4 @@
+import Borealis
 import Testing
 
 @testable import BorealisCluster

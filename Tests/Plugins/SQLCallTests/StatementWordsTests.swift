@@ -8,7 +8,7 @@ import Testing
 
   @Test func quotesAndCommentsHideSemicolons() {
     #expect(
-      firstWords(#"A 'x'';y\'; B E'\';' "; x"; C $t$ $$; $t$ /* /* */ ; x */ $1; -- ; x"#, .postgreSQL) == [
+      firstWords(#"A 'x'';y\'; B E'\';' "; x"; C $t$ $$; $t$ /* /* */ ; x */ $1; -- ; x"#, .postgresql) == [
         "a", "b", "c",
       ])
     #expect(firstWords("A '\\';x' `;x` # ;x\n; /*!80000 B */; C 1--1; D", .mysql) == ["a", "b", "c", "d"])
@@ -22,10 +22,10 @@ import Testing
   }
   @Test func queriesAreRecognized() {
     for sql in ["select ';'", "(SELECT 1)", "WITH a AS (SELECT 'delete') TABLE a", "SHOW x; SELECT 1 FOR UPDATE"] {
-      #expect(StatementWords.onlyReads(sql, .postgreSQL), "\(sql)")
+      #expect(StatementWords.onlyReads(sql, .postgresql), "\(sql)")
     }
     for sql in ["CALL p()", "SELECT 1; DELETE FROM t", "EXPLAIN ANALYZE UPDATE t SET a = 1", "EXECUTE s"] {
-      #expect(!StatementWords.onlyReads(sql, .postgreSQL), "\(sql)")
+      #expect(!StatementWords.onlyReads(sql, .postgresql), "\(sql)")
     }
   }
 }

@@ -1,3 +1,5 @@
+import BorealisComputeEngine
+
 /// The statements of one call, classified by their use of the session.
 ///
 /// The text does not show what functions, procedures and triggers do. The reset of a pooled session removes that state

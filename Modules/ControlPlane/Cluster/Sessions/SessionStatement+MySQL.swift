@@ -1,3 +1,5 @@
+import BorealisComputeEngine
+
 extension SessionStatement {
   private static let loneVariables: Set<String> = [
     "innodb_lock_wait_timeout", "lock_wait_timeout", "max_execution_time", "max_statement_time",

@@ -1,3 +1,5 @@
+import BorealisComputeEngine
+
 extension SessionStatement {
   private static let loneParameters: Set<String> = [
     "statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout",

@@ -1,3 +1,5 @@
+import BorealisComputeEngine
+
 extension SessionStatement {
   private static let tuningPragmas: Set<String> = [
     "analysis_limit", "auto_vacuum", "automatic_index", "cache_size", "cache_spill", "cell_size_check",

@@ -1,3 +1,5 @@
+import BorealisComputeEngine
+
 /// What the text of one statement shows about its use of the session.
 struct SessionStatement: Sendable {
   /// The effect on the session, in ascending order of the care that it needs.

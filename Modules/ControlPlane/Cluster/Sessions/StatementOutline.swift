@@ -1,3 +1,5 @@
+import BorealisComputeEngine
+
 /// The first tokens of a statement, and the notable words of all of it.
 struct StatementOutline {
   typealias Token = SQLScanner.Token

@@ -24,7 +24,7 @@ final class PQSession: ServerSession {
   /// Whether no statement can commit changes, as on a standby.
   var isReadOnly = false
   let connection: OpaquePointer
-  var dialect: StatementWords.Dialect { .postgreSQL }
+  var dialect: StatementWords.Dialect { .postgresql }
   private(set) var commits = 0
   private var isClosed = false
   private var preparedNames: Set<String> = []
@@ -222,7 +222,7 @@ final class PQSession: ServerSession {
     let isRejected: Bool = error(failure, nil, nil).state?.hasPrefix("42") == true
     if isRejected, PQresultErrorField(failure, Int32(UInt8(ascii: "W"))) == nil { return false }
     // Several statements form an implicit transaction, in which none of them can commit in steps.
-    let statements: [[String]] = StatementWords(sql, .postgreSQL).statements
+    let statements: [[String]] = StatementWords(sql, .postgresql).statements
     guard statements.count == 1, let words = statements.first else { return false }
     switch words[0] {
     case "call": return true

@@ -57,8 +57,8 @@ struct ParameterTypes {
 
   init(_ sql: String, _ values: [SQLValue]) {
     (shapes, untyped) = (values.map(Shape.init), PQValues.types(of: values))
-    let words: [String] = StatementWords(sql, .postgreSQL).statements.first ?? []
-    onlyReads = StatementWords.onlyReads(sql, .postgreSQL)
+    let words: [String] = StatementWords(sql, .postgresql).statements.first ?? []
+    onlyReads = StatementWords.onlyReads(sql, .postgresql)
     mayBecomeText = !onlyReads || words.contains { $0 == "|" || $0 == "text" }
     contexts = values.map { _ in nil }
     for (at, word) in words.enumerated().reversed() where word.hasPrefix("$") {

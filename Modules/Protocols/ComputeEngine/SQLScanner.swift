@@ -1,44 +1,27 @@
-import BorealisComputeEngine
-
-/// The SQL syntax of a built-in engine.
-enum SQLDialect: Sendable {
-  case sqlite, postgresql, mysql
-
-  /// Returns nil for an engine that is not built in, and does not wrap a built-in engine.
-  init?(_ engine: any ComputeEngine) {
-    switch engine.name {
-    case "sqlite": self = .sqlite
-    case "postgresql": self = .postgresql
-    case "mysql", "mariadb": self = .mysql
-    default:
-      guard let wrapper = engine as? any WrappingEngine else { return nil }
-      self.init(wrapper.base)
-    }
-  }
-}
-
 /// Splits SQL text into tokens, and skips white space and comments.
-struct SQLScanner {
-  struct Token {
-    enum Kind { case word, quotedName, string, number, symbol }
+package struct SQLScanner {
+  package struct Token: Sendable {
+    package enum Kind: Sendable { case word, quotedName, string, number, symbol }
 
-    let kind: Kind
+    package let kind: Kind
     /// The first 128 bytes in lowercase, without quotes.
-    let text: String
+    package let text: String
 
     /// The text of a keyword, a plain name or a symbol, and an empty string for any other token.
-    var code: String { kind == .word || kind == .symbol ? text : "" }
+    package var code: String { kind == .word || kind == .symbol ? text : "" }
   }
   private let bytes: UnsafeBufferPointer<UInt8>
-  private let dialect: SQLDialect
+  private let dialect: StatementWords.Dialect
   /// The offset after the last token.
-  private(set) var offset: Int = 0
+  package private(set) var offset: Int = 0
   /// Whether the scanner is inside a comment of the form `/*! … */`, whose contents MySQL runs.
   private var isInExecutableComment: Bool = false
 
-  init(_ bytes: UnsafeBufferPointer<UInt8>, _ dialect: SQLDialect) { (self.bytes, self.dialect) = (bytes, dialect) }
+  package init(_ bytes: UnsafeBufferPointer<UInt8>, _ dialect: StatementWords.Dialect) {
+    (self.bytes, self.dialect) = (bytes, dialect)
+  }
 
-  mutating func next() -> Token? {
+  package mutating func next() -> Token? {
     while offset < bytes.count, skipSpaceOrComment() {}
     guard offset < bytes.count else { return nil }
     let start: Int = offset
