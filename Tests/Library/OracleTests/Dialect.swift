@@ -45,7 +45,7 @@ enum Dialect: Sendable {
     case .sqlite:
       "SELECT (WITH RECURSIVE s(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 1e9) SELECT count(*) FROM s)"
     case .postgresql: "SELECT pg_sleep(120)"
-    case .mysql, .mariadb: "SELECT k FROM \(table) WHERE k = 0 AND SLEEP(120 + k) = 0"
+    case .mysql, .mariadb: "SELECT k FROM \(table) WHERE SLEEP(120 + v - v) = 0"
     }
   }
   /// An expression for 2,000 characters.
