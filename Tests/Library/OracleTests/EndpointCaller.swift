@@ -27,16 +27,23 @@ struct EndpointCaller: Sendable {
     case .kill(let delay):
       async let result: Result<Rows, any Error> = run(call.form, on: endpoint)
       try await Task.sleep(for: delay)
-      try await cluster.chaos.killWriter()
+      try await inject { try await cluster.chaos.killWriter() }
       return Observation(result: await result)
     case .killDuringCommit:
-      try await cluster.chaos.killWriterDuringNextCommit()
+      try await inject { try await cluster.chaos.killWriterDuringNextCommit() }
       return Observation(result: await run(call.form, on: endpoint))
     case .plannedFailover:
       async let result: Result<Rows, any Error> = run(call.form, on: endpoint)
-      try await cluster.failover()
+      try await inject { try await cluster.failover() }
       return Observation(result: await result)
     case .lostQuorum(let isCancelled): return try await runWithoutQuorum(call.form, isCancelled: isCancelled)
+    }
+  }
+  /// Repeats a fault for as long as the cluster refuses it, because an instance may still be restarting.
+  private func inject<Value>(_ fault: () async throws -> Value) async throws {
+    try await eventually("the cluster accepts the fault") {
+      _ = try await fault()
+      return true
     }
   }
   private func limited(to limit: Duration) -> ClusterEndpoint { endpoint.with(statementTimeout: limit) }
