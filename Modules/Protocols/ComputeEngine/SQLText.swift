@@ -18,8 +18,10 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
   public struct StringInterpolation: StringInterpolationProtocol, Sendable {
     fileprivate var sql = ""
     fileprivate var parameters: [SQLValue] = []
-    /// The text to add after the closing parenthesis of an empty list.
-    private var afterEmptyList: String?
+    /// Whether an empty list precedes the next literal, and has not removed a comma yet.
+    private var followsEmptyList: Bool = false
+    /// The text to add after the closing parenthesis if that list is all that `IN` compares with.
+    private var emptyListTest: String?
 
     /// Creates an empty statement.
     public init(literalCapacity: Int, interpolationCount: Int) {
@@ -28,10 +30,14 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
     }
     /// Adds a part of the statement.
     public mutating func appendLiteral(_ literal: String) {
-      guard let test = afterEmptyList.take(), let end = literal.firstIndex(where: { !$0.isWhitespace }),
-        literal[end] == ")"
-      else { return sql += literal }
-      sql += "\(literal[...end])\(test)\(literal[end...].dropFirst())"
+      guard exchange(&followsEmptyList, with: false), let next = literal.firstIndex(where: { !$0.isWhitespace }) else {
+        return sql += literal
+      }
+      let rest: Substring = literal[next...].dropFirst()
+      if literal[next] == "," { return sql += rest }
+      guard literal[next] == ")", let emptyListTest else { return sql += literal }
+      // Only SQLite accepts an empty list. A comparison with NULL is valid for every type, and its result is unknown.
+      sql += "NULL)\(emptyListTest)\(rest)"
     }
     /// Adds a value as a parameter.
     public mutating func appendInterpolation(_ value: some SQLConvertible) {
@@ -45,7 +51,7 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
     /// Adds each value as a parameter, with commas between them: `WHERE id IN (\(list: ids))`.
     ///
     /// The parentheses are added if the list follows `IN` directly. With an empty list, `IN` is false and `NOT IN` is
-    /// true.
+    /// true. An empty list beside other values is left out, together with its comma.
     public mutating func appendInterpolation(list values: some Sequence<some SQLConvertible>) {
       let tail: [Character] = sql.reversed().prefix { $0.isLetter || $0.isWhitespace || $0 == "_" || $0 == "(" }
       let before: [String] = StatementWords(String(tail.reversed()), .sqlite).statements.last ?? []
@@ -57,10 +63,13 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
         appendInterpolation(value.sqlValue)
       }
       if parameters.count == count {
-        // Only SQLite accepts an empty list. A comparison with NULL is valid for every type, and its result is unknown.
-        sql += "NULL"
+        if let last = sql.lastIndex(where: { !$0.isWhitespace }), sql[last] == "," {
+          sql.remove(at: last)
+          return
+        }
+        (followsEmptyList, emptyListTest) = (true, nil)
         let operation: ArraySlice<String> = before.dropLast(before.last == "(" ? 1 : 0).suffix(2)
-        if operation.last == "in" { afterEmptyList = operation.first == "not" ? " IS NOT FALSE" : " IS TRUE" }
+        if operation.last == "in" { emptyListTest = operation.first == "not" ? " IS NOT FALSE" : " IS TRUE" }
       }
       if isBare { appendLiteral(")") }
     }

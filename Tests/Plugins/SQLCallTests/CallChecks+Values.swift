@@ -68,6 +68,9 @@ extension CallChecks {
     #expect(try await values("SELECT id FROM t WHERE id IN (\(list: none)) OR id = 2") == [2])
     #expect(try await values("SELECT id FROM t WHERE id NOT IN ( \(list: none) ) AND id = 2") == [2])
     #expect(try await values("SELECT count(*) FROM t WHERE NOT id IN \(list: none)") == [3])
+    #expect(try await values("SELECT count(*) FROM t WHERE id NOT IN (2, \(list: none))") == [2])
+    #expect(try await values("SELECT id FROM t WHERE id NOT IN (\(list: none), \(1), \(list: none), 2)") == [3])
+    #expect(try await values("SELECT count(*) FROM t WHERE id NOT IN (\(list: none), \(list: none))") == [3])
   }
 
   private func aZeroByteIsAnError() async throws {
