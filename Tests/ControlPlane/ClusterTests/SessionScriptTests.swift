@@ -71,6 +71,8 @@ import Testing
       #expect(isRefused(text, .mysql), "\(text)")
       #expect(!isRefused("INSERT INTO t VALUES (1); " + text, .mysql), "\(text)")
     }
+    #expect(isRefused("CREATE TABLE copy AS SELECT LAST_INSERT_ID()", .mysql))
+    #expect(!isRefused("CREATE VIEW last AS SELECT LAST_INSERT_ID()", .mysql))
     #expect(!isRefused("UPDATE t SET v = LAST_INSERT_ID(v + 1); SELECT LAST_INSERT_ID()", .mysql))
   }
 

@@ -52,7 +52,13 @@ struct SessionStatement: Sendable {
     case .mysql: self = .mysql(outline)
     }
     // A definition does not call the functions that it names.
-    if ["create", "alter", "prepare", "explain"].contains(outline[0]) { reads = [] }
+    if ["create", "alter", "prepare", "explain"].contains(outline[0]), !Self.fillsNewTable(outline) { reads = [] }
+  }
+  /// Returns whether a statement creates a table from the result of a query.
+  private static func fillsNewTable(_ outline: StatementOutline) -> Bool {
+    let modifiers: Set<String> = ["create", "or", "replace", "global", "local", "temp", "temporary", "unlogged"]
+    return outline.tokens.first { !modifiers.contains($0.code) }?.code == "table"
+      && outline.tokens.contains { $0.code == "select" }
   }
 
   /// Combines the assignments of one statement.
