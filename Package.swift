@@ -163,7 +163,7 @@ let package = Package(
       name: "BorealisVolumeHost",
       dependencies: [
         "BorealisArchive", "BorealisCore", "BorealisGlobal", "BorealisMetadataStore", "BorealisReplicationPolicy",
-        "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisWire",
+        "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisWire", "CBorealisSystem",
       ], path: "Modules/Storage/VolumeHost"),
     .target(
       name: "BorealisStorageFleet",
@@ -369,7 +369,8 @@ let package = Package(
     .target(
       name: "BorealisMount",
       dependencies: [
-        "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisVolume", "CBorealisFUSE", "CBorealisSystem",
+        "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisFUSE",
+        "CBorealisSystem",
       ], path: "Plugins/FileSystemMounter/FUSE", exclude: ["C"]),
     .target(name: "CBorealisSocketLookup", path: "Plugins/Frontends/Router/C"),
     .target(
@@ -657,7 +658,7 @@ let package = Package(
       name: "MountTests",
       dependencies: [
         "Borealis", "BorealisCommandLine", "BorealisFileSystem", "BorealisMain", "BorealisMount", "BorealisService",
-        "BorealisTestSupport",
+        "BorealisTestSupport", "BorealisVolume", "BorealisVolumeHost",
       ],
       path: "Tests/Plugins/MountTests"),
     .testTarget(
@@ -758,7 +759,7 @@ let package = Package(
       name: "VolumeHostTests",
       dependencies: [
         "Borealis", "BorealisCore", "BorealisMetadataStore", "BorealisSystem", "BorealisTestSupport",
-        "BorealisTransport", "BorealisVolumeHost", "BorealisWire",
+        "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
       ], path: "Tests/Storage/VolumeHostTests"),
     .testTarget(
       name: "VolumeTests",

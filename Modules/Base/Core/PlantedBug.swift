@@ -49,12 +49,17 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case changePublishedFrame
   case publishEvictedPageAsZeros
   case trustCachedBase
+  case keepStaleLocalPage
+  case trustOvertakenLocalRead
+  case trustLocalFile
   // Reader
   case readerAppliesAboveVDL
   case partialMiniTransactionVisible
   case dropPendingMissRecords
   case forgetFormerCatalog
   case runPagesMisassigned
+  case readerKeepsStaleLocalPage
+  case keepLocalPagesAfterGap
   // Recovery and membership
   case sampleBeforeFencing
   case skipRepairBeforeOpening

@@ -10,6 +10,7 @@ package struct CacheUse: Hashable, Sendable {
   package var readIOs: UInt64 = 0
   /// The number of write I/Os, counted as one for every 4 KiB of each batch that was sent, rounded up for each batch.
   package var writeIOs: UInt64 = 0
+  package var local: LocalCacheUse = LocalCacheUse()
 
   package init() {}
 }
@@ -17,7 +18,9 @@ package struct CacheUse: Hashable, Sendable {
 extension PageReads {
   mutating func use(now: Instant) -> CacheUse {
     cache.noteSharedReads(in: &workingSet)
+    local.noteSharedReads(in: &workingSet)
     var use = CacheUse()
+    use.local = local.use
     use.cachedBytes = UInt64((cache.memory == nil ? cache.count : cache.frameCount) * cache.pageSize)
     use.workingSetBytes = UInt64(workingSet.pages(at: now)) * UInt64(cache.pageSize)
     use.readIOs = cacheMisses + pagesAhead

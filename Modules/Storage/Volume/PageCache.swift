@@ -18,6 +18,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     var lsn = LSN.zero
     var isUsed = false
     var isReferenced = false
+    /// Whether the page was read from storage or from the local cache.
+    var wasRead = false
     /// The number of deltas since the page was cached or logged as an image, which stops at its maximum.
     var deltas: UInt8 = 0
     /// The CRC32C of the page as of its last change.
@@ -51,6 +53,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private(set) var capacity: Int
   private(set) var count = 0
   private(set) var evictions: UInt64 = 0
+  /// The page that the last `insert` has evicted, whose contents are still in the frame that it returned.
+  private(set) var evicted: EvictedPage?
 
   /// See `VolumeLimits.cacheScanFrames`.
   private let scanMax: Int
@@ -125,6 +129,11 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     frames[frame].lsn = lsn
     frames[frame].checksum = CRC32C.checksum(contents(frame))
   }
+  /// Records that the frame holds a page that was read, with its checksum if that is already known.
+  mutating func noteRead(_ frame: Int, checksum: UInt32? = nil) {
+    frames[frame].wasRead = true
+    if let checksum { frames[frame].checksum = checksum }
+  }
   /// Returns whether the frame still has the contents of its last change.
   func isIntact(_ frame: Int) -> Bool { CRC32C.checksum(contents(frame)) == frames[frame].checksum }
   func deltas(_ frame: Int) -> UInt8 { frames[frame].deltas }
@@ -137,6 +146,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   /// Assigns an uninitialized frame to an uncached page, or returns nil if no evictable page is found at this VDL.
   mutating func insert(_ page: PageID, lsn: LSN, vdl: LSN, plantedBug: PlantedBug?) -> Int? {
     let frame: Int
+    evicted = nil
     if let free = freeFrames.popLast() {
       frame = Int(free)
     } else if frames.count < capacity {
@@ -292,7 +302,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
           preconditionFailure("a frame was free")
         }
         bytes(moved).copyMemory(from: UnsafeRawBufferPointer(bytes(last)))
-        frames[moved].checksum = frame.checksum
+        (frames[moved].checksum, frames[moved].wasRead) = (frame.checksum, frame.wasRead)
       } else if frame.isUsed {
         unlink(last)
       }
@@ -318,18 +328,19 @@ struct PageCache: ~Copyable, @unchecked Sendable {
         frames[frame].isReferenced = false
         continue
       }
-      unlink(frame)
-      evictions += 1
-      return frame
+      return evict(frame: frame)
     }
     // A shared cache is the only one, so a page that is not cached would be fetched again for each read.
-    if directory != nil, let firstSpared {
-      unlink(firstSpared)
-      evictions += 1
-      return firstSpared
-    }
+    if directory != nil, let firstSpared { return evict(frame: firstSpared) }
     if looked >= 2 * capacity { failedSweepVDL = vdl }
     return nil
+  }
+  private mutating func evict(frame: Int) -> Int {
+    let old: Frame = frames[frame]
+    evicted = EvictedPage(page: old.page, lsn: old.lsn, checksum: old.checksum, wasRead: old.wasRead)
+    unlink(frame)
+    evictions += 1
+    return frame
   }
   private mutating func unlink(_ frame: Int) {
     directory?.withdraw(frame)

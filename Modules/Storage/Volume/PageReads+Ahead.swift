@@ -14,7 +14,7 @@ extension PageReads {
     return ahead.next()
   }
 
-  /// Requests the first run in `pages` whose pages are neither cached nor pending.
+  /// Requests the first run in `pages` whose pages are in neither cache and are not pending.
   ///
   /// A run stays within one protection group. It also excludes pages that are known to be zero, and pages whose last
   /// change is not durable yet. The pages after the run are given back to `ahead`, so that a later call of `nextRun`
@@ -27,6 +27,7 @@ extension PageReads {
   ) -> Answer? {
     let (object, end, head) = (pages.lowerBound.object, pages.upperBound.index, storage.head)
     var index = pages.lowerBound.index
+    local.expect(pages)
     while !isFirstPending, index < end, !canBeAsked(PageID(object: object, index: index), of: storage) { index += 1 }
     let first = PageID(object: object, index: index)
     guard index < end, let group = storage.group(of: first) else { return nil }
@@ -50,7 +51,7 @@ extension PageReads {
     return isAsked ? nil : .run(SegmentReads.CompletedRun(first: first, count: count, readPoint: head, pages: nil))
   }
   private func canBeAsked<Group>(_ page: PageID, of storage: Storage<Group>) -> Bool {
-    if cache.contains(page) || pending.contains(page) { return false }
+    if cache.contains(page) || pending.contains(page) || local.find(page) != nil { return false }
     if storage.knowsUntouched, storage.catalog.isKnownZero(page) { return false }
     return needed(for: page) <= storage.head
   }

@@ -38,6 +38,7 @@ struct PageReads: ~Copyable, Sendable {
   }
 
   var cache: PageCache
+  var local: LocalCache
   var pending = PendingPages()
   var ahead: ReadAhead
   var workingSet = WorkingSet()
@@ -52,7 +53,7 @@ struct PageReads: ~Copyable, Sendable {
   private var blindQueue = Ring(filler: BlindWrite(lsn: .zero, page: PageID(object: ObjectID(0), index: 0)))
   private let plantedBug: PlantedBug?
 
-  private(set) var cacheHits: UInt64 = 0
+  var cacheHits: UInt64 = 0
   var cacheMisses: UInt64 = 0
   var pagesAhead: UInt64 = 0
   /// The number of cached pages that were dropped because they did not match their checksums.
@@ -66,6 +67,7 @@ struct PageReads: ~Copyable, Sendable {
   ) {
     ahead = ReadAhead(window: readAheadPages, capacity: cache.capacity, limits: limits)
     self.limits = limits
+    local = LocalCache(pageSize: cache.pageSize, limits: limits, plantedBug: plantedBug)
     self.cache = cache
     self.segments = segments
     self.plantedBug = plantedBug
@@ -111,7 +113,9 @@ struct PageReads: ~Copyable, Sendable {
   var zeros: PageImage { PageImage(lsn: .zero, bytes: [UInt8](repeating: 0, count: cache.pageSize)) }
   /// Assigns a cache frame to a page, or returns nil if no page can be evicted.
   mutating func insert(_ page: PageID, lsn: LSN, head: LSN) -> Int? {
-    cache.insert(page, lsn: lsn, vdl: head, plantedBug: plantedBug)
+    guard let frame = cache.insert(page, lsn: lsn, vdl: head, plantedBug: plantedBug) else { return nil }
+    if let evicted = cache.evicted { local.offer(evicted, cache.contents(frame)) }
+    return frame
   }
   mutating func resizeCache(bytes: Int) {
     cache.resize(bytes: bytes)
@@ -123,6 +127,7 @@ struct PageReads: ~Copyable, Sendable {
     var taken = PageCache(pageSize: cache.pageSize, bytes: 0)
     swap(&taken, &cache)
     taken.closeDirectory()
+    local.removeAll()
     return taken
   }
 
@@ -243,6 +248,7 @@ struct PageReads: ~Copyable, Sendable {
       }
       page.lsn = last
       cache.noteChanged(frame, at: page.lsn)
+      cache.noteRead(frame)
       forgetBlindWrites(of: waiting.page)
       if !waiting.ids.isEmpty { page.bytes = Array(target) }
     } else if !waiting.ids.isEmpty {
@@ -306,6 +312,7 @@ struct PageReads: ~Copyable, Sendable {
   /// continue.
   mutating func forgetHead() {
     cache.removeAll()
+    if plantedBug != .keepLocalPagesAfterGap { local.removeAll() }
     for point in segments.takeRuns() { readPoints.close(point) }
     for read in segments.failAll(.unavailable, keepingPoints: true) { readPoints.close(read.readPoint) }
     pending.resetAll()

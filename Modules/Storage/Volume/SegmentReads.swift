@@ -83,6 +83,8 @@ struct SegmentReads: Sendable {
   private(set) var asks: UInt64 = 0
   private(set) var hedges: UInt64 = 0
   private(set) var probes: UInt64 = 0
+  /// The successful reads of single pages since the local cache last compared its disk with them.
+  var fetchTimes: LocalBalance.Samples = LocalBalance.Samples()
   /// One read in this many also goes to the second fastest node.
   private static let probeInterval: UInt64 = 64
   /// The latency assumed for an unmeasured node, which is zero so that the node is chosen and measured.
@@ -203,6 +205,7 @@ struct SegmentReads: Sendable {
       return nil
     }
     let read = pending.remove(at: at)
+    fetchTimes.add(LocalBalance.Samples(count: 1, nanoseconds: now.nanoseconds(since: read.begun)))
     return Completion(
       purpose: read.purpose, page: read.page, readPoint: read.readPoint, result: .success((lsn: lsn, image: image)))
   }

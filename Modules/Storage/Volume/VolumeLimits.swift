@@ -10,6 +10,10 @@ package struct VolumeLimits: Sendable, Hashable {
   package var cacheSlabBytes: Int = 32 << 20
   /// The free memory that the compaction of a shared cache leaves, so that new pages need not evict others meanwhile.
   package var compactionSpareBytes: Int = 32 << 20
+  /// The number of pages in a chunk of the local cache.
+  package var localChunkPages: Int = 128
+  /// The memory of the evicted pages that wait to be written to the local cache; further ones are not cached.
+  package var localFillBytes: Int = 8 << 20
   /// The maximum number of records that one mini-transaction may have in one group.
   ///
   /// During recovery, a node lists its records above the VDL in one `prepared` message, which can describe 2,000,000

@@ -280,6 +280,7 @@ extension VolumeReader {
     ensure(header.previousInVolume == appliedVDL, "a reader would skip or repeat a record of the log")
     let number = Int(header.group.value)
     guard number < groups.count else { return "received a record for the unknown protection group \(header.group)" }
+    if configuration.plantedBug != .readerKeepsStaleLocalPage { pages.local.remove(header.page) }
     do throws(DecodeError) {
       if header.page.object == .catalog {
         try catalog.apply(header, payload: payload)

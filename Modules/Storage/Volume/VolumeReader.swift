@@ -90,7 +90,8 @@ public struct VolumeReader: ~Copyable, Sendable {
       firstRequest: (now.nanoseconds << 12) | 1)
     pages = PageReads(
       cache: PageCache(pageSize: configuration.pageSize, bytes: configuration.cacheBytes, limits: configuration.limits),
-      readAheadPages: configuration.readAheadPages, limits: configuration.limits, segments: segments, plantedBug: nil)
+      readAheadPages: configuration.readAheadPages, limits: configuration.limits, segments: segments,
+      plantedBug: configuration.plantedBug == .keepLocalPagesAfterGap ? .keepLocalPagesAfterGap : nil)
   }
 
   /// Whether the stream is being followed; reads wait otherwise.

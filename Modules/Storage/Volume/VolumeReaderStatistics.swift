@@ -55,6 +55,7 @@ extension VolumeReader {
     if appliedVDL > knownVDL { problems.append("I8: applied \(appliedVDL) above the known VDL \(knownVDL)") }
     if !lastAppliedIsConsistencyPoint { problems.append("I8: applied \(appliedVDL) is inside a mini-transaction") }
     problems += pages.cache.checkInvariants(lastIssued: appliedVDL)
+    problems += pages.local.checkInvariants(head: appliedVDL)
     // A group's tail is the LSN of its last record that the reader has applied. Tails are checked only while the reader
     // is attached. If the reader lost the stream while it was applying a mini-transaction, a tail can exceed the
     // applied VDL until the reader attaches again.

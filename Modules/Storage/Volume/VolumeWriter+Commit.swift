@@ -450,6 +450,7 @@ extension VolumeWriter {
     previous: LSN, now: Instant, into e: inout VolumeEffects
   ) -> Int {
     seal()
+    if configuration.plantedBug != .keepStaleLocalPage || kind != .delta { pages.local.remove(page) }
     if groups[group].open.count >= configuration.batchBytesMax { sendBatch(group, now: now, into: &e) }
     if groups[group].open.isEmpty { openBatch(group) }
     let lsn = nextLSN

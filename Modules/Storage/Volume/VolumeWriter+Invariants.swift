@@ -55,6 +55,7 @@ extension VolumeWriter {
       }
     }
     problems += pages.cache.checkInvariants(lastIssued: lastRecord)
+    problems += pages.local.checkInvariants(head: vdl)
     problems += catalog.checkInvariants()
     if !waiters.isOrdered { problems.append("waiters are out of order") }
     if let lowest = waiters.lowest, lowest <= vdl {

@@ -15,7 +15,7 @@ import Synchronization
 public final class VolumeReaderHost: MessageReceiver {
   /// The page size, in bytes.
   public let pageSize: Int
-  private let reader: Mutex<VolumeReader>
+  private let reader: Guarded<VolumeReader>
   package let access: VolumeAccess
   private let instance: PeerID
   private let writer: PeerID
@@ -23,11 +23,12 @@ public final class VolumeReaderHost: MessageReceiver {
   private let reads = PendingReads()
   private let readAhead = ReadAheadThread()
   private let trimmer = CacheTrimmer()
-  private let points: Mutex<PointCache>
+  private let points: Guarded<PointCache>
   private let isClosed = Atomic<Bool>(false)
   private let changed = ThreadSignal()
   private let ticker = Ticker()
   private let onLoss = Callback<@Sendable () -> Void>()
+  let local: LocalCacheAccess = LocalCacheAccess()
 
   /// The time that a call waits for the reader to attach again, which equals the default read timeout.
   private static let attachMilliseconds: UInt64 = 5000
@@ -87,8 +88,8 @@ public final class VolumeReaderHost: MessageReceiver {
     configuration.cacheBytes = Int(clamping: cacheBytes.value)
     configuration.readAheadPages = ReadAheadThread.bytes / configuration.pageSize
     let pointBytes = configuration.cacheBytes / VolumeReaderHost.pointShare
-    points = Mutex(PointCache(capacity: pointBytes / configuration.pageSize))
-    reader = Mutex(
+    points = Guarded(PointCache(capacity: pointBytes / configuration.pageSize))
+    reader = Guarded(
       VolumeReader(
         volume: access.volume, instance: instance, writer: writer, configuration: configuration,
         now: SystemClock.now))
@@ -179,14 +180,16 @@ public final class VolumeReaderHost: MessageReceiver {
       buffer.copyBytes(from: known.bytes)
       return known.lsn
     }
-    let (lsn, isPrefetchDue, isChanged) = reader.withLock { reader -> (LSN?, Bool, Bool) in
+    let (cached, entry, isPrefetchDue, isChanged) = reader.withLock { reader -> (LSN?, LocalPage?, Bool, Bool) in
       if let readPoint {
-        guard reader.isAttached, readPoint <= reader.appliedVDL else { return (nil, false, false) }
-        if reader.isChanged(page, after: readPoint) == true { return (nil, false, true) }
+        guard reader.isAttached, readPoint <= reader.appliedVDL else { return (nil, nil, false, false) }
+        if reader.isChanged(page, after: readPoint) == true { return (nil, nil, false, true) }
       }
-      return (reader.readCached(page, into: buffer), reader.takeReadAheadWish(), false)
+      let lsn: LSN? = reader.readCached(page, into: buffer)
+      return (lsn, lsn == nil ? reader.findLocal(page) : nil, reader.takeReadAheadWish(), false)
     }
     if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
+    let lsn: LSN? = cached ?? local.read(entry, of: reader, into: buffer)
     if let lsn, isSame(lsn, at: readPoint) { return lsn }
     let image: PageImage
     do throws(VolumeError) {
@@ -360,6 +363,7 @@ public final class VolumeReaderHost: MessageReceiver {
       reader.sendDetached(into: &effects)
     }
     points.withLock { $0 = PointCache(capacity: 0) }
+    local.file?.end()
   }
 
   /// Handles one message from the writer or a storage node.
@@ -367,7 +371,10 @@ public final class VolumeReaderHost: MessageReceiver {
     if !hasEnded { VolumeReader.deliver(bytes, by: step) }
   }
 
-  private func prefetch() -> Bool { !hasEnded && VolumeReader.prefetch(by: step) }
+  private func prefetch() -> Bool {
+    defer { local.file?.prefetch() }
+    return !hasEnded && VolumeReader.prefetch(by: step)
+  }
 
   private func begin(_ page: PageID, _ readPoint: LSN?, _ id: ReadID) {
     step { reader, effects in reader.read(page, at: readPoint, id: id, now: SystemClock.now, into: &effects) }
@@ -393,4 +400,9 @@ public final class VolumeReaderHost: MessageReceiver {
     step { reader, effects in reader.tick(now: SystemClock.now, into: &effects) }
     return reader.withLock { ticker.rest(until: $0.restsUntil) }
   }
+}
+
+extension VolumeReaderHost: LocalCacheFile.Owner {
+  func withLocalCache<T>(_ body: (inout LocalCache) -> T) -> T { reader.withLock { $0.withLocalCache(body) } }
+  func reviewLocalCache() { reader.withLock { $0.reviewLocalCache() } }
 }

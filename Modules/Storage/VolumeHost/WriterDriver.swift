@@ -11,9 +11,10 @@ import Synchronization
 /// such as messages to send and callers to wake. The driver performs them after it has released the lock. The driver
 /// reads and writes pages as the storage nodes hold them; `VolumeWriterHost` adds the pages that a clone still reads
 /// from a backup.
-final class WriterDriver: MessageReceiver {
+final class WriterDriver: MessageReceiver, LocalCacheFile.Owner {
   let backPressure: BackPressure
   let observers: VDLObservers = VDLObservers()
+  let local: LocalCacheAccess = LocalCacheAccess()
   private let writer: Guarded<VolumeWriter>
   private let access: VolumeAccess
   private let instance: PeerID
@@ -80,6 +81,7 @@ final class WriterDriver: MessageReceiver {
     backPressure.close()
     reads.close(VolumeError(.closed, operation: "read"))
     writer.withLock { $0.close(keepsCache: cacheSurvives) }
+    local.file?.end()
   }
 
   /// Fences this writer and returns its cache for the successor.
@@ -107,6 +109,7 @@ final class WriterDriver: MessageReceiver {
   var timestamp: UInt64 { gate?.hidesCommits == true ? 0 : SystemClock.wallClock }
 
   func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
+    local.loadBases(of: transaction, into: writer)
     var effects = VolumeEffects()
     let now = SystemClock.now
     let (lsn, isPrefetchDue) = try writer.withLock { writer throws(VolumeError) in
@@ -135,11 +138,7 @@ final class WriterDriver: MessageReceiver {
   func read(_ page: PageID, at readPoint: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError)
     -> LSN
   {
-    if readPoint == nil {
-      let (lsn, isPrefetchDue) = writer.withLock { ($0.readCached(page, into: buffer), $0.takeReadAheadWish()) }
-      if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
-      if let lsn { return lsn }
-    }
+    if readPoint == nil, let lsn = readCached(page, into: buffer) { return lsn }
     let image = try reads.wait { id in begin(page, readPoint, id) }
     buffer.copyBytes(from: image.bytes)
     return image.lsn
@@ -150,15 +149,20 @@ final class WriterDriver: MessageReceiver {
   func read(_ page: PageID, atOrAfter readPoint: LSN, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError)
     -> LSN
   {
-    let (lsn, isPrefetchDue, isOutOfReach) = writer.withLock { writer in
-      let lsn = writer.readCached(page, into: buffer)
-      return (lsn, writer.takeReadAheadWish(), lsn == nil && writer.isHeadOutOfReach(page))
-    }
-    if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
-    if let lsn { return lsn }
+    if let lsn = readCached(page, into: buffer) { return lsn }
+    let isOutOfReach: Bool = writer.withLock { $0.isHeadOutOfReach(page) }
     let image = try reads.wait { id in begin(page, isOutOfReach ? readPoint : nil, id) }
     buffer.copyBytes(from: image.bytes)
     return image.lsn
+  }
+  /// Reads the latest version of a page from the buffer pool or from the local cache.
+  private func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
+    let (lsn, entry, isPrefetchDue): (LSN?, LocalPage?, Bool) = writer.withLock { writer in
+      let lsn: LSN? = writer.readCached(page, into: buffer)
+      return (lsn, lsn == nil ? writer.findLocal(page) : nil, writer.takeReadAheadWish())
+    }
+    if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
+    return lsn ?? local.read(entry, of: writer, into: buffer)
   }
   func image(of page: PageID, at readPoint: LSN?) async throws(VolumeError) -> PageImage {
     try await reads.value { id in self.begin(page, readPoint, id) }
@@ -186,7 +190,12 @@ final class WriterDriver: MessageReceiver {
     if !hasEnded { VolumeWriter.deliver(bytes, by: step) }
   }
 
-  private func prefetch() -> Bool { !hasEnded && VolumeWriter.prefetch(by: step) }
+  private func prefetch() -> Bool {
+    defer { local.file?.prefetch() }
+    return !hasEnded && VolumeWriter.prefetch(by: step)
+  }
+  func withLocalCache<T>(_ body: (inout LocalCache) -> T) -> T { writer.withLock { $0.withLocalCache(body) } }
+  func reviewLocalCache() { writer.withLock { $0.reviewLocalCache() } }
 
   /// Calls `body` with the writer locked, for operations that produce no effects.
   func withWriter<T, Failure: Error>(_ body: (inout VolumeWriter) throws(Failure) -> T) throws(Failure) -> T {
@@ -229,6 +238,7 @@ final class WriterDriver: MessageReceiver {
       durability.fail(fenced: effects.failedWaiters)
       backPressure.wakeAll()
       ticker.resume()
+      local.file?.end()
     }
     if effects.hasRoom { backPressure.wakeAll() }
     if !effects.events.isEmpty, let handler = eventHandler.current {

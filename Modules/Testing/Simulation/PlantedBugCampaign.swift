@@ -75,6 +75,9 @@ public enum PlantedBugCampaign {
     case .periodicImageOmitsChange: [.i11, .i9, .i8, .i10]
     case .changePublishedFrame, .publishEvictedPageAsZeros: [.i11]
     case .trustCachedBase: [.i11, .i8, .i9, .i10, .prefix]
+    // I9 and I10: the wrong page becomes the base of a delta, so the nodes build a wrong page.
+    case .keepStaleLocalPage, .trustOvertakenLocalRead, .trustLocalFile: [.i11, .i9, .i10, .i8]
+    case .readerKeepsStaleLocalPage, .keepLocalPagesAfterGap: [.i8]
     case .readerAppliesAboveVDL: [.i8]
     case .partialMiniTransactionVisible: [.i8]
     case .dropPendingMissRecords: [.i8]
@@ -186,6 +189,10 @@ public enum PlantedBugCampaign {
       (options.policy, options.logsCopyDeltas, options.deltasPerImage) = (AuroraPolicy(), true, 3)
     case .changePublishedFrame: options.sharesCache = true
     case .publishEvictedPageAsZeros: (options.sharesCache, options.cachePages) = (true, 5)
+    case .keepStaleLocalPage, .trustOvertakenLocalRead, .trustLocalFile, .readerKeepsStaleLocalPage,
+      .keepLocalPagesAfterGap:
+      (options.localChunkPages, options.cachePages, options.objects, options.readers) = (2, 5, 3, 2)
+      options.faults.formUnion([.partition, .loss])
     case .baseOmitsPageLSN: (options.logsCopyDeltas, options.isBackedUp) = (true, true)
     case .archiveVoidRecord:
       // A node that missed a recovery must be asked for records before it receives the truncation list.

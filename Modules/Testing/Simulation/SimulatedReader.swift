@@ -27,6 +27,7 @@ final class SimulatedReader {
   let writer: PeerID
   let zone: ZoneID
   let process: ReaderProcess
+  var localDisk: SimulatedLocalDisk?
   var effects = VolumeEffects()
   var reads: [PendingRead] = []
   /// The read points that clients hold.

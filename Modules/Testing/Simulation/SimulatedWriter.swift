@@ -61,6 +61,7 @@ final class SimulatedWriter {
   var writer: WriterProcess?
   /// The frames of the cache that the database server can read, or nil if the cache is not shared.
   var sharedFrames: SimulatedFrameDirectory?
+  var localDisk: SimulatedLocalDisk?
   var archiver: SimulatedArchiver?
   /// The address reserved for this writer's first archiver, or nil if none is reserved.
   ///

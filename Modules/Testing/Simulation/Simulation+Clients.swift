@@ -10,6 +10,7 @@ extension Simulation {
     if !open.isEmpty, readers.count < options.readers { superviseReadersSoon() }
     guard !open.isEmpty else { return }
     if options.sharesCache { for writer in open { useSharedCache(of: writer) } }
+    if options.localChunkPages > 0 { useLocalCaches(of: open) }
     if options.world?.scans == true, clientChance.chance(1, in: 16) { beginScan(open) }
     if database != nil { return databaseStep(open) }
     let writer = open[clientChance.index(open.count)]
@@ -117,6 +118,7 @@ extension Simulation {
   ) -> Bool {
     guard let process = writer.writer else { return false }
     fill(with: writes)
+    loadLocalBases(on: writer)
     let first = process.machine.nextLSN
     writer.effects.removeAll()
     var committed: LSN?

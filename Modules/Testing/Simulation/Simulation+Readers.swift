@@ -34,6 +34,7 @@ extension Simulation {
     c.readHedgeAfter = 10_000_000
     c.plantedBug = options.plantedBug
     if let world = options.world { (c.limits, c.readAheadPages) = (world.limits, world.readAheadPages) }
+    options.adjustLocalCache(&c.limits)
     let peer = PeerID.instance(nextInstance)
     nextInstance += 1
     var machine = VolumeReader(volume: volume, instance: peer, writer: writer.peer, configuration: c, now: now)

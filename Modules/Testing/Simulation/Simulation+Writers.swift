@@ -263,6 +263,7 @@ extension Simulation {
     c.topology = topology.filter { options.world != nil || !nodes[Int($0.node.value) - 1].isLost }
     c.plantedBug = options.plantedBug
     options.world?.adjust(&c, nodes: nodeConfiguration())
+    options.adjustLocalCache(&c.limits)
     return c
   }
 

@@ -35,6 +35,8 @@ public final class Simulation {
   var archiveChance: DeterministicGenerator
   /// Generates the faults of `WorldFault.all`.
   var worldChance: DeterministicGenerator
+  /// Generates the steps and the faults of the local caches.
+  var localChance: DeterministicGenerator
 
   var diskFaults: DiskFaultState = DiskFaultState()
   var network: SimulatedNetwork
@@ -122,6 +124,7 @@ public final class Simulation {
     travel.lossChance = root.fork()
     metadataChance = DeterministicGenerator(seed: options.seed ^ 0x0F0D_5EED_0DD5_EED5)
     worldChance = options.draws("faults")
+    localChance = options.draws("local caches")
     network = SimulatedNetwork(quality: options.network.limited(to: options.faults))
     let maps = (0..<options.objects).map { Inheritance.map(of: ObjectID(UInt64($0 + 1)), 0) }
     oracle = Oracle(

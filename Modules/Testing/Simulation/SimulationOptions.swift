@@ -1,6 +1,7 @@
 import BorealisArchive
 import BorealisCore
 import BorealisReplicationPolicy
+import BorealisVolume
 
 /// The volume layout, workload and faults of a simulation run.
 ///
@@ -66,6 +67,10 @@ public struct SimulationOptions: Sendable {
   ///
   /// About a third of the large seeds, which the campaigns use, enable this option.
   package var sharesCache: Bool
+  /// The number of pages in a chunk of the instances' local caches, or 0 if they have none.
+  ///
+  /// About half of the large seeds, which the campaigns use, have local caches.
+  package var localChunkPages: Int
   /// Whether records are sent only when a client waits for durability.
   ///
   /// Some commits then skip that wait, like file writes that are not followed by a sync.
@@ -192,12 +197,18 @@ public struct SimulationOptions: Sendable {
     logsCopyDeltas = Self.logsCopyDeltas(seed: seed)
     deltasPerImage = Self.logsCopyDeltas(seed: seed) && seed % 13 < 8 ? UInt8(seed % 13) : 0
     sharesCache = seed > UInt32.max && (9...13).contains(seed % 17)
+    localChunkPages = seed > UInt32.max && seed % 19 < 10 ? Int(seed % 19) / 3 + 1 : 0
     disksVanish = apart.chance(1, in: 2)
     fullDisksAtStart = apart.chance(1, in: 4) && faults.contains(.fullDisk) ? Int(apart.within(1...6)) : 0
   }
 
   /// Returns whether a seed has copy deltas, which about a third of the large seeds of the campaigns do.
   static func logsCopyDeltas(seed: UInt64) -> Bool { seed > UInt32.max && [1, 4, 7, 9].contains(seed % 11) }
+
+  /// Lowers the limits of the local cache, so that a small volume reaches them.
+  func adjustLocalCache(_ limits: inout VolumeLimits) {
+    if localChunkPages > 0 { (limits.localChunkPages, limits.localFillBytes) = (localChunkPages, 12 * pageSize) }
+  }
 
   /// A one-line summary.
   public var summary: String {
@@ -211,6 +222,6 @@ public struct SimulationOptions: Sendable {
       + (disksVanish ? ", node files are deleted" : "") + (isBackedUp ? ", backup enabled" : "")
       + (losesBackupObjects ? ", backup objects are lost" : "") + (sharesCache ? ", shared cache" : "")
       + (workload == .pages ? "" : ", workload \(workload.rawValue)") + (rotatesZones ? ", zone rotation" : "")
-      + (world.map { ", \($0.summary)" } ?? "")
+      + (localChunkPages > 0 ? ", local caches" : "") + (world.map { ", \($0.summary)" } ?? "")
   }
 }

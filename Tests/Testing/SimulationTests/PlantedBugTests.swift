@@ -20,6 +20,15 @@ import Testing
     }
   }
 
+  @Test("local caches give no wrong page without the planted bugs", arguments: UInt64(1)...6)
+  func localCaches(seed: UInt64) {
+    var options = PlantedBugCampaign.options(.keepStaleLocalPage, seed: seed)
+    (options.plantedBug, options.isBackedUp) = (nil, seed % 2 == 0)
+    options.faults.formUnion([.writerCrash, .twoWriters])
+    let report = Simulation.run(options)
+    #expect(report.passed, "\(report.explanation)")
+  }
+
   @Test("crashes during syncs lose nothing without the planted bug", arguments: UInt64(1)...5)
   func crashesDuringSyncs(seed: UInt64) {
     var options = PlantedBugCampaign.options(.trustUnsyncedOnRestart, seed: seed)

@@ -6,6 +6,7 @@
 #include <sched.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 #if defined(__linux__)
 #include <linux/fiemap.h>
@@ -294,6 +295,35 @@ int64_t borealis_read_cached(int descriptor, void *bytes, size_t length, int64_t
   errno = EOPNOTSUPP;
   return -1;
 #endif
+}
+
+void borealis_advise_random(int descriptor) {
+#if defined(__linux__)
+  (void)posix_fadvise(descriptor, 0, 0, POSIX_FADV_RANDOM);
+#else
+  (void)descriptor;
+#endif
+}
+
+void borealis_prefetch(int descriptor, int64_t offset, int64_t length) {
+#if defined(__linux__)
+  (void)posix_fadvise(descriptor, offset, length, POSIX_FADV_WILLNEED);
+#else
+  (void)descriptor; (void)offset; (void)length;
+#endif
+}
+
+void borealis_write_back(int descriptor) {
+#if defined(__linux__)
+  (void)sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+#else
+  (void)descriptor;
+#endif
+}
+
+uint64_t borealis_file_size_limit(void) {
+  struct rlimit limit;
+  return getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY ? limit.rlim_cur : UINT64_MAX;
 }
 
 int borealis_is_in_memory(int descriptor) {

@@ -20,6 +20,18 @@ int borealis_punch_hole(int descriptor, int64_t offset, int64_t length);
 /// errno: EAGAIN if the first byte is not cached, or EOPNOTSUPP if such reads are not supported.
 int64_t borealis_read_cached(int descriptor, void *bytes, size_t length, int64_t offset);
 
+/// Turns the kernel's read-ahead off for an open file (Linux only).
+void borealis_advise_random(int descriptor);
+
+/// Starts to read a range into the kernel's page cache (Linux only).
+void borealis_prefetch(int descriptor, int64_t offset, int64_t length);
+
+/// Waits until the device has received a file's dirty pages, which does not make them durable (Linux only).
+void borealis_write_back(int descriptor);
+
+/// Returns the size beyond which a write to a file raises SIGXFSZ, or UINT64_MAX.
+uint64_t borealis_file_size_limit(void);
+
 /// Returns 1 if an open file is on tmpfs (Linux only).
 int borealis_is_in_memory(int descriptor);
 

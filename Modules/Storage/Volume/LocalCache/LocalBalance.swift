@@ -1,0 +1,63 @@
+/// Divides the reads between the local disk and the storage nodes, so that neither is much slower than the other.
+///
+/// The pages are divided into `parts` by their addresses, and the local disk serves the first `share` of those parts.
+/// A page therefore stays with one source, whose caches can keep it.
+package struct LocalBalance: Sendable {
+  /// The number and the total duration of some reads.
+  package struct Samples: Sendable {
+    package var count: UInt64
+    package var nanoseconds: UInt64
+
+    package init(count: UInt64 = 0, nanoseconds: UInt64 = 0) { (self.count, self.nanoseconds) = (count, nanoseconds) }
+    /// Adds further reads; an overflow is harmless, and possible only if the server reports impossible values.
+    mutating func add(_ other: Samples) {
+      (count, nanoseconds) = (count &+ other.count, nanoseconds &+ other.nanoseconds)
+    }
+    /// The mean duration, or nil if the reads are too few and too short to judge.
+    fileprivate var mean: UInt64? { count >= 32 || (count > 0 && nanoseconds >= 1 << 30) ? nanoseconds / count : nil }
+  }
+  package static let parts: Int = 64
+  /// The cost of a fetch that its measured duration omits, which is that of the file system request and of its threads.
+  private static let fetchOverhead: UInt64 = 50_000
+  /// The number of reviews without enough local reads after which the local disk gets one more part.
+  private static let reviewsPerProbe: Int = 40
+
+  package private(set) var share: Int = LocalBalance.parts
+  var (local, remote): (Samples, Samples) = (Samples(), Samples())
+  /// The latest mean duration of a fetch from the nodes, or nil before the first one is known.
+  private var fetchTime: UInt64?
+  private var idleReviews: Int = 0
+
+  /// Whether the local disk serves the range of pages with this number.
+  func serves(_ range: UInt64) -> Bool { Int(range % UInt64(Self.parts)) < share }
+
+  /// Adjusts the share to the reads since the last review, which is due about four times a second.
+  mutating func review() {
+    let measured: UInt64? = remote.mean
+    if let measured { (fetchTime, remote) = (measured, Samples()) }
+    guard let localTime = local.mean else {
+      idleReviews = (idleReviews + 1) % Self.reviewsPerProbe
+      if idleReviews == 0 { share = min(Self.parts, share + 1) }
+      return
+    }
+    (local, idleReviews) = (Samples(), 0)
+    guard let fetchTime else { return }
+    // The estimate decays while nothing is fetched, so that the nodes are tried again after a time of slowness.
+    if measured == nil { self.fetchTime = fetchTime - fetchTime / 64 }
+    let nodeTime: UInt64 = fetchTime + Self.fetchOverhead
+    if localTime > 2 * nodeTime {
+      share = max(0, share - (measured == nil ? 1 : max(1, share / 8)))
+    } else if 2 * localTime < 3 * nodeTime {
+      share = min(Self.parts, share + 1)
+    }
+  }
+
+  /// Returns the pause after writing pages, in nanoseconds, which keeps a slow disk free for its other users.
+  ///
+  /// - Parameter requests: The number of ranges of consecutive pages that were written.
+  package static func pause(afterWriting bytes: Int, requests: Int, nanoseconds: UInt64) -> UInt64 {
+    // A fast disk writes at least 4,000 ranges or 128 MB in a second.
+    let expected: UInt64 = 2_000_000 + UInt64(requests) * 250_000 + UInt64(bytes) * 8
+    return min(nanoseconds > expected ? 7 * nanoseconds : nanoseconds / 4, 10_000_000_000)
+  }
+}
