@@ -16,11 +16,12 @@
 #include <sys/stat.h>
 #include <sys/uio.h>
 
+#include "../FileSystemMounter/FUSE/C/local_cache.h"
 #include "../FileSystemMounter/FUSE/C/shared_io.h"
 #include "page_checksum.h"
 
 // The descriptors that the server inherits, and the size above which a write is one FUSE request.
-enum { CONTROL_FILE = 3, FRAMES_FILE = 4, WRITE_PAGES_MAX = 16 };
+enum { CONTROL_FILE = 3, FRAMES_FILE = 4, LOCAL_INDEX_FILE = 5, LOCAL_FILE = 6, WRITE_PAGES_MAX = 16 };
 static sio_map shared;
 
 // Returns the C library's function. Other libraries can call it before this library's constructors have run.
@@ -31,19 +32,31 @@ static sio_map shared;
   (__typeof__(&name))next; \
 })
 
-__attribute__((constructor)) static void attach(void) {
-  if (getenv("BOREALIS_HAS_SHARED_MEMORY") == NULL) return;
+#include "local_reads.h"
+
+// Maps and closes the inherited `index` of the pages in the descriptor `pages`, if `variable` announces them.
+static void *map_index(const char *variable, int index, int pages, size_t *size) {
+  if (getenv(variable) == NULL) return NULL;
   // The programs that the server runs use FUSE.
-  unsetenv("BOREALIS_HAS_SHARED_MEMORY");
+  unsetenv(variable);
   struct stat status;
-  if (fcntl(FRAMES_FILE, F_SETFD, FD_CLOEXEC) != 0 || fstat(CONTROL_FILE, &status) != 0) return;
-  size_t size = (size_t)status.st_size;
-  sio_header *header = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, CONTROL_FILE, 0);
-  close(CONTROL_FILE);
-  if (header == MAP_FAILED) return;
-  madvise(header, size, MADV_DONTDUMP);
-  if (header->version == SIO_VERSION && sio_size(header->frame_count) == size) {
+  if (fcntl(pages, F_SETFD, FD_CLOEXEC) != 0 || fstat(index, &status) != 0) return NULL;
+  *size = (size_t)status.st_size;
+  void *start = mmap(NULL, *size, PROT_READ | PROT_WRITE, MAP_SHARED, index, 0);
+  close(index);
+  if (start == MAP_FAILED) return NULL;
+  madvise(start, *size, MADV_DONTDUMP);
+  return start;
+}
+__attribute__((constructor)) static void attach(void) {
+  size_t size;
+  sio_header *header = map_index("BOREALIS_HAS_SHARED_MEMORY", CONTROL_FILE, FRAMES_FILE, &size);
+  if (header != NULL && header->version == SIO_VERSION && sio_size(header->frame_count) == size) {
     shared = (sio_map){header, header->frame_count};
+  }
+  lc_header *index = map_index("BOREALIS_HAS_LOCAL_CACHE", LOCAL_INDEX_FILE, LOCAL_FILE, &size);
+  if (index != NULL && index->version == LC_VERSION && lc_size(index->chunk_count) == size) {
+    local = (lc_map){index, index->chunk_count};
   }
 }
 
@@ -64,6 +77,8 @@ static bool identify(int descriptor, struct shared_file *file) {
   return file->object != 0;
 }
 
+static bool is_in_memory(uint64_t object, uint64_t block) { return sio_find(shared, object, block, &(sio_found){0}); }
+
 // Returns the total size of the buffers, or 0 if they do not lie within the file.
 static size_t size_within(const struct shared_file *file, const struct iovec *parts, int count, off_t offset) {
   if (offset < 0 || (uint64_t)offset > file->size || count > IOV_MAX) return 0;
@@ -75,34 +90,39 @@ static size_t size_within(const struct shared_file *file, const struct iovec *pa
   return total;
 }
 
-// Copies a whole frame, and returns whether the copy is valid. If the frame was damaged in memory, the FUSE request that
-// follows makes the cache drop it. The frames are not mapped, because each process would need page tables for them.
-static bool copy_frame(sio_found found, void *page) {
+// Copies a whole page, and returns whether the copy is valid. If the page was damaged, the FUSE request that follows
+// makes its cache drop it. The frames are not mapped, because each process would need page tables for them.
+static bool copy_page(uint64_t object, uint64_t block, void *page) {
+  sio_found found;
+  if (!sio_find(shared, object, block, &found)) return read_local(object, block, page) && !sio_is_closed(shared);
   return NEXT(pread)(FRAMES_FILE, page, SIO_PAGE, (off_t)(found.frame * SIO_PAGE)) == SIO_PAGE &&
          sio_confirm(shared, found) && page_checksum(page) == found.checksum;
 }
-static bool copy_part_of_frame(sio_found found, void *bytes, size_t offset, size_t size) {
+static bool copy_part_of_page(uint64_t object, uint64_t block, void *bytes, size_t offset, size_t size) {
   char page[SIO_PAGE];
-  if (!copy_frame(found, page)) return false;
+  if (!copy_page(object, block, page)) return false;
   memcpy(bytes, page + offset, size);
   return true;
 }
 
-// Reads from the cache, or returns 0.
+// Reads from the buffer pool and the local cache, or returns 0.
 static size_t read_shared(int descriptor, const struct iovec *parts, int count, off_t offset) {
   struct shared_file file;
   if (!identify(descriptor, &file) || !has_crc_instruction()) return 0;
   size_t total = size_within(&file, parts, count, offset);
   if (total == 0 || fcntl(descriptor, F_GETFL) & (O_WRONLY | O_PATH)) return 0;
+  // A single page is sometimes left to the mount, which moves it into the buffer pool.
+  if (total == SIO_PAGE && !is_in_memory(file.object, (uint64_t)offset / SIO_PAGE) && is_promoted()) return 0;
   uint64_t at = (uint64_t)offset;
   for (int i = 0; i < count; i++) {
     for (size_t done = 0, size; done < parts[i].iov_len; done += size, at += size) {
       uint64_t block = at / SIO_PAGE, within = at % SIO_PAGE;
       size = parts[i].iov_len - done < SIO_PAGE - within ? parts[i].iov_len - done : SIO_PAGE - within;
-      sio_found found;
-      if (sio_is_queued(shared, file.inode, block) || !sio_find(shared, file.object, block, &found)) return 0;
+      if (sio_is_queued(shared, file.inode, block)) return 0;
       char *target = (char *)parts[i].iov_base + done;
-      if (!(size == SIO_PAGE ? copy_frame(found, target) : copy_part_of_frame(found, target, within, size))) return 0;
+      if (size == SIO_PAGE ? !copy_page(file.object, block, target)
+                           : !copy_part_of_page(file.object, block, target, within, size))
+        return 0;
     }
   }
   return total;
@@ -118,9 +138,8 @@ static size_t write_shared(int descriptor, const struct iovec *parts, int count,
   for (int i = 0; i < count; i++)
     if (parts[i].iov_len % SIO_PAGE != 0) return 0;
   uint64_t block = (uint64_t)offset / SIO_PAGE;
-  sio_found found;
   for (size_t i = 0; i < total / SIO_PAGE; i++)
-    if (!sio_find(shared, file.object, block + i, &found)) return 0;
+    if (!is_in_memory(file.object, block + i) && !is_local(file.object, block + i)) return 0;
   int flags = fcntl(descriptor, F_GETFL) & (O_ACCMODE | O_APPEND | O_SYNC | O_DSYNC);
   if (flags != O_RDWR && flags != O_WRONLY) return 0;
   for (int i = 0; i < count; i++)
@@ -161,8 +180,7 @@ int posix_fadvise(int descriptor, off_t offset, off_t size, int advice) {
   struct shared_file file;
   if (advice == POSIX_FADV_WILLNEED && offset >= 0 && size > 0 && identify(descriptor, &file)) {
     uint64_t block = (uint64_t)offset / SIO_PAGE, last = ((uint64_t)offset + (uint64_t)size - 1) / SIO_PAGE;
-    sio_found found;
-    while (block <= last && sio_find(shared, file.object, block, &found)) block++;
+    while (block <= last && (is_in_memory(file.object, block) || prefetch_local(file.object, block))) block++;
     if (block > last) return 0;
     // The kernel drops only whole pages, which can be larger than the server's.
     uint64_t mask = (uint64_t)getpagesize() - 1, start = (uint64_t)offset & ~mask;

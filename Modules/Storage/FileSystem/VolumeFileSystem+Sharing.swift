@@ -6,9 +6,10 @@ import BorealisVolumeHost
 ///
 /// Plugins/FileSystemMounter/SharedIO.md describes the protocol.
 package protocol MemorySharingMount: MountedFileSystem {
-  /// The descriptors that the server must inherit as 3 and 4, or none if the mount shares no memory.
+  /// The descriptors that the server must inherit from 3 on, or none if the mount shares no memory.
   ///
-  /// They stay open for the lifetime of this object.
+  /// There are two for the buffer pool, and two more if the server can read the local cache. They stay open for the
+  /// lifetime of this object.
   var sharedDescriptors: [Int32] { get }
 }
 
@@ -20,6 +21,9 @@ extension VolumeFileSystem {
   package var freeCacheBytes: Int { volume?.freeCacheBytes ?? 0 }
   /// The memory of the cache's frames, including those that are free.
   package var allocatedCacheBytes: Int { volume?.allocatedCacheBytes ?? 0 }
+
+  /// The writer's local cache, if it has one that other processes can read.
+  package var sharedLocalCache: SharedLocalCache? { volume?.sharedLocalCache }
 
   /// Moves the cache of the volume's writer into `memory`, or returns false if that is not possible.
   package func shareCache(in memory: any FrameMemory, _ directory: any FrameDirectory) -> Bool {

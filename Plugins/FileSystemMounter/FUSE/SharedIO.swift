@@ -36,6 +36,7 @@ final class SharedIO: Sendable {
   private let selections: [BlockFiles]
   private let frames: SharedMemory
   private let control: SharedControl
+  private let localIndex: SharedLocalIndex?
   private let openFiles = Mutex(OpenFiles())
   /// The lock under which writes are applied, and the error of the one that has failed.
   private let failure = Guarded<FileSystemError?>(nil)
@@ -55,9 +56,10 @@ final class SharedIO: Sendable {
     (promised, onFailure) = (options.promised, options.onSharedFailure)
     syncs = Mutex(ThreadAdmission(limit: options.threadsMax / 16))
     selections = rules.map { BlockFiles($0) }
+    localIndex = SharedLocalIndex(of: files)
   }
 
-  var descriptors: [Int32] { [control.memory.descriptor, frames.readOnlyDescriptor] }
+  var descriptors: [Int32] { [control.memory.descriptor, frames.readOnlyDescriptor] + (localIndex?.descriptors ?? []) }
   /// The kernel's ID of the thread that applies writes in the background, or 0.
   var threadNumber: Int32 { thread.load(ordering: .relaxed) }
   /// Whether prefetching a region would evict other pages.

@@ -1,6 +1,8 @@
 import Borealis
 import BorealisFileSystem
 import BorealisTestSupport
+import BorealisVolume
+import BorealisVolumeHost
 import Foundation
 import Synchronization
 import Testing
@@ -20,10 +22,12 @@ struct SharedIOTests {
   /// Starts a check of the probe with the descriptors that a server inherits.
   private func start(_ name: String, on mounted: Mounted) throws -> Started {
     let descriptors = (mounted.mount as? any MemorySharingMount)?.sharedDescriptors ?? []
-    try #require(descriptors.count == 2)
+    try #require(descriptors.count >= 2)
     let paths = descriptors.map { "/proc/\(getpid())/fd/\($0)" }
+    let local = paths.count == 2 ? "" : "BOREALIS_HAS_LOCAL_CACHE=1 5<>\(paths[2]) 6<\(paths[3])"
     return try Started([
-      "BOREALIS_HAS_SHARED_MEMORY=1", "sh", "-c", "exec \"$@\" 3<>\(paths[0]) 4<\(paths[1])", "sh", "timeout", "-s",
+      "BOREALIS_HAS_SHARED_MEMORY=1", "sh", "-c", "\(local) exec \"$@\" 3<>\(paths[0]) 4<\(paths[1])", "sh",
+      "timeout", "-s",
       "KILL", "\(Programs.secondsMax)", try Programs.path(Programs.probe), mounted.point, "shared", name,
     ])
   }
@@ -87,6 +91,18 @@ struct SharedIOTests {
       #expect(mounted.mount.statistics.reads == 0)
       #expect(try mounted.files.read(try mounted.files.file(at: "/table"), at: 63 * 8192, count: 1) == [2])
     }
+  }
+
+  @Test func theLibraryReadsTheLocalCache() throws {
+    let (disk, mounted) = (try TemporaryDirectory(), try mounted())
+    try mounted.unmount()
+    mounted.volume.resizeCache(to: ByteCount(48 << 13))
+    try mounted.volume.useLocalCache(LocalCacheSettings(directory: disk.path))
+    try mounted.mountAgain()
+    expectSuccess(try start("local", on: mounted))
+    #expect(mounted.volume.cacheUse.local.hits > 0 && mounted.volume.cacheUse.local.errors == 0)
+    try mounted.unmount()
+    try mounted.expectSound()
   }
 
   @Test func aFencedWriterEndsInEIO() throws {

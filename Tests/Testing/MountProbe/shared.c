@@ -177,10 +177,51 @@ static void fill_hole(void) {
     CHECK(get(block, block % 2) == (uint64_t)(block < 3 * BLOCKS ? block : 0));
 }
 
+// Reads and overwrites a file that is much larger than the buffer pool, from several processes at once. No block is ever
+// torn, or older than a write that has returned.
+static void use_local_cache(void) {
+  enum { LARGE = 3 * LC_CHUNK_PAGES, WRITERS = 2, ROUNDS = 8 };
+  CHECK(local.start != NULL && write(LOCAL_FILE, "", 1) < 0 && ftruncate(LOCAL_FILE, 0) < 0);
+  for (int block = BLOCKS; block < LARGE; block++) put(block, 1);
+  struct shared_file file;
+  CHECK(fdatasync(table) == 0 && identify(table, &file));
+  for (int cached = 0; cached < LARGE * 3 / 4; usleep(20000)) {
+    for (int block = 0; block < LARGE; block++) CHECK(get(block, true) == 1);
+    cached = 0;
+    for (int block = 0; block < LARGE; block++) cached += is_local(file.object, (uint64_t)block);
+  }
+  int direct = 0;
+  for (uint64_t block = 0, page[WORDS]; block < LARGE; block++) direct += read_local(file.object, block, page);
+  CHECK(direct >= LARGE / 2);
+
+  uint64_t *returned = mmap(NULL, LARGE * 8, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  for (int first = 0; first < WRITERS; first++) {
+    if (fork() != 0) continue;
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    for (uint64_t value = 2; value <= ROUNDS; value++) {
+      for (int block = first; block < LARGE; block += WRITERS) {
+        CHECK(get(block, false) == value - 1);
+        put(block, value), SIO_STORE(returned[block], value);
+        if (block % 16 == first) CHECK(fdatasync(table) == 0);
+      }
+    }
+    _exit(0);
+  }
+  probe_random random = {1};
+  for (int ended = 0, status; ended < WRITERS;) {
+    off_t block = (off_t)probe_below(&random, LARGE);
+    uint64_t least = SIO_LOAD(returned[block]);
+    CHECK(get(block, false) >= least);
+    if (waitpid(-1, &status, WNOHANG) > 0) CHECK(ended++ < WRITERS && status == 0);
+  }
+  CHECK(ftruncate(table, 0) == 0 && ftruncate(table, LARGE * SIO_PAGE) == 0);
+  for (int block = 0; block < LARGE; block++) CHECK(get(block, false) == 0);
+}
+
 int probe_shared(const char *name) {
   CHECK(shared.start != NULL && (table = open("table", O_RDWR | O_CREAT | O_TRUNC, 0600)) >= 0);
   for (int block = 0; block < BLOCKS; block++) put(block, 1);
-  CHECK(sio_tail(shared) == 0 && fdatasync(table) == 0);
+  CHECK((local.start != NULL || sio_tail(shared) == 0) && fdatasync(table) == 0);
   static uint8_t page[SIO_PAGE];
   if (!strcmp(name, "compare")) {
     compare();
@@ -192,6 +233,8 @@ int probe_shared(const char *name) {
     use_stalled_ring();
   } else if (!strcmp(name, "splice")) {
     splice_after_writes();
+  } else if (!strcmp(name, "local")) {
+    use_local_cache();
   } else if (!strcmp(name, "hole")) {
     fill_hole();
   } else if (!strcmp(name, "access")) {

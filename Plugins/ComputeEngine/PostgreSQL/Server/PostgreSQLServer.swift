@@ -129,6 +129,7 @@ package final class PostgreSQLServer: Sendable {
     }
     program.inheritedDescriptors = configuration.sharedDescriptors()
     if !program.inheritedDescriptors.isEmpty { program.environment += ["BOREALIS_HAS_SHARED_MEMORY=1"] }
+    if program.inheritedDescriptors.count > 2 { program.environment += ["BOREALIS_HAS_LOCAL_CACHE=1"] }
   }
   /// Returns the parameters with which a server starts.
   private static func parameters(

@@ -10,6 +10,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "local_cache.h"
 #include "shared_io.h"
 
 #if FUSE_MAJOR_VERSION == 3 && FUSE_MINOR_VERSION < 10
