@@ -187,8 +187,8 @@ bench-ceph: setup-ceph
 	  'for place in borealis coded "borealis --zone-pools zone-a,zone-b,zone-c"; do \
 	  echo "== rados:$$place"; .build/release/borealis bench volume --storage rados:$$place; done'
 
-# Measures data that fits in memory, data that does not, 30 failovers, readers of 5 GiB, distant zones and limited
-# disks. It takes several hours, and needs root and 46 GB of disk space.
+# Measures data that fits in memory, data that does not, 30 failovers, readers of 5 GiB, distant zones, limited
+# disks and limited memory. It takes several hours, and needs root and 46 GB of disk space.
 bench-postgresql: tool
 	.build/release/borealis bench postgresql
 	.build/release/borealis bench postgresql --only deployed- --scale 20 --seconds 8
@@ -197,12 +197,14 @@ bench-postgresql: tool
 	.build/release/borealis bench postgresql --only reader-add-pg,reader-lag-pg --scale 345
 	.build/release/borealis bench postgresql --only zones
 	.build/release/borealis bench postgresql --only disks,majority-disks --sustained-seconds 600
+	.build/release/borealis bench postgresql --only large
 
 # Measures throughput, 30 failovers of each kind, and readers of 5 GiB, which need about 46 GB of disk space.
-# The server must be installed. ENGINE=mariadb selects MariaDB.
+# The server must be installed, and the last command needs root. ENGINE=mariadb selects MariaDB.
 bench-mysql: tool setup-sysbench
 	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only deployed-,sustained-,write-only,read-write,reader-
 	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only failover- --runs 30
+	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only large
 
 # MARK: Dependencies
 

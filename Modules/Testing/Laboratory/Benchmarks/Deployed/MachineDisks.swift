@@ -13,8 +13,6 @@ struct MachineDisks: Sendable {
   /// The limits for each direction, which are a third of those of an Amazon EBS gp3 volume.
   private static let (iops, bytesPerSecond) = (1000, 42_000_000)
   private static let memoryPercent: UInt64 = 70
-  private static let groups = "/sys/fs/cgroup"
-  private static var isVersion1: Bool { Files.exists(groups + "/blkio/blkio.throttle.write_iops_device") }
 
   private(set) var mountPoints: [String] = []
   /// The device numbers, as `MAJOR:MINOR`.
@@ -27,11 +25,11 @@ struct MachineDisks: Sendable {
     func require(_ condition: Bool, _ what: String) throws {
       if !condition { throw BenchError("the disks- benchmarks require \(what)") }
     }
+    let groups: String = GroupFiles.root
     try require(geteuid() == 0, "root, because they mount file systems; run them with sudo")
     try require(access("/dev/loop-control", W_OK) == 0, "loop devices; run `modprobe loop`, outside a container")
-    let controllers = Files.text(of: groups + "/cgroup.subtree_control")?.split(whereSeparator: \.isWhitespace) ?? []
     try require(
-      isVersion1 || controllers.contains("io") && controllers.contains("memory"),
+      GroupFiles.isVersion1 || GroupFiles.hasVersion2Controllers,
       "an I/O controller; mount \(groups)/blkio, or write `+io +memory` to \(groups)/cgroup.subtree_control")
     for name in ["mount", "umount", "mountpoint", "truncate", "mkfs.ext4", "dd", "curl"] { _ = try Program(name, []) }
     let needed = bytes * 100 / memoryPercent
@@ -60,22 +58,17 @@ struct MachineDisks: Sendable {
   {
     printToStderr("three disks in \(directory)")
     var disks = MachineDisks()
-    if isVersion1 {
+    let groups: String = GroupFiles.root
+    if GroupFiles.isVersion1 {
       // In cgroup v1, the kernel's writeback belongs to the root group. The rules there name only the new devices.
-      disks.limitedGroups = [groups + "/blkio", groups + "/blkio" + ownGroup(of: "blkio")].filter(Files.exists)
+      disks.limitedGroups = [groups + "/blkio", groups + "/blkio" + GroupFiles.ownGroup(of: "blkio")].filter(
+        Files.exists)
     } else {
-      let (old, new) = (groups + ownGroup(of: ""), "\(groups)/borealis-bench-\(getpid())")
-      guard mkdir(new, 0o755) == 0 else { throw BenchError("could not create \(new): \(Files.reason())") }
-      atEnd {
-        // Killed processes stay in the group until they have exited.
-        for _ in 0..<500 {
-          if rmdir(new) == 0 { return }
-          usleep(20_000)
-        }
-        throw BenchError("could not remove \(new); run `rmdir` on it")
-      }
-      try set(new + "/cgroup.procs", to: "0")
-      atEnd { try set(old + "/cgroup.procs", to: "0") }
+      let (old, new) = (groups + GroupFiles.ownGroup(of: ""), "\(groups)/borealis-bench-\(getpid())")
+      try GroupFiles.create(new)
+      atEnd { try GroupFiles.remove(new) }
+      try GroupFiles.set(new + "/cgroup.procs", to: "0")
+      atEnd { try GroupFiles.set(old + "/cgroup.procs", to: "0") }
       disks.limitedGroups = [new]
     }
     func mount(_ source: String, _ type: String, _ options: String, at point: String) throws {
@@ -106,8 +99,8 @@ struct MachineDisks: Sendable {
   func setLimits(_ isLimited: Bool) throws {
     for group in limitedGroups {
       for device in devices {
-        for rule in Self.rules(isLimited: isLimited, isVersion1: Self.isVersion1) {
-          try Self.set("\(group)/\(rule.file)", to: "\(device) \(rule.value)")
+        for rule in Self.rules(isLimited: isLimited, isVersion1: GroupFiles.isVersion1) {
+          try GroupFiles.set("\(group)/\(rule.file)", to: "\(device) \(rule.value)")
         }
       }
     }
@@ -159,20 +152,9 @@ struct MachineDisks: Sendable {
     }
   }
 
-  private static func ownGroup(of controller: String) -> String {
-    let line = Files.text(of: "/proc/self/cgroup")?.split(separator: "\n").first { $0.contains(":\(controller):/") }
-    return String(line?.drop { $0 != "/" } ?? "/")
-  }
-  private static func set(_ path: String, to text: String) throws {
-    let file = open(path, O_WRONLY | O_CLOEXEC)
-    defer { if file >= 0 { close(file) } }
-    guard file >= 0, write(file, text, text.utf8.count) > 0 else {
-      throw BenchError("could not write `\(text)` to \(path): \(Files.reason())")
-    }
-  }
   /// Runs a program to its end even after an interruption, so that every completed step can be undone.
   @discardableResult
-  private static func run(_ name: String, _ arguments: String...) throws -> [String] {
+  static func run(_ name: String, _ arguments: String...) throws -> [String] {
     try ChildProcess.run(Program(name, arguments), milliseconds: 120_000, failing: SystemError.self)
   }
 }

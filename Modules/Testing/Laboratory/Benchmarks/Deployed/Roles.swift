@@ -1,16 +1,16 @@
 import BorealisSystem
 import Foundation
 
-/// The processes of a PostgreSQL deployment, whose CPU time is reported separately.
+/// The processes of a deployment, whose CPU time is reported separately.
 struct Roles: Sendable {
   static let names = ["postgresql", "writer-process", "writer-machine", "node-1", "node-2", "node-3"].map {
     "cpu-" + $0
   }
 
-  /// The primary's postmaster, or the `borealis up` process that is the parent of the writer's postmaster.
+  /// The primary's main process, or the `borealis up` process that is the parent of the writer's server.
   let writer: pid_t
   let isCluster: Bool
-  /// The storage node processes, or the postmasters of the standbys.
+  /// The storage node processes, or the main processes of the replicas.
   let nodes: [pid_t]
 
   /// Runs transactions, and also returns the CPU time that each role has used for one of them.

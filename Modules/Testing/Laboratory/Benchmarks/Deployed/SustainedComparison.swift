@@ -25,7 +25,10 @@ struct SustainedComparison: Sendable {
     let name: String
     let value: Double
     let unit: String
-    init(_ name: String, _ value: Double, _ unit: String) { (self.name, self.value, self.unit) = (name, value, unit) }
+    let note: String?
+    init(_ name: String, _ value: Double, _ unit: String, note: String? = nil) {
+      (self.name, self.value, self.unit, self.note) = (name, value, unit, note)
+    }
   }
   /// A running deployment.
   protocol Deployment: Sendable {

@@ -86,10 +86,16 @@ extension Program {
 
 extension Interruption {
   /// Runs a program and returns its output; an interruption, a cancellation or a timeout kills the program.
-  func output(of program: Program, seconds: Int) async throws -> [String] {
+  func output(of program: Program, seconds: Int, onLine: @escaping @Sendable (String) -> Void = { _ in }) async throws
+    -> [String]
+  {
     let lines = Guarded<[String]>([])
     let child = try ChildProcess(
-      program, failing: SystemError.self, onLine: { line in lines.withLock { $0.append(line) } })
+      program, failing: SystemError.self,
+      onLine: { line in
+        lines.withLock { $0.append(line) }
+        onLine(line)
+      })
     defer { child.signal(SIGKILL) }
     try await until("\(program.name) ends", seconds: seconds, everyMilliseconds: 50) { child.ending != nil }
     let ending = await onThread { child.waitForEnd(milliseconds: 1000) }

@@ -23,6 +23,10 @@ struct BenchMySQLCommand: ParsableCommand {
       The benchmarks named sustained- run such a cluster on three node processes, and then a source with two \
       replicas, each alone. They measure minutes of oltp_write_only and random reads on data that exceeds the buffer \
       pool, with the disk writes and the disk space until all deferred work is done.
+
+      The benchmarks named large- require root, and run only if --only selects them. They limit the memory of each \
+      machine of the same two deployments, and measure random reads and scans with and without the local cache, reads \
+      with limited IOPS, and ten minutes of oltp_write_only.
       """)
 
   @OptionGroup var common: BenchOptions
@@ -36,6 +40,7 @@ struct BenchMySQLCommand: ParsableCommand {
   var rounds = 3
   @Option(help: "The duration of the transactions in the sustained- benchmarks, in seconds.") var sustainedSeconds = 240
   @Option(help: "The number of rows in the sustained- benchmarks. A million take 240 MB.") var sustainedRows = 6_400_000
+  @OptionGroup var large: LargeOptions
 
   func validate() throws {
     guard ["mysql", "mariadb"].contains(engine) else { throw ValidationError("--engine must be mysql or mariadb") }
@@ -49,7 +54,7 @@ struct BenchMySQLCommand: ParsableCommand {
   }
   func run() throws {
     #if MySQL
-      try common.run(MySQLBenchmarks(self).all)
+      try common.run(MySQLBenchmarks(self).all, leavingOut: LargeComparison.names)
     #else
       throw ValidationError("this program was built without the trait MySQL; build it with `make tool`")
     #endif

@@ -7,11 +7,12 @@
   // Long-running benchmarks that compare a cluster on three node processes with a source and two semi-synchronous
   // replicas.
   extension MySQLBenchmarks {
-    private struct Server: SustainedComparison.Deployment {
+    struct Server: SustainedComparison.Deployment {
       let directory: String
       let client: Sysbench
       let reader: @Sendable () async throws -> EngineAddress
       var catchUp: @Sendable () async throws -> Void = {}
+      var checkReplication: @Sendable () async throws -> Void = {}
 
       func fill() async throws { try await client.prepare() }
       func write(seconds: Int, interval: Int) async throws -> SustainedComparison.Run {

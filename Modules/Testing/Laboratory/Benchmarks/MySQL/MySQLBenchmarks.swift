@@ -19,7 +19,8 @@
     let sustained: (seconds: Int, rows: Int)
     let effort: Effort
     let interruption = Interruption()
-    private let wanted: [String]?
+    let large: LargeOptions
+    let wanted: [String]?
 
     init(_ command: BenchMySQLCommand) throws {
       let effort = command.common.effort
@@ -28,7 +29,7 @@
       (seconds, runs, rounds) = (effort(command.seconds), effort(command.runs), effort(command.rounds))
       (clients, gibibytes) = (command.clients, command.gibibytes)
       sustained = (effort(command.sustainedSeconds), command.sustainedRows)
-      self.effort = effort
+      (self.effort, large) = (effort, command.large)
       wanted = command.common.only?.split(separator: ",").map(String.init)
     }
     /// Returns the path of an installed program.
@@ -48,6 +49,7 @@
         Benchmark(names: SustainedComparison.steadyNames) { work, _ in
           try wait { try await sustainedWrites(in: work + "/sustained") }
         },
+        Benchmark(names: LargeComparison.names) { work, _ in try wait { try await compareLarge(in: work) } },
         benchmark(names) { try await compare($0, $1, in: $2) },
         benchmark(["failover-planned"], readers: 1) { cluster, _, _ in try await failover(cluster, isPlanned: true) },
         benchmark(["failover-crash"], readers: 2) { cluster, _, _ in try await failover(cluster, isPlanned: false) },

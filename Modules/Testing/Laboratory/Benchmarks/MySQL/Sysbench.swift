@@ -6,7 +6,7 @@
 
   /// Runs the installed sysbench against the database `main` of one server, without TLS.
   struct Sysbench: Sendable {
-    private static let tables = 4
+    static let tables = 4
 
     let benchmarks: MySQLBenchmarks
     let address: EngineAddress
@@ -34,13 +34,15 @@
     }
 
     /// Runs `oltp_write_only`, and returns its rate in each interval and its 99th percentile of latency.
-    func writeSteadily(seconds: Int, interval: Int) async throws -> SustainedComparison.Run {
+    func writeSteadily(seconds: Int, interval: Int, onRate: @escaping @Sendable (Double) -> Void = { _ in })
+      async throws -> SustainedComparison.Run
+    {
       let options = ["--threads=\(benchmarks.clients)", "--time=\(seconds)", "--report-interval=\(interval)"]
-      let lines = try await output(options + ["--percentile=99", "oltp_write_only", "run"], seconds: seconds + 120)
-      /// The numbers that follow a word, as in "[ 10s ] thds: 32 tps: 45.47" or "99th percentile: 12.75".
-      func numbers(after word: Substring) -> [Double] {
-        lines.compactMap { $0.split(separator: " ").drop { $0 != word }.dropFirst().first.flatMap { Double($0) } }
+      let arguments: [String] = options + ["--percentile=99", "oltp_write_only", "run"]
+      let lines = try await output(arguments, seconds: seconds + 120) { line in
+        if let rate = Self.number(after: "tps:", in: line) { onRate(rate) }
       }
+      func numbers(after word: Substring) -> [Double] { lines.compactMap { Self.number(after: word, in: $0) } }
       guard let count = numbers(after: "transactions:").first, let p99 = numbers(after: "percentile:").first else {
         throw BenchError("sysbench reported no transactions: \(lines.suffix(8).joined(separator: "; "))")
       }
@@ -48,7 +50,14 @@
       return SustainedComparison.Run(rates: rates.isEmpty ? [count / Double(seconds)] : rates, count: count, p99: p99)
     }
 
-    private func output(_ arguments: [String], seconds: Int) async throws -> [String] {
+    /// Returns the number that follows a word, as in "[ 10s ] thds: 32 tps: 45.47" or "99th percentile: 12.75".
+    private static func number(after word: Substring, in line: String) -> Double? {
+      line.split(separator: " ").drop { $0 != word }.dropFirst().first.flatMap { Double($0) }
+    }
+
+    private func output(_ arguments: [String], seconds: Int, onLine: @escaping @Sendable (String) -> Void = { _ in })
+      async throws -> [String]
+    {
       let shared = [
         "--db-driver=mysql", "--mysql-host=\(address.host)", "--mysql-port=\(address.port)", "--mysql-user=\(user)",
         "--mysql-db=main", "--mysql-ssl=off", "--rand-type=uniform", "--tables=\(Self.tables)",
@@ -56,7 +65,7 @@
       ]
       let program = Program(
         path: benchmarks.sysbenchPath, arguments: shared + arguments, environment: ["MYSQL_PWD=\(password)"])
-      return try await benchmarks.interruption.output(of: program, seconds: seconds)
+      return try await benchmarks.interruption.output(of: program, seconds: seconds, onLine: onLine)
     }
   }
 #endif

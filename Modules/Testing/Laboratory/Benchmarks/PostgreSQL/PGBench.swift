@@ -73,8 +73,14 @@ struct PGBench: Sendable {
   var effort = Effort.full
 
   private static let minutes: UInt64 = 60_000
-  private var target: String {
+  var target: String {
     "host=\(address.host) port=\(address.port) user=postgres dbname=postgres sslmode=allow"
+  }
+  /// Describes a run of an installed client against the server.
+  func program(_ name: String, _ arguments: [String]) -> Program {
+    Program(
+      path: installation.directory + "/" + name, arguments: arguments + [target],
+      environment: ["PGPASSWORD=\(password)"])
   }
   private func run(_ program: String, _ arguments: [String], _ milliseconds: UInt64) async throws -> [String] {
     try interruption.check()

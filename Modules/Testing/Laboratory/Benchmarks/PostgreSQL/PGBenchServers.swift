@@ -135,7 +135,7 @@ final class LocalServers: Sendable {
       printToStderr("standby \(name)")
       guard let primary = running.withLock({ $0.first }) else { throw BenchError("there is no primary") }
       let path = dataDirectory(machine)
-      try await blocking { try primary.copy(to: path) }
+      try await setup.on(machine: machine) { try await blocking { try primary.copy(to: path) } }
     }
     await stopAll(gracefully: true)
     let quorum = "ANY \((count + 1) / 2) (\(names.joined(separator: ",")))"
@@ -182,7 +182,7 @@ final class LocalServers: Sendable {
     configuration.role = role
     configuration.parameters = Self.defaults.merging(setup.parameters) { $1 }.merging(parameters) { $1 }
     let final = configuration
-    let server = try await blocking { try PostgreSQLServer(final) }
+    let server = try await setup.on(machine: machine) { try await blocking { try PostgreSQLServer(final) } }
     running.withLock { $0.append(server) }
     return PGBench(
       installation: server.installation, address: address, password: Self.password,

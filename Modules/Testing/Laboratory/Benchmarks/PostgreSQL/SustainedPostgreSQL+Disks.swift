@@ -57,7 +57,7 @@ extension SustainedPostgreSQL {
       let seconds = isLimited ? comparison.seconds : options.seconds
       printToStderr("  \(seconds) seconds of transactions \(isLimited ? "with" : "without") the limit")
       let (log, wal) = (
-        try await server.cluster?.logBytes(options.interruption), try await server.clients.logPosition()
+        try await server.cluster?.logBytes(), try await server.clients.logPosition()
       )
       let (begin, before) = (ContinuousClock.now, try disks.traffic())
       let (run, cpu) = try await server.roles.measure("") {
@@ -72,7 +72,7 @@ extension SustainedPostgreSQL {
         (mean(\.readBytes), "B/transaction"), (mean(\.reads), "per transaction"),
       ]
       var results: Figures = zip(Self.diskFigures, values).map { Figure($0, $1.0, $1.1) } + cpu
-      if let log, let now = try await server.cluster?.logBytes(options.interruption) {
+      if let log, let now = try await server.cluster?.logBytes() {
         let walBytes = try await server.clients.logPosition() - wal
         results.append(Figure("log-per-wal", (now - log) / walBytes, "bytes per byte"))
       }

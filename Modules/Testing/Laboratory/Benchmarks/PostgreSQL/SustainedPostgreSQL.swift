@@ -11,7 +11,7 @@ struct SustainedPostgreSQL: Sendable {
   typealias Figures = [Figure]
   enum Side { case cluster, peer }
   private static let loadNames = ["copy", "index", "cpu", "disk-writes", "space"].map { "sustained-load-" + $0 }
-  private static let clientCount = 16
+  static let clientCount = 16
 
   let options: PGBenchOptions
   let scale: Int
@@ -95,7 +95,7 @@ struct SustainedPostgreSQL: Sendable {
     }
   }
 
-  private func compare(in work: String, _ body: @Sendable (Server) async throws -> Figures) async throws
+  func compare(in work: String, _ body: @Sendable (Server) async throws -> Figures) async throws
     -> [Measurement]
   {
     try await compare { try await deploy($0, DeploymentSetup(), in: work, body) }
@@ -104,9 +104,12 @@ struct SustainedPostgreSQL: Sendable {
     try await comparison.compare(cluster: { try await measure(.cluster) }, peer: { try await measure(.peer) })
   }
   /// Runs `body` with a new deployment, and then removes it.
-  func deploy<T: Sendable>(_ side: Side, _ setup: DeploymentSetup, in work: String, _ body: (Server) async throws -> T)
-    async throws -> T
-  {
+  ///
+  /// The peer's standbys are added after `fill`, as copies of the primary, which is faster than replaying a load.
+  func deploy<T: Sendable>(
+    _ side: Side, _ setup: DeploymentSetup, in work: String, filling fill: (PGBench) async throws -> Void = { _ in },
+    _ body: (Server) async throws -> T
+  ) async throws -> T {
     let (directory, interruption) = (work + "/sustained", options.interruption)
     switch side {
     case .cluster:
@@ -117,6 +120,7 @@ struct SustainedPostgreSQL: Sendable {
         let clients = PGBench(
           installation: try PostgreSQLInstallation.find(), address: cluster.address, password: cluster.password,
           interruption: interruption)
+        try await fill(clients)
         return try await body(
           Server(directory: directory, clients: clients, scale: scale, roles: cluster.roles, cluster: cluster) {
             try await cluster.addReader(.localSmall, interruption)
@@ -126,7 +130,7 @@ struct SustainedPostgreSQL: Sendable {
       var setup = setup
       setup.parameters["max_wal_size"] = "2GB"
       return try await LocalServers.with(options, in: directory, size: .localSmall, setup: setup) { servers in
-        _ = try await servers.startPrimary()
+        try await fill(try await servers.startPrimary())
         let (clients, standbys) = (try await servers.addStandbys(2), servers.standbyAddresses)
         return try await body(
           Server(directory: directory, clients: clients, scale: scale, roles: servers.roles, standbys: standbys) {
@@ -164,20 +168,25 @@ struct SustainedPostgreSQL: Sendable {
 
   // MARK: Loads
 
-  /// Copies rows into a table, indexes a column of random values, and vacuums the table.
-  private func load(_ server: Server, from path: String, bytes: Double) async throws -> Figures {
+  /// Copies rows into a new table, indexes a column of random values, and returns the seconds of both steps.
+  func copyAndIndex(_ server: Server, from path: String) async throws -> (copy: Double, index: Double) {
     try await server.clients.sql(
       """
       CREATE TABLE events (id bigint, key uuid, at timestamptz, account int, amount numeric(12, 2), email text, \
       note text, token text)
       """)
-    await onThread { sync() }
-    let before = MachineUsage.current(in: server.directory)
     let quoted = path.replacingOccurrences(of: "'", with: "''")
     let copy = try await PostgreSQLBenchmarks.seconds {
       try await server.clients.sql("\\copy events FROM '\(quoted)' CSV")
     }
     let index = try await PostgreSQLBenchmarks.seconds { try await server.clients.sql("CREATE INDEX ON events (key)") }
+    return (copy, index)
+  }
+  /// Copies and indexes rows, vacuums their table, and measures the costs until the machine is idle.
+  private func load(_ server: Server, from path: String, bytes: Double) async throws -> Figures {
+    await onThread { sync() }
+    let before = MachineUsage.current(in: server.directory)
+    let (copy, index): (Double, Double) = try await copyAndIndex(server, from: path)
     try await server.clients.sql("VACUUM ANALYZE events")
     try await comparison.settle(server)
     let usage = MachineUsage.current(in: server.directory).since(before, per: bytes)
@@ -190,7 +199,7 @@ struct SustainedPostgreSQL: Sendable {
   /// Writes CSV rows of random identifiers, words and tokens.
   ///
   /// LZ4 shortens these rows by less than a tenth, so the benchmark measures data that compresses poorly.
-  private func writeRows(to path: String, bytes: Int) throws {
+  func writeRows(to path: String, bytes: Int) throws {
     var random = DeterministicGenerator(seed: 1)
     func text(_ count: Int, of alphabet: [UInt8]) -> String {
       String(decoding: (0..<count).map { _ in alphabet[Int(random.next() % UInt64(alphabet.count))] }, as: UTF8.self)

@@ -29,4 +29,9 @@ int borealis_network_delay(uint16_t port, uint32_t microseconds);
 /// Opens a file for reads that bypass the kernel's cache. Returns the descriptor, or -1 with errno set.
 int borealis_open_uncached(const char *path);
 
+/// Writes the rows of pgbench's accounts for `branches` branches in the text format of COPY, with random fillers.
+///
+/// Returns 0, or -1 with errno set.
+int borealis_write_accounts(int descriptor, int branches);
+
 #endif
