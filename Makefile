@@ -197,7 +197,7 @@ bench-postgresql: tool
 	.build/release/borealis bench postgresql --only reader-add-pg,reader-lag-pg --scale 345
 	.build/release/borealis bench postgresql --only zones
 	.build/release/borealis bench postgresql --only disks,majority-disks --sustained-seconds 600
-	.build/release/borealis bench postgresql --only large
+	.build/release/borealis bench postgresql --only large,tmpfs
 
 # Measures throughput, 30 failovers of each kind, and readers of 5 GiB, which need about 46 GB of disk space.
 # The server must be installed, and the last command needs root. ENGINE=mariadb selects MariaDB.

@@ -364,7 +364,7 @@ PARTS = [
     Part("benchmarks-disks-zones", LONG, 180, 1200,
          '"$BOREALIS" bench postgresql --only disks,majority-disks-limited,zones --trial', alone=True, needs_root=True),
     Part("benchmarks-large", LONG, 150, 1200,
-         '"$BOREALIS" bench postgresql --only large --trial; "$BOREALIS" bench mysql --only large --trial',
+         '"$BOREALIS" bench postgresql --only large,tmpfs --trial; "$BOREALIS" bench mysql --only large --trial',
          alone=True, needs=("mysql", "sysbench"), needs_root=True),
     # The demo announces three failovers, and all of them must take place.
     Part("demo", CI, 30, 900,

@@ -57,7 +57,9 @@ struct SustainedComparison: Sendable {
     "sustained-load-copy": "ratio >= 0.5", "sustained-load-index": "ratio <= 2", "sustained-load-cpu": "ratio <= 3",
     "sustained-load-disk-writes": "ratio <= 1.3", "sustained-load-space": "ratio <= 1",
     "disks-limited-tps": "ratio >= 2", "disks-limited-log-per-wal": "<= 2",
-    "zones-latency-beside-reads": "ratio <= 1.2",
+    "zones-latency-beside-reads": "ratio <= 1.2", "zones-commits-1-tps": "ratio >= 0.85",
+    "zones-commits-2-tps": "ratio >= 0.85", "zones-commits-8-tps": "ratio >= 0.85", "tmpfs-copy": "ratio >= 0.42",
+    "tmpfs-index": "ratio <= 3.7",
   ]
 
   let seconds: Int

@@ -27,8 +27,8 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       without a limit, and for --sustained-seconds with 1,000 IOPS and 42 MB/s. The zones- benchmarks measure commits \
       and cold reads with a round trip of 2 ms. All three derive their sizes from --sustained-scale.
 
-      The benchmarks named large- require root, and also run only if --only selects them. They \
-      limit the memory of each machine, load rows \
+      The benchmarks named tmpfs- and large- require root, and also run only if --only selects them. The former \
+      measure COPY and CREATE INDEX with all files in memory. The latter limit the memory of each machine, load rows \
       that do not compress, and measure random reads and scans with and without the local cache, reads with limited \
       IOPS, and ten minutes of transactions beside a base backup.
       """)
@@ -51,7 +51,7 @@ struct BenchPostgreSQLCommand: ParsableCommand {
   @Option(help: "The number of failovers in failover-pg and failover-planned-pg.") var runs = 5
   @Option(
     help:
-      "The number of rounds of the deployed-, sustained-, disks- and zones- benchmarks, which report medians.")
+      "The number of rounds of the deployed-, sustained-, disks-, zones- and tmpfs- benchmarks, which report medians.")
   var rounds = 3
   @Option(help: "The duration of the transactions in the sustained- benchmarks, in seconds.") var sustainedSeconds = 240
   @Option(help: "The scale factor of the sustained- benchmarks. Each unit requires 150 MB of free disk space.")
@@ -82,7 +82,7 @@ struct BenchPostgreSQLCommand: ParsableCommand {
         seconds: effort(sustainedSeconds), rounds: effort(rounds), effort: effort, interruption: options.interruption))
     let all = [deployed.stating(scale: options.scale)] + sustained.all + Benchmark.postgresql(options) + [loads]
     // The disks come first, so that a machine that cannot provide them is refused before any other work.
-    let optional = sustained.disks + sustained.zones + [sustained.large(large)]
+    let optional = sustained.disks + sustained.zones + [sustained.tmpfs, sustained.large(large)]
     try common.run(optional + all, leavingOut: optional.flatMap(\.names))
   }
 }

@@ -6,7 +6,7 @@ import Foundation
 
 // Measures commits and cold reads when the storage nodes or the standbys are in other zones than the writer.
 extension SustainedPostgreSQL {
-  private static let committerCounts = [1, 8, 64]
+  private static let committerCounts = [1, 2, 8, 64]
   private static let (readerCount, pageSize) = (32, 8192)
   private static let (readsName, besideName) = ("zones-cold-reads", "zones-latency-beside-reads")
   private static func commitNames(_ clients: Int) -> [String] {
