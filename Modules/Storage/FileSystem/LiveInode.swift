@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 import BorealisVolume
 import Synchronization
 
@@ -29,7 +30,7 @@ final class LiveInode: Sendable {
   let inode: InodeNumber
   /// The lock that serializes changes of the file; its value is a mini-transaction whose memory each change reuses.
   let order: Mutex<MiniTransaction>
-  let state: Mutex<State>
+  let state: Guarded<State>
   /// The queue to which the inode is added when it has unwritten timestamps.
   private let waiting: TimestampQueue
 
@@ -37,7 +38,7 @@ final class LiveInode: Sendable {
     inode = attributes.inode
     self.waiting = waiting
     order = Mutex(MiniTransaction(pageSize: pageSize))
-    state = Mutex(State(attributes: attributes, last: last))
+    state = Guarded(State(attributes: attributes, last: last))
   }
   var attributes: FileAttributes { state.withLock { $0.attributes } }
   var isUnsettled: Bool { state.withLock { $0.attributes.isUnsettled } }

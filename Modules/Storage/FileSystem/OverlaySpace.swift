@@ -1,4 +1,5 @@
 public import BorealisCore
+import BorealisSystem
 public import BorealisVolume
 import Synchronization
 
@@ -83,7 +84,7 @@ public final class OverlaySpace: WritablePageSpace {
   public let pageSize: Int
   /// Whether the initial base reports that its pages do not change.
   public let isStill: Bool
-  let state: Mutex<State>
+  let state: Guarded<State>
   /// Serializes changes of the overlay, and is acquired before `state`.
   let serialLock = Mutex<Void>(())
   package let spill: SpillFile?
@@ -95,7 +96,7 @@ public final class OverlaySpace: WritablePageSpace {
   /// Creates an empty overlay that keeps its pages beyond `memoryBytes` in `spill`, or all in memory if that is nil.
   package init(on base: any PageSpace, limit: ByteCount, spill: SpillFile?, memoryBytes: UInt64 = 0) {
     self.memoryBytes = memoryBytes
-    state = Mutex(State(base: base))
+    state = Guarded(State(base: base))
     self.spill = spill
     self.limit = limit
     pageSize = base.pageSize

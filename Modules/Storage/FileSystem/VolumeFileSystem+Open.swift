@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 import BorealisVolume
 import Synchronization
 

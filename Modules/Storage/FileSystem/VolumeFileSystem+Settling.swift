@@ -1,4 +1,5 @@
 package import BorealisCore
+import BorealisSystem
 import BorealisVolume
 import Synchronization
 

@@ -1,4 +1,5 @@
 public import BorealisCore
+import BorealisSystem
 import BorealisVolume
 import Synchronization
 

@@ -18,7 +18,7 @@ final class PendingReads: Sendable {
     var next: ReadID = 1
     var closed: VolumeError?
   }
-  private let state = Mutex(State())
+  private let state = Guarded(State())
 
   /// Blocks the calling thread until the read that `begin` starts has completed.
   func wait(_ begin: (ReadID) -> Void) throws(VolumeError) -> PageImage {

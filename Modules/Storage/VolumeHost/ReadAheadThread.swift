@@ -11,7 +11,7 @@ final class ReadAheadThread: Sendable {
   static let bytes = 1 << 20
 
   private let signal = ThreadSignal()
-  private let thread = Mutex<WorkerThread?>(nil)
+  private let thread = Guarded<WorkerThread?>(nil)
   private let isEnded = Atomic<Bool>(false)
 
   /// Wakes the thread, which calls `work` until it returns false.

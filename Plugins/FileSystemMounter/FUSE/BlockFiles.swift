@@ -1,5 +1,5 @@
 import BorealisFileSystem
-import Synchronization
+import BorealisSystem
 
 /// Tracks the files of a mount whose blocks must never be torn, such as PostgreSQL's relation files.
 ///
@@ -12,11 +12,11 @@ final class BlockFiles: Sendable {
     var files: [InodeNumber: (assembler: BlockAssembler, directory: InodeNumber, name: FileName)] = [:]
   }
   private let rule: WholeBlocks
-  private let state: Mutex<State>
+  private let state: Guarded<State>
 
   init(_ rule: WholeBlocks) {
     self.rule = rule
-    state = Mutex(State(places: DirectoryMatcher(rule.directories)))
+    state = Guarded(State(places: DirectoryMatcher(rule.directories)))
   }
 
   /// Classifies a file or directory by its name, after a lookup, creation or rename.
@@ -64,7 +64,7 @@ final class BlockAssembler: Sendable {
     var bytes: [UInt8]
   }
   private let blockSize: Int
-  private let held = Mutex<Part?>(nil)
+  private let held = Guarded<Part?>(nil)
 
   init(blockSize: Int) { self.blockSize = blockSize }
 

@@ -41,10 +41,10 @@ final class FUSEMount: MemorySharingMount {
   let options: MountOptions
   let caching: KernelCaching
   let counters: MountCounters
-  let handles = Mutex(HandleTable())
+  let handles = Guarded(HandleTable())
   let removed = RemovedInodes()
   let pending = PendingRequests()
-  let reads: Mutex<ThreadAdmission<(ticket: UInt64, read: FUSERequest.Read)>>
+  let reads: Guarded<ThreadAdmission<(ticket: UInt64, read: FUSERequest.Read)>>
   /// The files whose blocks must never be torn, such as PostgreSQL's relation files, or nil if none are configured.
   ///
   /// If the kernel splits the write of a block into several requests, the mount reassembles them.
@@ -61,17 +61,17 @@ final class FUSEMount: MemorySharingMount {
   let directoriesNeedNoOpen = Atomic<Bool>(false)
   private let point: MountPoint
   private let session: FUSESession
-  private let state: Mutex<State>
+  private let state: Guarded<State>
   private let hasBegun = ThreadSignal()
   private let watch = RequestWatch()
 
   init(_ files: VolumeFileSystem, at point: MountPoint, options: MountOptions) throws(MountError) {
     self.files = files
     self.options = options
-    reads = Mutex(ThreadAdmission(forReadsAmong: options.threadsMax))
+    reads = Guarded(ThreadAdmission(forReadsAmong: options.threadsMax))
     caching = KernelCaching(options, isStill: files.space.isStill)
     self.point = point
-    state = Mutex(State(balance: ThreadBalance(idleMax: options.threads, activeMax: options.threadsMax)))
+    state = Guarded(State(balance: ThreadBalance(idleMax: options.threads, activeMax: options.threadsMax)))
     counters = MountCounters()
     let shared = SharedIO(files, options, counters)
     self.shared = shared

@@ -1,6 +1,5 @@
 import BorealisFileSystem
 import BorealisSystem
-import Synchronization
 
 /// A temporary file of a mount, whose contents are stored on the local disk instead of the volume.
 ///
@@ -57,12 +56,12 @@ final class LocalFile: Sendable {
   let inode: InodeNumber
   private let space: ScratchSpace
   /// The file's state, whose lock is also held during I/O, so that no extent is freed while it is in use.
-  private let state: Mutex<State>
+  private let state: Guarded<State>
 
   init(_ attributes: FileAttributes, on space: ScratchSpace) {
     inode = attributes.inode
     self.space = space
-    state = Mutex(State(attributes: attributes))
+    state = Guarded(State(attributes: attributes))
   }
   deinit {
     state.withLock { state in

@@ -1,6 +1,5 @@
 import BorealisFileSystem
 import BorealisSystem
-import Synchronization
 
 /// The namespace of a mount's local files (`ScratchFiles`), which are not stored on the volume.
 ///
@@ -62,12 +61,12 @@ final class LocalFiles: Sendable {
   private static let first: UInt64 = 1 << 62
   private let space: ScratchSpace
   private let places: [ScratchFiles.Place]
-  private let state: Mutex<State>
+  private let state: Guarded<State>
 
   init(_ options: ScratchFiles) throws(MountError) {
     space = try ScratchSpace(options)
     places = options.places
-    state = Mutex(State(places: DirectoryMatcher(options.places.map(\.directory))))
+    state = Guarded(State(places: DirectoryMatcher(options.places.map(\.directory))))
   }
   /// Returns whether an inode or handle number is local.
   ///

@@ -1,5 +1,4 @@
 import BorealisSystem
-import Synchronization
 
 /// Holds FUSE requests that wait without occupying a thread, and ensures that each gets one reply.
 final class PendingRequests: Sendable {
@@ -19,7 +18,7 @@ final class PendingRequests: Sendable {
     var answering = 0
     var isEmpty: Bool { entries.isEmpty && answering == 0 }
   }
-  private let state = Mutex(State())
+  private let state = Guarded(State())
   private let isEmpty = ThreadSignal()
 
   /// Registers a request, and returns the ticket to pass to `end`.

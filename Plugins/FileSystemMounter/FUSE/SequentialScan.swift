@@ -1,4 +1,4 @@
-import Synchronization
+import BorealisSystem
 
 /// Replaces the kernel's read-ahead for one handle of a shared file, so that a scan needs few requests.
 final class SequentialScan: Sendable {
@@ -8,7 +8,7 @@ final class SequentialScan: Sendable {
   private static let gapBytesMax: UInt64 = 32 << 10
 
   /// The end of what has been read, including the read-ahead, and the number of ascending reads that led there.
-  private let state = Mutex((end: UInt64(0), reads: 0))
+  private let state = Guarded((end: UInt64(0), reads: 0))
 
   /// Records a read, and returns whether the `windowBytes` after it should be read too.
   func note(_ range: Range<UInt64>) -> Bool {

@@ -18,7 +18,7 @@ final class ServingThread: Sendable {
   /// The request being served if it is read-only, and otherwise nil.
   ///
   /// The serving thread and the watcher may both try to set it to nil, and the one that succeeds must send the reply.
-  let waiting = Mutex<Waiting?>(nil)
+  let waiting = Guarded<Waiting?>(nil)
   /// The kernel's thread ID, or 0 before the thread has started.
   let number = Atomic<Int32>(0)
   /// A counter that is incremented before and after each request, so it is odd while one is served.

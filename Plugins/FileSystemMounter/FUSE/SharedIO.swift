@@ -32,12 +32,12 @@ final class SharedIO: Sendable {
   private let promised: PromisedSpace?
   private let counters: MountCounters
   private let onFailure: (@Sendable (String) -> Void)?
-  private let syncs: Mutex<ThreadAdmission<WaitingSync>>
+  private let syncs: Guarded<ThreadAdmission<WaitingSync>>
   private let selections: [BlockFiles]
   private let frames: SharedMemory
   private let control: SharedControl
   private let localIndex: SharedLocalIndex?
-  private let openFiles = Mutex(OpenFiles())
+  private let openFiles = Guarded(OpenFiles())
   /// The lock under which writes are applied, and the error of the one that has failed.
   private let failure = Guarded<FileSystemError?>(nil)
   /// The next ticket to apply.
@@ -54,7 +54,7 @@ final class SharedIO: Sendable {
     else { return nil }
     (self.files, self.counters, self.frames, self.control) = (files, counters, frames, control)
     (promised, onFailure) = (options.promised, options.onSharedFailure)
-    syncs = Mutex(ThreadAdmission(limit: options.threadsMax / 16))
+    syncs = Guarded(ThreadAdmission(limit: options.threadsMax / 16))
     selections = rules.map { BlockFiles($0) }
     localIndex = SharedLocalIndex(of: files)
   }
