@@ -32,7 +32,7 @@ extension SegmentReads {
     groups: [G], into sends: inout [Outgoing]
   ) -> Bool {
     let number = Int(group.value)
-    guard number < groups.count, let node = nodeForRun(groups[number], requiredSCL) else { return false }
+    guard number < groups.count, let node = nodeForRun(from: first, groups[number], requiredSCL) else { return false }
     var header = envelope
     header.group = group
     header.membershipEpoch = groups[number].configuration.epoch
@@ -45,26 +45,6 @@ extension SegmentReads {
       Run(request: nextRequest, first: first, count: count, readPoint: readPoint, node: node, begun: now, retry: retry))
     nextRequest += 1
     return true
-  }
-  /// Returns the node with the fewest runs in flight among those whose latency is close to the lowest.
-  private func nodeForRun<G: ReadableGroup>(_ group: G, _ requiredSCL: LSN) -> NodeID? {
-    let members = group.configuration.members
-    var fastest = UInt64.max
-    for i in members.indices where members[i].kind == .full && group.mayServe(member: i, upTo: requiredSCL) {
-      fastest = min(fastest, latency(of: members[i].node))
-    }
-    var best: (node: NodeID, runs: Int, latency: UInt64)?
-    for i in members.indices where members[i].kind == .full && group.mayServe(member: i, upTo: requiredSCL) {
-      let node = members[i].node
-      let latency = latency(of: node)
-      // The margin of 100 µs keeps timing noise from excluding nodes in this process, whose latencies are close to
-      // zero. Nodes in slower zones are still excluded.
-      guard latency <= 2 * fastest + 100_000 else { continue }
-      let count = runs.reduce(0) { $0 + ($1.node == node ? 1 : 0) }
-      if let known = best, (known.runs, known.latency) <= (count, latency) { continue }
-      best = (node, count, latency)
-    }
-    return best?.node
   }
 
   /// Returns the fastest node that may serve a run and is not in the zone of `node`.

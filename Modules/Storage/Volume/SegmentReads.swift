@@ -12,8 +12,8 @@ protocol ReadableGroup {
 /// Sends page reads to individual segments, and handles hedging (asking a second node before the first has answered),
 /// retries and timeouts.
 ///
-/// A read needs no quorum, because any full segment that is complete up to `requiredSCL` can serve it. It goes to the
-/// node with the lowest recent latency, and occasionally also to the second fastest to keep the estimates current.
+/// A read needs no quorum, because any full segment that is complete up to `requiredSCL` can serve it. It goes to one
+/// of the fastest nodes (see `SegmentReads+Choice`), and occasionally also to another to keep the estimates current.
 /// After a late response or a rejection, the next node is tried. Source: P18 §3.1.
 ///
 /// Responses can be lost, so requests to the same node are repeated with exponential backoff. A node that is still
@@ -62,10 +62,10 @@ struct SegmentReads: Sendable {
     /// Whether the timeout has passed, which only a read of the catalog survives.
     var isLate = false
   }
-  private struct Latency: Sendable {
-    var node: NodeID
-    /// The exponential moving average, in nanoseconds.
-    var smoothed: UInt64
+  /// A request whose read another node has completed, and whose response is still worth measuring.
+  private struct Overtaken: Sendable {
+    var request: UInt64
+    var asked: Asked
   }
   var envelope: MessageHeader
   let timeout: UInt64
@@ -78,17 +78,19 @@ struct SegmentReads: Sendable {
   ///
   /// Late responses raise this number, and fast ones lower it.
   var runBackoff: UInt64 = 0
-  private var latencies: [Latency] = []
+  private(set) var latencies = NodeLatencies()
+  private var overtaken: [Overtaken] = []
   var nextRequest: UInt64
   private(set) var asks: UInt64 = 0
   private(set) var hedges: UInt64 = 0
   private(set) var probes: UInt64 = 0
   /// The successful reads of single pages since the local cache last compared its disk with them.
   var fetchTimes: LocalBalance.Samples = LocalBalance.Samples()
-  /// One read in this many also goes to the second fastest node.
+  /// One read in this many also goes to a second node, and the nodes take turns.
   private static let probeInterval: UInt64 = 64
-  /// The latency assumed for an unmeasured node, which is zero so that the node is chosen and measured.
-  private static let latencyUnknown: UInt64 = 0
+  private static let overtakenMax: Int = 16
+  /// The number of the newest reads that show the queues of the nodes, which bounds the cost of choosing a node.
+  private static let queueWindow: Int = 64
   private static let damageDetail =
     "no reachable copy can read the page, and no backup has supplied its current version"
   private static let damageAdvice =
@@ -128,7 +130,7 @@ struct SegmentReads: Sendable {
     return low < pending.count && pending[low].request == request ? low : nil
   }
 
-  /// Starts a read, and sends it to the fastest eligible segment if there is one.
+  /// Starts a read, and sends it to an eligible segment if there is one.
   mutating func begin<G: ReadableGroup>(
     _ page: PageID, group: ProtectionGroupID, at readPoint: LSN, requiredSCL: LSN, purpose: Purpose, now: Instant,
     groups: [G], into sends: inout [Outgoing]
@@ -141,53 +143,47 @@ struct SegmentReads: Sendable {
         begun: now, respondedAt: now, lastAsked: now))
     let at = pending.count - 1
     _ = ask(at, now: now, groups: groups, into: &sends)
-    if request % SegmentReads.probeInterval == 0, ask(at, now: now, groups: groups, into: &sends) { probes += 1 }
+    guard request % SegmentReads.probeInterval == 0 else { return }
+    if ask(at, isProbe: true, now: now, groups: groups, into: &sends) { probes += 1 }
   }
 
-  func latency(of node: NodeID) -> UInt64 {
-    for entry in latencies where entry.node == node { return entry.smoothed }
-    return SegmentReads.latencyUnknown
-  }
+  func latency(of node: NodeID) -> UInt64 { latencies.recent(of: node) }
   /// The smoothed latency of the fastest node that has been measured, or 0 if none has.
-  var shortestLatency: UInt64 { latencies.lazy.map(\.smoothed).min() ?? 0 }
-  private mutating func measure(_ node: NodeID, _ nanoseconds: UInt64) {
-    for i in latencies.indices where latencies[i].node == node {
-      latencies[i].smoothed = latencies[i].smoothed - latencies[i].smoothed / 8 + nanoseconds / 8
-      return
+  var shortestLatency: UInt64 { latencies.lowest }
+  /// Returns how many of the newest reads wait for a node.
+  func readsInFlight(to node: NodeID) -> Int {
+    pending.indices.suffix(Self.queueWindow).count { at in
+      pending[at].asked.contains { $0.node == node && !$0.hasAnswered }
     }
-    latencies.append(Latency(node: node, smoothed: max(1, nanoseconds)))
   }
 
-  /// Sends a read to the fastest eligible segment not yet tried in this round, or returns false if there is none.
+  /// Sends a read to an eligible segment not yet tried in this round, or returns false if there is none.
   private mutating func ask<G: ReadableGroup>(
-    _ at: Int, now: Instant, groups: [G], into sends: inout [Outgoing]
+    _ at: Int, isProbe: Bool = false, now: Instant, groups: [G], into sends: inout [Outgoing]
   ) -> Bool {
     let read = pending[at]
     let number = Int(read.group.value)
     guard number < groups.count else { return false }
     let members = groups[number].configuration.members
-    var best = -1
-    var bestLatency = UInt64.max
-    // The starting member rotates with the request number, so that ties are spread over the members.
-    for step in members.indices {
-      let i = (step + Int(truncatingIfNeeded: read.request & 0xFF)) % members.count
-      guard members[i].kind == .full, groups[number].mayServe(member: i, upTo: read.requiredSCL),
-        !read.asked.contains(where: { $0.node == members[i].node })
-      else { continue }
-      let latency = latency(of: members[i].node)
-      if best < 0 || latency < bestLatency {
-        best = i
-        bestLatency = latency
-      }
+    func isEligible(_ i: Int) -> Bool {
+      members[i].kind == .full && groups[number].mayServe(member: i, upTo: read.requiredSCL)
+        && !read.asked.contains { $0.node == members[i].node }
     }
-    guard best >= 0 else { return false }
+    let chosen: NodeID?
+    if isProbe {
+      let others: [Int] = members.indices.filter(isEligible)
+      chosen = others.isEmpty ? nil : members[others[Int(probes % UInt64(others.count))]].node
+    } else {
+      chosen = node(for: read.page, among: members, turn: Int(read.request & 0xFF), isEligible)
+    }
+    guard let chosen else { return false }
     var header = envelope
     header.group = read.group
     header.membershipEpoch = groups[number].configuration.epoch
     let message = Message.readPage(
       request: read.request, page: read.page, readPoint: read.readPoint, requiredSCL: read.requiredSCL)
-    sends.append(Outgoing(to: .node(members[best].node), bytes: message.encoded(header)))
-    pending[at].asked.append(Asked(node: members[best].node, at: now))
+    sends.append(Outgoing(to: .node(chosen), bytes: message.encoded(header)))
+    pending[at].asked.append(Asked(node: chosen, at: now))
     pending[at].lastAsked = now
     asks += 1
     return true
@@ -197,8 +193,8 @@ struct SegmentReads: Sendable {
   mutating func receiveImage(
     request: UInt64, from node: NodeID, lsn: LSN, image: [UInt8], pageSize: Int, now: Instant
   ) -> Completion? {
+    measure(request, from: node, now: now)
     guard let at = position(request) else { return nil }
-    for asked in pending[at].asked where asked.node == node { measure(node, now.nanoseconds(since: asked.at)) }
     // An invalid image is dropped, and the read is retried as if the response had been lost.
     guard image.count <= pageSize, lsn <= pending[at].readPoint else {
       pending[at].sawDamage = true
@@ -208,6 +204,23 @@ struct SegmentReads: Sendable {
     fetchTimes.add(LocalBalance.Samples(count: 1, nanoseconds: now.nanoseconds(since: read.begun)))
     return Completion(
       purpose: read.purpose, page: read.page, readPoint: read.readPoint, result: .success((lsn: lsn, image: image)))
+  }
+
+  /// Records the latency of a response, and remembers the other nodes that may still respond to the same read.
+  private mutating func measure(_ request: UInt64, from node: NodeID, now: Instant) {
+    guard let at = position(request) else {
+      guard let i = overtaken.firstIndex(where: { $0.request == request && $0.asked.node == node }) else { return }
+      return latencies.record(now.nanoseconds(since: overtaken.remove(at: i).asked.at), of: node)
+    }
+    let isRepeated: Bool = pending[at].rounds > 0
+    for asked in pending[at].asked {
+      if asked.node == node {
+        latencies.record(now.nanoseconds(since: asked.at), of: node, isRepeated: isRepeated)
+      } else if !asked.hasAnswered, !isRepeated {
+        if overtaken.count == Self.overtakenMax { overtaken.removeFirst() }
+        overtaken.append(Overtaken(request: request, asked: asked))
+      }
+    }
   }
 
   /// Handles a rejection: `.busy` resets the timeout, `.readPointTooOld` fails the read, and others cause a retry.
@@ -227,6 +240,7 @@ struct SegmentReads: Sendable {
       return Completion(purpose: read.purpose, page: read.page, readPoint: read.readPoint, result: .failure(error))
     }
     if reason == .damaged { pending[at].sawDamage = true }
+    if reason != .staleMembershipEpoch { latencies.noteRejection(by: node) }
     // After `.staleMembershipEpoch`, the same node may be asked again, with the new membership epoch.
     // Once the read is older than `hedgeAfter`, the retry is left to `tick`, so that repeated rejections do not cause a
     // busy loop.
@@ -256,7 +270,7 @@ struct SegmentReads: Sendable {
       if now.nanoseconds(since: pending[at].lastAsked) >= hedgeAfter {
         for asked in pending[at].asked where !asked.hasAnswered {
           let waited = now.nanoseconds(since: asked.at)
-          if waited > latency(of: asked.node) { measure(asked.node, waited) }
+          if waited > latency(of: asked.node) { latencies.record(waited, of: asked.node) }
         }
         if ask(at, now: now, groups: groups, into: &sends) {
           hedges += 1
