@@ -11,6 +11,8 @@ package struct CacheBudget: Sendable {
   ///
   /// A page cache allocates its memory in units of `pagesMin`, so it cannot be smaller.
   package static let (pagesMin, buffersMin): (UInt64, UInt64) = (32 << 20, 16 << 20)
+  /// The bounds of the memory that no cache gets, which is half of the memory between them.
+  private static let (reserveMin, reserveMax): (UInt64, UInt64) = (512 << 20, 768 << 20)
 
   /// The memory for all caches; the remainder is for the storage nodes, connections and queries.
   package let bytes: UInt64
@@ -24,18 +26,24 @@ package struct CacheBudget: Sendable {
   private var nextReview = ContinuousClock.now
 
   package init(memoryBytes: UInt64) {
-    (self.memoryBytes, bytes) = (memoryBytes, (memoryBytes - min(memoryBytes, 768 << 20)) / 4 * 3)
+    let reserve: UInt64 = min(max(memoryBytes / 2, Self.reserveMin), Self.reserveMax)
+    (self.memoryBytes, bytes) = (memoryBytes, (memoryBytes - min(memoryBytes, reserve)) / 4 * 3)
   }
 
-  /// Adjusts the budget to the memory use of this process's cgroup, at most once a second; blocks.
+  /// Adjusts the budget to the memory use of the cgroup or of a small machine, at most once a second; blocks.
   static func review() {
     let isDue = own.withLock { budget in
       guard .now >= budget.nextReview else { return false }
       budget.nextReview = .now + .seconds(1)
       return true
     }
-    guard isDue, let pinned = ControlGroup.own.pinnedMemoryBytes() else { return }
+    guard isDue, let pinned = ControlGroup.own.pinnedMemoryBytes() ?? pinnedOnSmallMachine() else { return }
     if own.withLock({ $0.observe(pinnedBytes: pinned) }) { _ = WorkerThread("heap trimmer") { HeapMemory.giveBack() } }
+  }
+  /// Returns the memory in use on a machine that is too small for the full reserve, and nil on any other.
+  private static func pinnedOnSmallMachine() -> UInt64? {
+    let memory: UInt64 = SystemInfo.memoryBytes
+    return memory / 2 < reserveMax ? SystemInfo.availableMemoryBytes().map { memory - min(memory, $0) } : nil
   }
   /// Shrinks the page caches above 80 % memory use, grows them below 70 %, and returns whether use exceeds 80 %.
   ///

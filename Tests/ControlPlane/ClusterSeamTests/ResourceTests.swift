@@ -64,7 +64,7 @@ import Testing
     #expect(step(others: 4 << 30) <= 4 << 30)
   }
 
-  @Test(arguments: [2, 8, 64] as [UInt64]) func allCachesFitInTheBudget(gibibytes: UInt64) {
+  @Test(arguments: [1, 2, 8, 64] as [UInt64]) func allCachesFitInTheBudget(gibibytes: UInt64) {
     var budget = CacheBudget(memoryBytes: gibibytes << 30)
     let owners = (0..<4).map { _ in Owner() }
     let buffers = owners.map { budget.reserveBuffers(32 << 30, for: ObjectIdentifier($0)) }.reduce(0, +)
@@ -76,6 +76,11 @@ import Testing
     #expect(isShort && pages() < usual)
     for _ in 0..<100 { _ = budget.observe(pinnedBytes: 0) }
     #expect(pages() == usual)
+  }
+
+  @Test func theReserveFollowsTheMemoryOfASmallMachine() {
+    let mebibytes: [UInt64] = [256, 512, 768, 1024, 1536, 4096]
+    #expect(mebibytes.map { CacheBudget(memoryBytes: $0 << 20).bytes >> 20 } == [0, 0, 192, 384, 576, 2496])
   }
 
   @Test func onlyMemoryBeyondTheShareOfACacheIsReclaimable() {
