@@ -23,11 +23,16 @@ struct RegionMisses: Sendable {
   private static let (firstMisses, laterMisses) = (8, 128)
   /// The counts are halved at this interval, and a region is forgotten after ten intervals without a miss.
   private static let intervalMilliseconds: UInt64 = 30_000
+  /// The time for which no region is queued after the memory was found to be too small.
+  ///
+  /// Each check of the memory starts a thread and reads files in /proc, which costs more than several misses.
+  private static let pauseMilliseconds: UInt64 = 1000
 
   private let regionsMax: Int
   private var entries: [Region: Entry] = [:]
   private var queue: [Region] = []
   private var nextAging = Instant.zero
+  private var pausedUntil = Instant.zero
 
   /// Creates a counter that tracks at most as many regions as fit in `memoryBytes`, plus one.
   ///
@@ -43,7 +48,7 @@ struct RegionMisses: Sendable {
     let region = Region(inode: inode, number: offset / Self.regionBytes)
     guard var entry = entries[region] ?? (entries.count < regionsMax ? Entry(lastMiss: now) : nil) else { return false }
     (entry.misses, entry.lastMiss) = (entry.misses + 1, now)
-    if !entry.isQueued, entry.misses >= (entry.wasRead ? Self.laterMisses : Self.firstMisses) {
+    if !entry.isQueued, now >= pausedUntil, entry.misses >= (entry.wasRead ? Self.laterMisses : Self.firstMisses) {
       entry.isQueued = true
       queue.append(region)
     }
@@ -69,6 +74,7 @@ struct RegionMisses: Sendable {
       for region in queue {
         entries[region]?.misses = 0
         entries[region]?.isQueued = false
+        pausedUntil = entries[region]?.lastMiss.advanced(byMilliseconds: Self.pauseMilliseconds) ?? pausedUntil
       }
       queue = []
       return nil

@@ -52,4 +52,15 @@ struct PrefetchTests {
     let later = miss(8, in: 3, available: 2 * RegionMisses.regionBytes, second: 400)
     #expect(read == [0, 1, nil, nil] && later == 3)
   }
+  @Test mutating func aLackOfMemoryIsCheckedOnlyOnceASecond() {
+    var checks: Int = 0
+    for step in UInt64(0)..<30_000 {
+      let now = Instant.zero.advanced(byMilliseconds: step / 10)
+      guard misses.note(InodeNumber(2), at: step % 40 * RegionMisses.regionBytes, now: now) else { continue }
+      checks += 1
+      let region = misses.next(availableBytes: Self.memory)
+      #expect(region == nil)
+    }
+    #expect(checks == 3)
+  }
 }
