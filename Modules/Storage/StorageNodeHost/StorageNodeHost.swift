@@ -76,6 +76,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let lastStatistics = Guarded(StorageNodeStatistics())
   private let reader: DiskReader
   private let readThreads = ReadThreads()
+  private let startedReads = StartedReads()
   private let filters: FilterJobs
   /// The identifier of the page read that the node is processing, or 0 if there is none.
   ///
@@ -163,12 +164,15 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// Performs a small page read on the requesting thread if that does not block, and passes all other jobs to
   /// `readThreads`.
-  private func tryInline(_ begun: consuming ReadJob) {
+  ///
+  /// The read of a single page gets a second attempt in `endOfBurst`.
+  private func tryInline(_ begun: consuming ReadJob, isLastAttempt: Bool = false) {
     var job = begun
     guard case .answer(let message) = job.purpose, Message.asksForPages(message), job.isSmall else {
       return handOver(job)
     }
     job.readReady(from: backend)
+    if !job.isDone, !isLastAttempt, Message.isRead(message) { return startedReads.add(job) }
     var out: [Outgoing] = []
     guard job.isDone, let following = withNode({ complete(job, &$0, into: &out) }) else { return handOver(job) }
     send(out)
@@ -192,7 +196,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
         while let other = node.nextRead() { handOver(other) }
       }
       send(out)
-      endOfBurst()
+      startWork()
     }
   }
 
@@ -238,8 +242,15 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     return answer
   }
 
-  /// Starts the log and background work that the received messages have caused.
+  /// Starts the log and background work that the received messages have caused, and continues their page reads.
   public func endOfBurst() {
+    startWork()
+    let jobs: [ReadJob] = startedReads.take()
+    guard !jobs.isEmpty, isRunning.load(ordering: .acquiring) else { return }
+    for job in jobs { tryInline(job, isLastAttempt: true) }
+    startWork()
+  }
+  private func startWork() {
     if wantsLog.load(ordering: .relaxed), wantsLog.exchange(false, ordering: .relaxed) { startLogJob() }
     if wantsBackground.load(ordering: .relaxed), wantsBackground.exchange(false, ordering: .relaxed) {
       backgroundSignal.raise()
@@ -419,7 +430,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     logSignal.raise()
   }
   /// Starts the next log job once the backend no longer holds the previous one, whose buffers can then be reused.
-  public func goOn() { endOfBurst() }
+  public func goOn() { startWork() }
 
   private func runBackground() {
     // The time of the next regular tick, and the time of the next actual tick, which is later while the node is idle.
@@ -430,6 +441,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       let now = SystemClock.now
       if now >= due {
         regular = now.advanced(byMilliseconds: tickMilliseconds)
+        // No read may wait indefinitely, even if the thread that has started it is held up before `endOfBurst`.
+        for job in startedReads.take() { handOver(job) }
         if watch.isDue(now) { checkDisk(&watch, now) }
         var out: [Outgoing] = []
         let hasLogWork = node.withLock { node in

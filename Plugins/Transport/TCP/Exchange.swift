@@ -72,6 +72,8 @@ final class Exchange: Sendable {
   private static let (connectionsMax, peersMax) = (1024, 4096)
   /// The maximum number of connections from applications, so that they cannot use up `connectionsMax`.
   private static let applicationConnectionsMax = 768
+  /// The most pages that are sent with one system call, which bounds the delay of the first.
+  private static let gatheredPagesMax: Int = 16
 
   let options: TCPOptions
   let bundle: TLSBundle?
@@ -270,7 +272,14 @@ final class Exchange: Sendable {
   ///
   /// Storage nodes with separate disks can flush in parallel, so `flusher` leaves that to their own threads.
   /// The acknowledgements that the flush produces on this thread are sent through `outlet` with one system call.
+  /// So are the responses to a burst of requests for single pages.
   func deliver(_ messages: [Outgoing], from outlet: Outlet) {
+    if messages.count > 1, messages.allSatisfy({ EnvelopeKind(of: $0.bytes) == .readPage }) {
+      for start in stride(from: 0, to: messages.count, by: Self.gatheredPagesMax) {
+        outlet.gathering { local.send(Array(messages[start...].prefix(Self.gatheredPagesMax))) }
+      }
+      return
+    }
     guard messages.contains(where: { EnvelopeKind(of: $0.bytes) == .append }), let flusher = flusher.withLock({ $0 })
     else { return local.send(messages) }
     outlet.gathering { flusher.flushingOnThisThread { local.send(messages) } }

@@ -42,6 +42,15 @@ private final class Tally: MessageReceiver {
   func receive(_ bytes: [UInt8]) { number.add(1, ordering: .relaxed) }
 }
 
+/// Responds to each message with its own bytes.
+private final class Reflector: MessageReceiver {
+  private let transport: TCPTransport
+  private let sender: PeerID
+
+  init(_ transport: TCPTransport, to sender: PeerID) { (self.transport, self.sender) = (transport, sender) }
+  func receive(_ bytes: [UInt8]) { transport.send(bytes, to: sender) }
+}
+
 @Suite(.serialized) struct TCPTests {
   private let node = PeerID.node(NodeID(0))
   private func arrives(_ bytes: [UInt8] = [1], from sender: TCPTransport, at tally: Tally) throws {
@@ -57,6 +66,20 @@ private final class Tally: MessageReceiver {
     try TestNetwork.with(encrypted: isEncrypted) { network in
       let far = try TCPTransport(network.options())
       try check.run(try network.host(dialling: far.address), far)
+    }
+  }
+
+  @Test(arguments: [2, 16, 50]) func everyPageRequestOfABurstIsAnswered(count: Int) throws {
+    try TestNetwork.with(encrypted: true) { network in
+      let (far, tally, instance) = (try TCPTransport(network.options()), Tally(), PeerID.instance(1))
+      far.register(node, Reflector(far, to: instance))
+      defer { far.unregister(node) }
+      let near: TCPTransport = try network.host(dialling: far.address)
+      near.register(instance, tally)
+      try blockUntil("both ends know each other") { near.peers() == [node] && far.peers() == [instance] }
+      let start: [UInt8] = Array("BRL1".utf8) + [1, EnvelopeKind.readPage.rawValue]
+      near.send((0..<count).map { Outgoing(to: node, bytes: start + [UInt8($0)]) })
+      try blockUntil("all responses have arrived") { tally.count == count }
     }
   }
 

@@ -51,6 +51,41 @@ private struct CachingDisk: WrappingStorageBackend {
   }
 }
 
+/// A fast disk, which has the bytes ready at the second attempt because the first has fetched them.
+private final class FetchingDisk: WrappingStorageBackend {
+  let base: any StorageBackend = InMemoryStorageBackend()
+  let readyReads: Atomic<Int> = Atomic(0)
+  private let fetched: Mutex<Set<UInt64>> = Mutex([])
+
+  func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    guard fetched.withLock({ !$0.insert(offset).inserted }) else { return false }
+    readyReads.add(1, ordering: .relaxed)
+    return base.readIfReady(file, at: offset, into: buffer)
+  }
+}
+
+@Suite("A disk that is fast")
+struct FastDiskTests {
+  @Test func aPageThatHasArrivedByTheEndOfTheBurstNeedsNoOtherThread() throws {
+    let disk = FetchingDisk()
+    let fleet = try StorageFleet(
+      volume: VolumeID(7), topology: StorageFleet.topology(for: SingleCopyPolicy()),
+      metadataStore: InMemoryMetadataStore()
+    ) { (_) throws(StorageBackendError) -> any StorageBackend in disk }
+    var options = VolumeOptions()
+    options.policy = SingleCopyPolicy()
+    options.cacheBytes = .mebibytes(1)
+    let volume = try Volume.create(on: fleet, options: options)
+    for i in UInt64(0)..<500 { try volume.waitUntilDurable(try volume.write { $0.write(page(i), at: 0, [1]) }) }
+    // Descending reads cause no read-ahead, so each page is requested once and alone.
+    for i in (UInt64(0)..<500).reversed() { #expect(try volume.bytes(page(i)).first == 1) }
+    let readyReads: Int = disk.readyReads.load(ordering: .relaxed)
+    #expect(readyReads > 100)
+    volume.close()
+    fleet.stop()
+  }
+}
+
 @Suite("A disk that hangs")
 struct HangingDiskTests {
   /// Timers, for instance: without them nothing is asked for again, from nobody.
