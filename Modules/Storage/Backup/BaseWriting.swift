@@ -64,10 +64,10 @@ extension PageID {
 extension BackupHistory {
   /// Writes the pages in `range` as further parts of a base backup, and returns `earlier` with those parts added.
   ///
-  /// The caller must store that part list after the last part.
+  /// The caller must store that part list after the last part. `progress` is called after each part, and may pause.
   package func writeParts(
     of base: ArchiveBase, from source: some PageSource, in range: ClosedRange<PageID> = PageID.backedUp,
-    after earlier: consuming BaseList = BaseList(), compresses: Bool, progress: (UInt64) -> Void = { _ in }
+    after earlier: consuming BaseList = BaseList(), compresses: Bool, progress: (UInt64) async -> Void = { _ in }
   ) async throws(BackupError) -> BaseList {
     var (list, bytes, next): (BaseList, UInt64, PageID?) = (earlier, 0, range.lowerBound)
     while let first = next {
@@ -83,7 +83,7 @@ extension BackupHistory {
       try await place.forward()
       list.parts.append(BaseList.Part(last: last, size: part.bytes.count))
       bytes += UInt64(part.bytes.count)
-      progress(bytes)
+      await progress(bytes)
     }
     return list
   }

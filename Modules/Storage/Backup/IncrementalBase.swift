@@ -12,7 +12,7 @@ extension BackupHistory {
   /// Writes the changed parts of an incremental base backup, and returns its list, which the caller must store.
   package func writeParts(
     of base: ArchiveBase, from pages: some PageSource, _ changes: BaseChanges, compresses: Bool,
-    progress: (UInt64) -> Void = { _ in }
+    progress: (UInt64) async -> Void = { _ in }
   ) async throws(BackupError) -> BaseList {
     let old = changes.list
     var (list, number, written) = (BaseList(), 0, UInt64(0))
@@ -29,7 +29,7 @@ extension BackupHistory {
         of: base, from: pages, in: old.first(ofPart: number)...last, after: list, compresses: compresses
       ) { bytes in
         written = before + bytes
-        progress(written)
+        await progress(written)
       }
       number = end
     }

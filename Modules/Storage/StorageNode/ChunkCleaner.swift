@@ -18,7 +18,8 @@ private struct Cleaning: Sendable {
 ///
 /// Only a chunk of which more than a third is dead is cleaned. Cleaning normally waits until no coalescing is due and
 /// the node is idle or short of disk space. It does not wait if the disk has enough space and the dead bytes of all
-/// kept chunks exceed both their live bytes and half of the log's size limit.
+/// kept chunks exceed both their live bytes and half of the log's size limit. Either way, `CoalescingPace` limits it as
+/// it limits coalescing.
 ///
 /// If the disk is nearly full, a read point is pinned or packs are disabled, the copies go to the page file instead,
 /// which stores them uncompressed. In the rules above, each live version then counts with the size of a whole page. The

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// Measures a node's write load, and decides when coalescing must leave the disk to commits.
+/// Measures a node's load, and decides when coalescing and cleaning must leave the disk to its clients.
 struct CoalescingPace: Sendable {
   /// The bytes of log records received since the last tick.
   ///
@@ -28,6 +28,7 @@ struct CoalescingPace: Sendable {
   private(set) var load = SustainedLoad()
   /// Whether the log may grow to a longer target length, and keeps that length during the pauses of a sustained load.
   private var extendsLog: Bool = false
+  var share: BackgroundShare = BackgroundShare()
 
   init(creditMax: Int) { self.creditMax = creditMax }
 
@@ -36,7 +37,7 @@ struct CoalescingPace: Sendable {
   /// Under load, coalescing is deferred while the log is shorter than its target length, and after that runs only as
   /// far as `credit` allows. Load does not defer coalescing on a node that has only tail segments, because such a node
   /// writes no pages and merely retires chunks. In a pause of a sustained load, only the log beyond the target length
-  /// is coalesced.
+  /// is coalesced. Without a write load, the work is limited to `share`.
   ///
   /// Coalescing is also deferred until `openingPauseEnd`. It is never deferred while the log or the disk is short of
   /// space, or while page versions are being collected for a write to a pack.
@@ -45,7 +46,7 @@ struct CoalescingPace: Sendable {
     if wasOpened || openingPauseEnd != nil { return true }
     guard storesPages else { return false }
     guard appendPressure + appendedBytes > store.configuration.limits.idleBytes else {
-      return extendsLog && logExcess == 0
+      return extendsLog && logExcess == 0 || share.restEnd != nil
     }
     return logExcess == 0 || credit <= 0
   }
@@ -72,5 +73,17 @@ struct CoalescingPace: Sendable {
     if wasOpened { openingPauseEnd = now.advanced(byNanoseconds: state.configuration.openingPause) }
     wasOpened = false
     if let end = openingPauseEnd, now >= end { openingPauseEnd = nil }
+  }
+
+  /// Updates `share`, which does not limit work on a long log, or work that a repair or a peer may be waiting for.
+  mutating func updateShare(
+    now: Instant, pagesServed: UInt64, isRepairing: Bool, _ state: ProtocolState, _ store: borrowing NodeStore
+  ) {
+    let isAwaited: Bool = state.segments.contains { $0.hasPendingWork || $0.wantedGCPoint > $0.gcPoint }
+    let isLogLong: Bool = store.log.excess(isExtended: store.log.hasAmpleSpace) > 0
+    let percent: UInt64 =
+      isRepairing || isAwaited || isLogLong || !storesPages
+      ? 100 : BackgroundShare.percent(freeBytes: store.log.freeBytes, logLimit: state.configuration.logLimit)
+    share.tick(now: now, pagesServed: pagesServed, percent: percent, state.configuration)
   }
 }

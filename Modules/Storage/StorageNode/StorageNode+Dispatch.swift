@@ -56,6 +56,8 @@ extension StorageNode {
     case .retain(let new):
       guard admit(header, into: &out) else { return }
       receiveRetain(header, new, into: &out)
+    case .statusRequest where header.group == .activityNotice:
+      coalescer.pace.share.noteActiveClients(now: now, configuration)
     case .statusRequest: answer(header, .status, into: &out)
     case .inventoryRequest: answer(header, .inventory, into: &out)
     case .gossip(let status, let list, let configuration, let retention):

@@ -30,6 +30,7 @@ extension StorageNode {
     deadline = min(max(deadline, gossiper.nextGossip), space.next)
     if configuration.scrubInterval > 0 { deadline = min(deadline, scrubber.nextScrub) }
     if let end = coalescer.pace.openingPauseEnd { deadline = min(deadline, end) }
+    if let end = coalescer.pace.share.restEnd { deadline = min(deadline, end) }
     if coalescer.pace.load.isActive { deadline = min(deadline, coalescer.pace.load.end) }
     if let retry = store.health.logFailure?.retryAt { deadline = min(deadline, retry) }
     return deadline

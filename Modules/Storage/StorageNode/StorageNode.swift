@@ -285,6 +285,8 @@ public struct StorageNode: ~Copyable, Sendable {
   public mutating func tick(now: Instant, into out: inout [Outgoing]) {
     guard unsavedLostCommits == nil else { return }
     coalescer.pace.tick(now: now, state, store)
+    let isRepairing: Bool = !reader.damages.isEmpty || scrubber.isUnverified || scrubber.isRepairingFiles
+    coalescer.pace.updateShare(now: now, pagesServed: server.pagesServed, isRepairing: isRepairing, state, store)
     if activity.appends > 0 { (activity.appends, activity.needsTick) = (0, true) }
     if store.health.expireFailures(now: now) { store.retryBackground() }
     if !store.health.hasFailedDisk { store.log.giveUpBadSectors(after: 10 * configuration.diskRetryInterval, now: now) }

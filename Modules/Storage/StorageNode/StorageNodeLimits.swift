@@ -33,6 +33,8 @@ package struct StorageNodeLimits: Sendable, Hashable {
   /// Under load, the node defers coalescing or limits its pace, in favor of commits. The threshold is as low as a few
   /// hundred small commits per second, so that a workload exceeds it even if a slow disk limits its rate.
   package var idleBytes: Int = 1 << 10
+  /// The pages served per second from which clients count as active; see `BackgroundShare`.
+  package var activeReadsPerSecond: Int = 100
   /// The log usage, in percent, at which coalescing is no longer deferred.
   package var urgentLogFullness: Int = 50
   /// The bound on the number of records by which coalescing may be ahead of or behind its pace under load.

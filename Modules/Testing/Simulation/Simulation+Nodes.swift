@@ -61,6 +61,9 @@ extension Simulation {
     configuration.plantedBug = options.plantedBug
     // One run in eight writes page versions without packs, as a node with a nearly full disk does.
     configuration.packsPages = options.world?.packsPages ?? (options.seed % 8 != 7)
+    // In the other runs, pacing would change the course of the stored seeds.
+    let isPaced: Bool = options.hasSustainedLoads && options.seed > 1_000_000
+    configuration.limits.activeReadsPerSecond = isPaced ? 1 : .max
     if options.hasSustainedLoads {
       (configuration.sustainedBytes, configuration.loadPause) = (options.chunkBytes, 50_000_000)
       configuration.indexMemory *= 2

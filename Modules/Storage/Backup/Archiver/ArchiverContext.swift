@@ -16,6 +16,7 @@ struct ArchiverContext: Sendable {
   /// The status from which `LogArchiverHost.status` is derived, on any thread.
   let status: Guarded<BackupStatus>
   let clock: ArchiverClock
+  let clients: ClientWatch
   /// The time until which the last verification of the backup counts as recent.
   ///
   /// After that time, the status shows no restorable window, because objects may have been lost unnoticed.

@@ -110,6 +110,16 @@ final class ArchiverJobs {
     timers[job] = timer
     await timer.value
   }
+  /// Sleeps for as long as `pace` demands after a step that began at `begin`, unless the task is cancelled.
+  func rest(_ job: Job, afterStepFrom begin: Instant, _ pace: BackupPace, situation: () -> BackupPace.Situation) async {
+    let end: Instant = SystemClock.now
+    while !Task.isCancelled {
+      let rested: UInt64 = SystemClock.now.nanoseconds(since: end)
+      let pause: UInt64 = pace.pause(worked: end.nanoseconds(since: begin), rested: rested, situation())
+      guard pause > 0 else { return }
+      await sleep(job, for: .nanoseconds(pause))
+    }
+  }
   func wake(_ job: Job) {
     owner?.assertIsolated()
     timers[job]?.cancel()

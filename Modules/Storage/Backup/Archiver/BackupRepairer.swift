@@ -43,6 +43,8 @@ final class BackupRepairer {
     let repeated = retries.filter { $0.value <= now }.sorted { ($0.value, $0.key) < ($1.value, $1.key) }
     return suspects.subtracting(retries.keys).sorted() + repeated.map(\.key)
   }
+  /// Whether `repairDue` would make an attempt.
+  var hasDueRepairs: Bool { verification.suspectObjects.contains { retries[$0].map { $0 <= .now } ?? true } }
   /// Makes the attempts that are due, for about a minute at most, so that they do not delay a base backup for long.
   func repairDue(in run: ArchiverRun) async throws(BackupError) {
     verification.requestIfDamageWasFound()

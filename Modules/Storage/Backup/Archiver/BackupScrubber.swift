@@ -24,8 +24,7 @@ final class BackupScrubber {
       let (now, last) = (SystemClock.wallClock, context.status.withLock { $0.contentsVerifiedAt } ?? 0)
       if let run = progress.run, run.number == verification.verifiedRun {
         if last + schedule.interval < now {
-          let isComplete = try await scrub(
-            run.history, olderThan: schedule.interval, urgentFrom: last + schedule.lateInterval)
+          let isComplete = try await scrub(run.history, olderThan: schedule.interval, at: .scrub(after: last, schedule))
           if isComplete { try await verification.waitForNext() }
         }
         await scrubSources(of: run.history, hour: now / (ArchiveScrub.day / 24))
@@ -45,25 +44,31 @@ final class BackupScrubber {
         sources = try await history.sourceHistories(context.settings.places)
       }
       for source in sources {
-        _ = try await scrub(source, olderThan: schedule.lateInterval, urgentFrom: .max)
+        _ = try await scrub(source, olderThan: schedule.lateInterval, at: .sourceScrub)
       }
     } catch {
       if !Task.isCancelled { context.warn("the source backup could not be verified: \(error)") }
     }
   }
-  /// Reads for a quarter of the time, or without pauses from the time `urgentFrom` on.
-  private func scrub(_ history: BackupHistory, olderThan age: UInt64, urgentFrom: UInt64) async throws(BackupError)
+  /// Scrubs a history with the pauses that `pace` demands, and returns whether the scrub is complete.
+  private func scrub(_ history: BackupHistory, olderThan age: UInt64, at pace: BackupPace) async throws(BackupError)
     -> Bool
   {
-    var (resumed, now) = (ContinuousClock.now, SystemClock.wallClock)
+    var resumed: Instant = SystemClock.now
+    let now: UInt64 = SystemClock.wallClock
     let begunWith: ScrubSchedule = schedule
     return try await history.scrub(since: now - min(now, age)) { done, _ in
       if done > 0 { jobs.setProblem(nil, of: .scrub) }
-      now = SystemClock.wallClock
-      if now < urgentFrom { await jobs.sleep(.scrub, for: (ContinuousClock.now - resumed) * 3) }
-      resumed = .now
+      await jobs.rest(.scrub, afterStepFrom: resumed, pace) { situation }
+      resumed = SystemClock.now
       // After a change of the period, the scrub may no longer be due. Otherwise, it continues from its last record.
       return schedule == begunWith
     }
+  }
+  private var situation: BackupPace.Situation {
+    var situation: BackupPace.Situation = BackupPace.Situation(
+      now: SystemClock.wallClock, areClientsActive: context.clients.areClientsActive)
+    situation.isEndangered = !verification.suspectObjects.isEmpty
+    return situation
   }
 }

@@ -9,7 +9,7 @@ final class BackupSpace {
   /// The size of the newest base backup.
   private var baseBytes: UInt64 = 0
   /// The size of the log since the newest base backup.
-  private var logBytes: UInt64 = 0
+  private(set) var logBytes: UInt64 = 0
   /// The free space of a destination that is limited only by its disk.
   private var freeBytes: Int64?
   /// The size of the log file that is being written to the sink, or 0 if there is none.

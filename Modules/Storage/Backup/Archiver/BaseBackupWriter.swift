@@ -11,6 +11,9 @@ import BorealisWire
 /// A full base backup is read from the volume. An incremental one reuses the unchanged parts of its predecessor, and
 /// reads only the others from the volume. Building those from the archived log instead would take a request for each
 /// pair of a part and a log file after scattered updates.
+///
+/// `BackupPace` decides the pauses between the parts. A pause holds back nothing on the storage nodes, because each
+/// page is read in its latest version, without a read point.
 final class BaseBackupWriter {
   private let context: ArchiverContext
   private let jobs: ArchiverJobs
@@ -24,6 +27,7 @@ final class BaseBackupWriter {
   private var newestBase: String?
   /// Whether the backup had damaged contents, so that the next base backup must be read from the volume.
   private var needsFullBase: Bool = false
+  private var partBegin: Instant = .zero
   var deferral: BaseDeferral = BaseDeferral()
 
   init(
@@ -127,14 +131,18 @@ final class BaseBackupWriter {
     func deleteParts() async throws(BackupError) {
       for name in try await history.sizes(prefix).keys { try await history.delete(name) }
     }
+    let pace: BackupPace = .base(
+      now: SystemClock.now.nanoseconds, retention: context.settings.window.nanoseconds, logBytes: space.logBytes,
+      logBytesMin: context.settings.logBytesMin)
     // An attempt that has failed at the same LSN may have left parts under the same names.
     try await deleteParts()
     do throws(BackupError) {
-      if let list = try await writeChangedParts(of: &base, in: history) { return list }
+      if let list = try await writeChangedParts(of: &base, in: history, at: pace) { return list }
       let pages = try await context.livePages()
       defer { pages.reader?.close() }
+      partBegin = SystemClock.now
       let list = try await history.writeParts(of: base, from: pages, compresses: context.compresses) { bytes in
-        context.status.withLock { $0.fullCopyBytes = bytes }
+        await endPart(totalBytes: bytes, at: pace)
       }
       // The pages were read through a reader, which may lag behind the writer, but pages that the writer had already
       // freed were skipped. This mix of states becomes consistent only when the log has been applied to it up to the
@@ -153,13 +161,37 @@ final class BaseBackupWriter {
     }
   }
 
+  // MARK: Pacing
+
+  /// Reports the progress after a part, and pauses before the next one.
+  private func endPart(totalBytes: UInt64, at pace: BackupPace) async {
+    context.status.withLock { $0.fullCopyBytes = totalBytes }
+    await jobs.rest(.base, afterStepFrom: partBegin, pace) {
+      verification.requestIfDamageWasFound()
+      return situation
+    }
+    partBegin = SystemClock.now
+  }
+  private var situation: BackupPace.Situation {
+    var situation: BackupPace.Situation = BackupPace.Situation(
+      now: SystemClock.now.nanoseconds, areClientsActive: context.clients.areClientsActive)
+    (situation.logBytes, situation.isSpaceLow) = (space.logBytes, space.isLow)
+    // `flush` waits for a base backup only while the head cannot be restored, and a stop cancels it.
+    situation.isAwaited = requests.done < requests.wanted
+    // Repairs run in this job, and a full destination is cleared only while no base backup is in progress.
+    situation.isEndangered =
+      !verification.isRestorable || needsFullBase || repairer.hasDueRepairs || jobs.problem(of: .base) != nil
+      || jobs.problem(of: .log) != nil
+    return situation
+  }
+
   // MARK: Incremental base backups
 
   /// Writes only the page ranges that have changed since the previous base backup.
   ///
   /// Returns nil if a full base backup is required instead.
-  private func writeChangedParts(of base: inout ArchiveBase, in history: BackupHistory) async throws(BackupError)
-    -> BaseList?
+  private func writeChangedParts(of base: inout ArchiveBase, in history: BackupHistory, at pace: BackupPace)
+    async throws(BackupError) -> BaseList?
   {
     guard verification.isRestorable, !needsFullBase, requests.full <= requests.done,
       Format.baseList.allows(2, at: context.formatLevel)
@@ -174,8 +206,9 @@ final class BaseBackupWriter {
     let pages = try await context.livePages()
     defer { pages.reader?.close() }
     base.isIncremental = true
+    partBegin = SystemClock.now
     let list = try await history.writeParts(of: base, from: pages, changes, compresses: context.compresses) { bytes in
-      context.status.withLock { $0.fullCopyBytes = bytes }
+      await endPart(totalBytes: bytes, at: pace)
     }
     (base.end, base.time) = (context.volume.vdl, SystemClock.wallClock)
     return list

@@ -33,6 +33,8 @@ package actor LogArchiverHost {
   private let inbox = Inbox()
   private let peer: PeerID
   private var tasks: [Task<Void, Never>] = []
+  /// The task of `ClientWatch`, which the storage nodes need even if the log is not archived.
+  private var clientWatch: Task<Void, Never>?
   private var isHandingOver: Bool = false
 
   /// Makes the writer retain its durable records from now on; `start` begins to archive them.
@@ -44,7 +46,7 @@ package actor LogArchiverHost {
       place: settings.isOn ? settings.place.address : nil, windowSeconds: settings.window.nanoseconds / 1_000_000_000)
     let context = ArchiverContext(
       volume: volume, settings: settings, emit: onEvent, notify: onNotice, status: Guarded(status),
-      clock: ArchiverClock(volume))
+      clock: ArchiverClock(volume), clients: ClientWatch(volume))
     self.context = context
     jobs = ArchiverJobs(context)
     progress = ArchiverProgress(context, jobs)
@@ -86,6 +88,7 @@ package actor LogArchiverHost {
   /// Starts archiving, and stops the archiver of the previous writer.
   package func start(succeeding former: LogArchiverHost? = nil) async {
     jobs.owner = self
+    clientWatch = Task.detached { [clients = context.clients] in await clients.run() }
     guard settings.isOn else { return await former?.stop(isOrderly: false) ?? () }
     volume.access.transport.register(peer, inbox)
     tasks = [
@@ -162,6 +165,7 @@ package actor LogArchiverHost {
       warnIfIncomplete(upTo: end, isForwarded: isForwarded == true)
     }
     for task in tasks { task.cancel() }
+    clientWatch?.cancel()
     jobs.stop()
     volume.access.transport.unregister(peer)
     // The `volume.holdLog` request is not withdrawn, so that the nodes keep the records that the next writer has to
