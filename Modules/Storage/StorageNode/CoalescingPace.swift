@@ -15,12 +15,12 @@ struct CoalescingPace: Sendable {
   private(set) var openingPauseEnd: Instant?
   /// Whether the node had a full segment at the last tick.
   private(set) var storesPages: Bool = true
-  /// The length of the log at the last tick, as a multiple of the length that coalescing aims for, rounded down.
-  private var logExcess: Int = 0
-  /// The number of records that may be coalesced under load.
+  /// The value of `LogStore.coalescingRate` at the last tick.
+  private var rate: Int = 0
+  /// The number of records that may be coalesced under load, in hundredths.
   ///
-  /// Each incoming record adds `logExcess`, so that a longer log is coalesced faster, and each coalesced record
-  /// subtracts one. This spreads the work over time. Coalescing a whole chunk at once would occupy the disk for
+  /// Each incoming record adds `rate`, so that a longer log is coalesced faster, and each coalesced record
+  /// subtracts 100. This spreads the work over time. Coalescing a whole chunk at once would occupy the disk for
   /// seconds, and slow down commits. The node could then mistake the drop in appends for the end of the load, and stop
   /// deferring coalescing.
   private var credit: Int = 0
@@ -30,11 +30,11 @@ struct CoalescingPace: Sendable {
   private var extendsLog: Bool = false
   var share: BackgroundShare = BackgroundShare()
 
-  init(creditMax: Int) { self.creditMax = creditMax }
+  init(creditMax: Int) { self.creditMax = 100 * creditMax }
 
   /// Whether coalescing is currently deferred in favor of commits.
   ///
-  /// Under load, coalescing is deferred while the log is shorter than its target length, and after that runs only as
+  /// Under load, coalescing is deferred while the log is short, and after that runs only as
   /// far as `credit` allows. Load does not defer coalescing on a node that has only tail segments, because such a node
   /// writes no pages and merely retires chunks. In a pause of a sustained load, only the log beyond the target length
   /// is coalesced. Without a write load, the work is limited to `share`.
@@ -46,20 +46,20 @@ struct CoalescingPace: Sendable {
     if wasOpened || openingPauseEnd != nil { return true }
     guard storesPages else { return false }
     guard appendPressure + appendedBytes > store.configuration.limits.idleBytes else {
-      return extendsLog && logExcess == 0 || share.restEnd != nil
+      return extendsLog && rate < 100 || share.restEnd != nil
     }
-    return logExcess == 0 || credit <= 0
+    return rate == 0 || credit <= 0
   }
 
   mutating func volumeWasOpened() { wasOpened = true }
 
   mutating func noteAppend(bytes: Int, records: Int) {
     appendedBytes += bytes
-    credit = min(credit + records * logExcess, creditMax)
+    credit = min(credit + records * rate, creditMax)
   }
 
   mutating func spendCredit(records: Int) {
-    credit = max(credit - records, -creditMax)
+    credit = max(credit - 100 * records, -creditMax)
   }
 
   mutating func tick(now: Instant, _ state: ProtocolState, _ store: borrowing NodeStore) {
@@ -68,7 +68,7 @@ struct CoalescingPace: Sendable {
     appendedBytes = 0
     // A peer's page copy may be waiting for a GC point to rise.
     extendsLog = load.isActive && store.log.hasAmpleSpace && !state.segments.contains { $0.wantedGCPoint > $0.gcPoint }
-    logExcess = store.log.excess(isExtended: extendsLog)
+    rate = store.log.coalescingRate(isExtended: extendsLog)
     storesPages = state.segments.contains { $0.kind == .full }
     if wasOpened { openingPauseEnd = now.advanced(byNanoseconds: state.configuration.openingPause) }
     wasOpened = false
@@ -80,7 +80,7 @@ struct CoalescingPace: Sendable {
     now: Instant, pagesServed: UInt64, isRepairing: Bool, _ state: ProtocolState, _ store: borrowing NodeStore
   ) {
     let isAwaited: Bool = state.segments.contains { $0.hasPendingWork || $0.wantedGCPoint > $0.gcPoint }
-    let isLogLong: Bool = store.log.excess(isExtended: store.log.hasAmpleSpace) > 0
+    let isLogLong: Bool = store.log.coalescingRate(isExtended: store.log.hasAmpleSpace) >= 100
     let percent: UInt64 =
       isRepairing || isAwaited || isLogLong || !storesPages
       ? 100 : BackgroundShare.percent(freeBytes: store.log.freeBytes, logLimit: state.configuration.logLimit)

@@ -13,7 +13,7 @@ extension LogStore {
   mutating func evict(keeping kept: Int) {
     var total = 0
     for chunk in chunks where chunk.isSealed { total += chunk.loaded?.memory ?? 0 }
-    while total > configuration.indexMemory {
+    while total > indexMemory {
       var oldest: Int?
       for i in chunks.indices
       where i != kept && chunks[i].isSealed && chunks[i].loaded != nil && !chunks[i].isIndexDamaged {

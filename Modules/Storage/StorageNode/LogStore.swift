@@ -126,6 +126,8 @@ package struct LogStore: ~Copyable, Sendable {
   var freeSpace = FreeSpaceLevel.enough
   /// The free space of the disk at the last check, or the maximum if it is unknown.
   var freeBytes = UInt64.max
+  /// Whether the node stores so many pages that few of them change twice within the usual length of the log.
+  var isVolumeLarge: Bool = false
   /// Whether coalescing is in progress or can start, and will therefore free log space.
   var isBeingCoalesced = false
   /// The free slots whose disk space has been released, and those whose space is being released.
@@ -280,18 +282,29 @@ package struct LogStore: ~Copyable, Sendable {
     return whole * 100 / (slotsForAppends * chunkSize)
   }
 
+  /// The size of the cache for the indexes of sealed chunks, which grows with the log of a large volume.
+  var indexMemory: Int {
+    configuration.indexMemory
+      + (isVolumeLarge ? min(configuration.indexMemory / 2, .max - configuration.indexMemory) : 0)
+  }
   /// The total size in bytes of the chunk indexes that coalescing may use at once.
   ///
   /// If those indexes did not fit into the cache together, they would be read from the disk again for each page.
-  private var indexesTogether: Int { configuration.indexMemory / 4 * 3 }
-  /// The length of the log as a multiple of the length that coalescing aims for, rounded down.
+  private var indexesTogether: Int { indexMemory / 4 * 3 }
+  /// The number of records to coalesce for every 100 that are appended, which is 100 at the log's target length.
   ///
-  /// Coalescing aims for an eighth of `logLimit`, or less if the indexes of that much log exceed `indexesTogether`.
-  /// If `isExtended` is true, the first eighth does not count, but the limit on the indexes stays the same.
-  func excess(isExtended: Bool) -> Int {
+  /// Coalescing aims for an eighth of `logLimit`, or less if the indexes of that much log exceed three quarters of the
+  /// configured `indexMemory`. If `isExtended` is true, the first eighth does not count, but the limit on the indexes
+  /// stays the same. On a large volume, the rate then rises gradually, and reaches 100 at a length that is half longer.
+  func coalescingRate(isExtended: Bool) -> Int {
     var bytes = 0
     for chunk in chunks { bytes += SealedIndex.memory(chunk.recordCount) }
-    return max(bytes / max(1, indexesTogether), chunks.count / max(2, slotsForAppends / 8) - (isExtended ? 1 : 0))
+    let (bytesMax, eighth): (Int, Int) = (max(1, configuration.indexMemory / 4 * 3), max(2, slotsForAppends / 8))
+    guard isExtended, isVolumeLarge else {
+      return 100 * max(bytes / bytesMax, chunks.count / eighth - (isExtended ? 1 : 0))
+    }
+    let percentAbove: Int = max(100 * bytes / bytesMax, 100 * chunks.count / (2 * eighth)) - 100
+    return max(0, 2 * percentAbove)
   }
   /// The bytes of records that have not been retired.
   var uncoalescedBytes: UInt64 { UInt64(chunks.reduce(active?.used ?? 0) { $0 + $1.used }) }

@@ -50,6 +50,8 @@ extension StorageNode {
     let isNone = free < chunk || (store.log.freeSpace == .none && free < 2 * chunk)
     store.log.freeSpace = isNone ? .none : free < configuration.logLimit / 2 ? .little : .enough
     store.log.freeBytes = free
+    let pageBytes: UInt64 = UInt64(store.pages.table.pageCount * store.pages.pageSize)
+    store.log.isVolumeLarge = pageBytes / max(1, configuration.logLimit) >= configuration.limits.largeVolumeLogs
     store.pages.isDiskNearlyFull = store.log.freeSpace != .enough
     store.log.checkBulkLoad()
     if store.log.isQuiet || store.log.freeSpace != .enough { store.closeSparsePack() }

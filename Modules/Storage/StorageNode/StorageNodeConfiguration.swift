@@ -14,9 +14,12 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   ///
   /// Under load, coalescing waits until the log has reached an eighth of this size or its indexes fill `indexMemory`,
   /// so that a frequently changed page is written once for many changes. From then on, coalescing keeps pace with the
-  /// appends. During a sustained load on a disk with ample free space, it waits for a quarter of this size.
+  /// appends. During a sustained load on a disk with ample free space, it waits for a quarter of this size. If the
+  /// node's pages take three times this size, it then starts gradually, and keeps pace from three eighths on.
   public var logLimit: UInt64
   /// The size of the cache for the indexes of log chunks, in bytes.
+  ///
+  /// The cache is half larger on a node whose pages take at least three times `logLimit`.
   public var indexMemory: Int
   /// The maximum bytes of records that wait for a flush, above which appends are rejected as `busy`.
   public var stagedLimit: Int

@@ -35,6 +35,8 @@ package struct StorageNodeLimits: Sendable, Hashable {
   package var idleBytes: Int = 1 << 10
   /// The pages served per second from which clients count as active; see `BackgroundShare`.
   package var activeReadsPerSecond: Int = 100
+  /// The size of a node's pages from which its volume counts as large, as a multiple of `logLimit`.
+  package var largeVolumeLogs: UInt64 = 3
   /// The log usage, in percent, at which coalescing is no longer deferred.
   package var urgentLogFullness: Int = 50
   /// The bound on the number of records by which coalescing may be ahead of or behind its pace under load.

@@ -510,10 +510,12 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     /// The earliest start of the next coalescing job while page reads have priority.
     var nextCoalescing = Instant.zero
     var throttle = CoalescingThrottle()
+    var prefetch: ChunkPrefetch = ChunkPrefetch()
   }
 
   /// Takes the node's read jobs, and passes the urgent ones to `readThreads`, where they do not wait for coalescing.
   private func takeReads(from node: inout StorageNode, into reads: inout BackgroundReads) {
+    reads.prefetch.follow(node)
     while let job = node.nextRead() {
       switch job.purpose {
       case .coalescing, .versionsAhead, .scrub: reads.jobs.append(job)
@@ -528,6 +530,10 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     let yields = reads.throttle.yields(othersWait: DiskReader.hasWaitingReads(now), now: now)
     let isThrottled = yields && now < reads.nextCoalescing && node.withLock { $0.mayDeferCoalescing }
     while let k = reads.jobs.firstIndex(where: { !isThrottled || $0.isBegun || $0.purpose == .scrub }) {
+      if reads.jobs[k].purpose == .coalescing, var part = reads.prefetch.nextJob() {
+        reader.read(&part)
+        return true
+      }
       if !reads.jobs[k].isBegun, reads.jobs[k].purpose != .scrub {
         reads.nextCoalescing = now.advanced(byMilliseconds: StorageNodeHost.throttleMilliseconds)
       }

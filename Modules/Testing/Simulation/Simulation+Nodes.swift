@@ -67,6 +67,7 @@ extension Simulation {
     if options.hasSustainedLoads {
       (configuration.sustainedBytes, configuration.loadPause) = (options.chunkBytes, 50_000_000)
       configuration.indexMemory *= 2
+      if isPaced, options.seed % 2 == 1 { configuration.limits.largeVolumeLogs = 0 }
     }
     // The additional reads would change the course of the stored seeds.
     configuration.scrubsFiles = options.world != nil
