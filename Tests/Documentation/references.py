@@ -182,7 +182,9 @@ def problems(update: bool) -> list[str]:
         "Metrics.md": {
             "Recorded metrics": recorded_metrics(named["ClusterMetric"]),
             "Further metrics in Prometheus": prometheus_metrics(
-                "".join(named[f"MetricsPage{part}"] for part in ("", "+Database", "+Backup", "+Machines"))
+                "".join(
+                    named[f"MetricsPage{part}"] for part in ("", "+Database", "+LocalCache", "+Backup", "+Machines")
+                )
             ),
         },
         "AWSAPI.md": operation_tables(files),

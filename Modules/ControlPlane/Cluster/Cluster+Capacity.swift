@@ -6,10 +6,12 @@ import BorealisClusterModel
 import BorealisCore
 import BorealisEndpointResolver
 import BorealisInstanceHost
+import BorealisReplicationPolicy
 import BorealisStorageFleet
 import BorealisStorageNode
 import BorealisSystem
 import BorealisVolume
+import BorealisVolumeHost
 
 // Measures the instances, resizes them as their scalers decide, and accumulates billable usage.
 extension Cluster {
@@ -45,7 +47,11 @@ extension Cluster {
   /// It is separate from the health checks, so that it cannot delay them.
   func beginMeasuring() -> Task<Void, Never> {
     (meter.countedAt, meter.history) = (SystemClock.now, configuration.loadHistory)
+    let place: StorageLocation = configuration.storage.place
     return Task { [weak self, measuringAlarm] in
+      let claim: SpaceClaims.Claim? = await onThread {
+        place.isInFiles ? SpaceClaims.Claim(in: SpaceClaims(ofDiskWith: place.name)) : nil
+      }
       var (last, interval, nextStorage) = (SystemClock.now, Self.measuringInterval, Instant.zero)
       while !Task.isCancelled {
         // Wait at least half of `measuringInterval`, because rates over a shorter time would be mostly noise.
@@ -57,7 +63,7 @@ extension Cluster {
         guard now >= due else { continue }
         if now >= nextStorage {
           nextStorage = now.next(multipleOf: Self.storageInterval)
-          await measureStorage()
+          await measureStorage(claiming: claim)
         }
         await measure(isMoment: now >= last.next(multipleOf: Self.momentInterval))
         (last, interval) = (now, await nextMeasuringInterval)
@@ -105,10 +111,17 @@ extension Cluster {
       }
     }
   }
-  private func measureStorage() async {
+  /// Measures the storage, and tells the local caches of this machine how much space its nodes may still need.
+  private func measureStorage(claiming claim: SpaceClaims.Claim?) async {
     let fleet = fleet
     let groups = volume?.groups ?? []
-    let reports = await onThread { fleet.reports(on: groups) }
+    let (caches, copies): (LocalCaches, Int) = (localCaches, configuration.storage.replication.copies)
+    let reports = await onThread {
+      // A server's `GrowthLimit` assumes the largest reserve for every copy.
+      claim?.set(fleet.access.reservedBytes() * UInt64(copies))
+      caches.announceUse()
+      return fleet.reports(on: groups)
+    }
     let pages = reports.compactMap(\.statistics?.pageBytes).max() ?? 0
     nodeMonitor.observe(reports, of: groups, now: SystemClock.now)
     // The nodes coalesce the log into pages with a delay, so use the engine's size of the data if that is larger.

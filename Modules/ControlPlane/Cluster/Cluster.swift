@@ -94,6 +94,7 @@ public actor Cluster {
   /// The additional state of one host of a multi-host deployment or of a Region; nil for any other cluster.
   var hosts: OtherHosts?
   var nodeMonitor = NodeMonitor()
+  let localCaches: LocalCaches
   private var isBusy = false
   private var queue: [CheckedContinuation<Void, Never>] = []
 
@@ -113,9 +114,12 @@ public actor Cluster {
     archiving = configuration.archiving(engine: engine.name)
     var access = fleet.access
     access.isOpeningCancelled = { beginning.isOpeningCancelled }
+    let caches = LocalCaches(configuration, engine, hasRemoteNodes: access.hasRemoteNodes, log: beginning.log)
+    localCaches = caches
     host = LocalInstanceHost(
       cluster: configuration.identifier, engine: engine, access: access, options: options, archiving: archiving,
-      features: configuration.features, onNotice: Cluster.listener(beginning, servers, activities))
+      features: configuration.features, addLocalCache: { await caches.addCache(to: $0) },
+      onNotice: Cluster.listener(beginning, servers, activities))
     directory = EndpointDirectory(configuration, dialect: SQLDialect(engine), log: beginning.log)
     writer = ClusterEndpoint(.cluster, directory)
     reader = ClusterEndpoint(.reader, directory)
@@ -186,6 +190,7 @@ public actor Cluster {
     guard configuration.regions.isEmpty else {
       throw .refused("the configuration has Regions: start it with `Deployment.start` from BorealisMachines")
     }
+    try await configuration.checkLocalCache(of: configuration.engine ?? engine)
     if start.isGivenUp { throw .stopped }
     start.enter("opening the storage nodes")
     var storage = configuration.storage

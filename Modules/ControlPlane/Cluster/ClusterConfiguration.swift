@@ -57,6 +57,8 @@ public struct ClusterConfiguration: Sendable {
   public var maxReaderLag = Duration.seconds(10)
   /// How instance failures are detected.
   public var healthChecks = HealthChecks()
+  /// The caches that the instances keep on a local disk.
+  public var localCache: LocalCacheOptions = LocalCacheOptions()
   /// The backup destination and the retention period.
   public var backup = Backup()
   /// The Regions of a global database, which is started with `Deployment.start` or `GlobalDatabase.start`.

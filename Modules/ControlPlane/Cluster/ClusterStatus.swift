@@ -98,6 +98,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var memoryUsedBytes: UInt64
     /// Bytes of the distinct pages that it has read in the last five minutes.
     public var workingSetBytes: UInt64
+    /// Its cache on a local disk; nil if it has none.
+    public var localCache: LocalCacheStatus?
   }
   /// A storage node.
   public struct Node: Sendable, Codable, Hashable {
@@ -333,7 +335,7 @@ extension Cluster {
     return ClusterStatus.Load(
       acu: member.capacity.acu, acuMax: member.scaler.bounds.upperBound.acu,
       processors: member.state == .available ? member.meter.processors() : 0, memoryUsedBytes: load.memoryUsed.value,
-      workingSetBytes: load.workingSet.value)
+      workingSetBytes: load.workingSet.value, localCache: member.state == .available ? member.meter.localCache : nil)
   }
   private func zoneName(_ zone: ZoneID) -> String {
     configuration.zones.indices.contains(Int(zone.value)) ? configuration.zones[Int(zone.value)] : "\(zone)"

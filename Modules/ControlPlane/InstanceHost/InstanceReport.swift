@@ -55,6 +55,7 @@ package struct InstanceMeasurement: Sendable {
   package let cache: CacheUse
   /// The total time for which the server was ready to run but was stopped by its CPU limit.
   package var throttledNanoseconds: UInt64 = 0
+  package var hasLocalCache: Bool = false
 }
 
 /// A reader's position in the volume's log.

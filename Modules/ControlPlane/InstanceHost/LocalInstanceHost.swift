@@ -32,6 +32,8 @@ package final class LocalInstanceHost: InstanceHost {
     var writer: Volume?
     var archiver: LogArchiverHost?
     var resources: [InstanceIdentifier: InstanceResources] = [:]
+    /// The number of each instance's latest order whose storage has a local cache.
+    var cachingOrders: [InstanceIdentifier: UInt64] = [:]
 
     mutating func forgetReplaced() {
       let all = running
@@ -45,6 +47,7 @@ package final class LocalInstanceHost: InstanceHost {
   private let features: EngineFeatures
   private let storage: InstanceStorage
   private let archiving: ArchiverSettings
+  private let addLocalCache: @Sendable (EngineStorage) async -> Bool
   private let notify: @Sendable (InstanceNotice) -> Void
   private let state = Mutex(State())
 
@@ -52,15 +55,17 @@ package final class LocalInstanceHost: InstanceHost {
   ///
   /// - Parameters:
   ///   - options: The writer's options, except for the cache size, which is derived from its capacity.
+  ///   - addLocalCache: Gives the storage of an instance a cache on a local disk, and returns whether it has one.
   ///   - onNotice: Receives notifications. It is called on any thread and must not block.
   package init(
     cluster: String, engine: any ComputeEngine, access: VolumeAccess, options: VolumeOptions,
     archiving: ArchiverSettings, features: EngineFeatures = EngineFeatures(),
+    addLocalCache: @escaping @Sendable (EngineStorage) async -> Bool,
     onNotice: @escaping @Sendable (InstanceNotice) -> Void
   ) {
     self.cluster = cluster
     self.engine = engine
-    (self.archiving, self.features) = (archiving, features)
+    (self.archiving, self.features, self.addLocalCache) = (archiving, features, addLocalCache)
     var access = access
     access.findOrigins(in: archiving.places, own: archiving.place)
     access.onNotice = { onNotice(.volumeNotice($0)) }
@@ -222,6 +227,7 @@ package final class LocalInstanceHost: InstanceHost {
     state.withLock { $0.orders[number] = .some(nil) }
     defer { state.withLock { $0.orders[number] = nil } }
     let opened = try await open(order)
+    if await addLocalCache(opened) { state.withLock { $0.cachingOrders[order.instance] = number } }
     let isWanted = state.withLock { $0.orders[number] != nil && $0.orders.updateValue(opened, forKey: number) != nil }
     guard isWanted else {
       opened.close()
@@ -312,7 +318,8 @@ package final class LocalInstanceHost: InstanceHost {
       }
     let throttled = state.withLock { $0.resources[run.instance] }?.group?.throttledNanoseconds ?? 0
     return InstanceMeasurement(
-      order: running.order, engine: await running.engine.measure(), cache: cache, throttledNanoseconds: throttled)
+      order: running.order, engine: await running.engine.measure(), cache: cache, throttledNanoseconds: throttled,
+      hasLocalCache: state.withLock { $0.cachingOrders[run.instance] } == running.order)
   }
   package func hasOtherClients(_ run: InstanceRun) async -> Bool { await engine(of: run)?.hasOtherClients() ?? false }
   private static func forgotten(_ run: InstanceRun) -> EngineError {

@@ -122,6 +122,7 @@ extension ClusterFile {
     do { try configuration.validate() } catch {
       throw ControlError(error.problems.map { "\($0)" }.joined(separator: "\n"))
     }
+    if localCache != old.localCache { try configuration.localCache.check() }
     if listen != old.listen { try checkListeningAddress() }
     if spares != old.spares, old.isBegun != true, spares < old.spares || nodes != nil {
       throw ControlError("spare storage nodes can only be added, and only to a cluster without remote storage")

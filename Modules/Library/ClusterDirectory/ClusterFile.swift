@@ -336,6 +336,7 @@ public struct ClusterFile: Sendable, Hashable {
     configuration.backup = try backup(in: directory)
     configuration.backup.sources += base?.backup.sources ?? []
     try apply(ClusterSetting.all, to: &configuration)
+    configuration.localCache.clusterDirectory = directory
     configuration.instances = try instances.map { instance throws(ControlError) in
       let size: any CapacityScaler
       do { size = try BuiltInScalers.capacity(named: instance.size) } catch { throw ControlError("\(error)") }

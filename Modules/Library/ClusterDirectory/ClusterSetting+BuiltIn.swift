@@ -100,6 +100,12 @@ extension ClusterSetting {
     Self(
       "backend", \.backend, .file, .creation, copy: .never, since: "0.4.0",
       "A registered storage backend, as `NAME` or `NAME:ARGUMENT`, which stores the volume instead of local files."),
+    // The disks differ between machines, so no other host, restore or clone takes this setting.
+    Self(
+      "localCache", nil, .host, .restart, copy: .never, since: "0.6.0", default: "auto",
+      "The instances' cache on a local disk: `off`, a size, a directory, or `DIRECTORY,SIZE`.",
+      parse: { (text: String, _) in try LocalCacheOptions(parsing: text).text ?? text },
+      apply: { (text: String?, cluster) in cluster.localCache = try LocalCacheOptions(parsing: text ?? "auto") }),
   ]
   private static let scaling = [
     Self(

@@ -163,6 +163,7 @@ package struct DirectoryService: Sendable {
     // The proxy is left out of the configuration, because `ProxyService` runs it and can reconfigure it at run time.
     configuration.proxy = nil
     configuration.deploymentParts = []
+    try configuration.localCache.followService()
     if engine == nil, file.auditSQL == true {
       var audited = configuration.engine as? SQLiteEngine ?? SQLiteEngine()
       audited.auditor = SQLiteEngine.Auditor { audit.add(AuditRecord("sql", caller: "on \($0)", $1)) }

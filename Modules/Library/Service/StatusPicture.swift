@@ -37,7 +37,8 @@ extension ClusterStatus {
     lines += externalReplication.map {
       "  " + printable($0.state == .failed ? $0.failureMessage : "\($0.title): \($0.state.rawValue)")
     }
-    lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + (resources?.lines ?? []) + [""]
+    lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + (resources?.lines ?? [])
+    lines += localCacheLines() + [""]
     let areRemote = nodes.contains { $0.address != nil }
     lines += table(
       ["storage node", "zone", "state", "segments", "used", "uncoalesced", "lag"] + (areRemote ? ["machine"] : []),

@@ -21,6 +21,7 @@ package struct TemporaryClone {
     var file = ClusterFile(identifier: "past", readers: readers, size: InstanceClass.localSmall.name)
     file.replication = "single"
     file.backupTo = ClusterFile.noBackup
+    file.localCache = "off"
     (file.engine, file.key) = (try source.manifest().engine, try source.inheritedKey())
     if let definition = try source.definition() { file.adoptServerSettings(of: definition) }
     try adjust(&file)

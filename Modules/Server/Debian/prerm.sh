@@ -26,6 +26,11 @@ if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.6.0 &&
   echo "borealis: release $2 cannot start a service with --enforce-sizes; first remove that option from $files" >&2
   exit 1
 fi
+if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.6.0 &&
+  files=$(grep -lsE '^[^#;]*--local-cache' /etc/borealis/*/environment); then
+  echo "borealis: release $2 cannot start a service with --local-cache; first remove that option from $files" >&2
+  exit 1
+fi
 # When the installed package refuses a downgrade, dpkg asks this script, and continues unless it also refuses.
 if [ "$1" = failed-upgrade ] && dpkg --compare-versions "$2" gt "$3"; then exit 1; fi
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then

@@ -86,6 +86,12 @@
         set(key("borealis_memory_used_bytes"), Double(load.memoryUsedBytes))
         set(key("borealis_working_set_bytes"), Double(load.workingSetBytes))
       }
+      let cache: ClusterStatus.LocalCacheStatus? = instance.load?.localCache
+      set(key("borealis_local_cache_bytes"), Double(cache?.bytes ?? 0))
+      set(key("borealis_local_cache_disk_bytes"), Double(cache?.diskBytes ?? 0))
+      set(key("borealis_local_cache_bypassed_ratio"), Double(cache?.bypassedPercent ?? 0) / 100)
+      count(key("borealis_local_cache_hits_total"), total: cache?.hits ?? 0)
+      count(key("borealis_local_cache_errors_total"), total: cache?.errors ?? 0)
       let now = (commits: instance.commits, nanoseconds: instance.commitNanoseconds)
       var last = commitTotals[instance.identifier] ?? (0, 0)
       // An instance's counters are reset when it restarts.

@@ -27,6 +27,9 @@ ELSEWHERE |= {"borealis_external_replication_failures"}
 # Only the database servers have these metrics, which database_health.py checks.
 ELSEWHERE |= {"borealis_transaction_id_age", "borealis_multixact_id_age", "borealis_oldest_transaction_seconds"}
 ELSEWHERE |= {"borealis_replication_slot_retained_bytes"}
+# SQLite has no local cache beside its own nodes; Damage/local_cache.py checks these metrics.
+ELSEWHERE |= {f"borealis_local_cache_{name}" for name in ("bytes", "disk_bytes", "hits_total", "errors_total")}
+ELSEWHERE |= {"borealis_local_cache_bypassed_ratio"}
 OF_SERVICES = {"no-leader", "machine-problem", "machine-differs", "cluster-failed", "former-key"}
 OF_NODES = {"borealis_node_flush_latency_seconds", "borealis_node_pages_served_total"}
 

@@ -54,6 +54,8 @@ import Testing
     ("parallelQuery", "false", nil), ("ports.cluster", "5432", #"{"cluster":5432}"#), ("spares", "0", "0"),
     ("parameters.Pg_Stat_Statements.Max", "100", #"{"pg_stat_statements.max":"100"}"#),
     ("parameters.log_statement", "none", #"{"log_statement":"none"}"#), ("database", "123", #""123""#),
+    ("localCache", "OFF", #""off""#), ("localCache", "auto", nil), ("localCache", "1.5 GB", #""1536MiB""#),
+    ("localCache", "/a,b", #""/a,b""#), ("localCache", "/a,b, 2g", #""/a,b,2GiB""#),
   ])
   func textsBecomeValues(name: String, text: String, json: String?) throws {
     var file = Self.plain
@@ -70,6 +72,8 @@ import Testing
     ("allow", "10.0.0.0/8", "sqlite does not support allow-lists"), ("isBegun", "true", "cannot be changed"),
     ("backupScrubDays", "366", "1 to 365"), ("backupScrubDays", "12h", "whole days"),
     ("backupDays.x", "1", "must be a number"), ("maxReaderLag", "1e400", "invalid value"),
+    ("localCache", "100", "a size such as"), ("localCache", "1MiB", "at least 16 MiB"),
+    ("localCache", "cache,1GiB", "absolute path"), ("localCache", "/nonexistent", "existing, writable directory"),
   ])
   func invalidChangesAreRefused(name: String, text: String, reason: String) {
     let error = #expect(throws: ControlError.self) {

@@ -359,8 +359,12 @@ public final class NodeServer: Sendable {
 
   private func sendReports() {
     let startupEnd: Instant = SystemClock.now.advanced(byMilliseconds: 2000)
+    let claim: SpaceClaims.Claim = SpaceClaims.Claim(in: SpaceClaims(ofDiskWith: options.directory))
     while !rpc.isClosed {
       broadcastReport()
+      // The local caches on this disk leave free what the compressed pages may need again.
+      let fleet: StorageFleet? = state.withLock { $0.fleet }
+      claim.set(fleet?.topology.reduce(UInt64(0)) { $0 + (fleet?.host($1.node)?.reservedBytes ?? 0) } ?? 0)
       // A service opens a volume together with its first host, which waits for the next report.
       let (hasHost, isNew) = (state.withLock { !$0.hosts.isEmpty }, SystemClock.now < startupEnd)
       let shared: UInt64 = hasHost ? 2 * Self.interval : isNew ? 25 : Self.interval

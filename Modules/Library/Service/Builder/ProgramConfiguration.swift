@@ -172,6 +172,7 @@ struct ProgramConfiguration: Sendable {
     file[stored: "healthChecks"] = checks == HealthChecks() ? nil : Dictionary(checks.members.map { ($0, $1) }) { $1 }
     file.maxReaderLag = configuration.maxReaderLag == .seconds(10) ? nil : configuration.maxReaderLag / .seconds(1)
     file.multipleWriters = configuration.multipleWriters == nil ? nil : true
+    file.localCache = configuration.localCache.text
     file.parallelQuery = configuration.features.hasParallelQuery ? true : nil
     let isRoundRobin = configuration.balancing is RoundRobinResolver
     let resolver = isRoundRobin ? nil : PluginRegistry.name(of: configuration.balancing)

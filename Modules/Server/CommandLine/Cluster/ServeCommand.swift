@@ -71,6 +71,13 @@ struct ServeCommand: AsyncParsableCommand {
   @Option(
     help: ArgumentHelp(
       """
+      The cache on a local disk that all clusters of this machine share: off, a size, a directory, or DIRECTORY,SIZE. \
+      It applies to a running cluster from the next start of its process.
+      """, valueName: "place"))
+  var localCache: String = "auto"
+  @Option(
+    help: ArgumentHelp(
+      """
       The backup destination of the catalog and of new clusters: a directory or s3://bucket/prefix. Default: \
       DIRECTORY/backups.
       """, valueName: "destination"))
@@ -136,6 +143,9 @@ struct ServeCommand: AsyncParsableCommand {
       if probe { return try await onThread(throwing: { try options.probe() }) }
       // The leader of several machines starts no cluster.
       if enforceSizes, !lead { try await onThread(throwing: { try ClusterScopes.enable() }) }
+      let caches: LocalCacheOptions = try LocalCacheOptions(parsing: localCache)
+      if !lead { try await onThread(throwing: { try caches.check() }) }
+      MachineCaches.use(caches, in: Self.absolute(directory))
       let (stop, start) = (StopSignal(), SystemClock.wallClock)
       OpenFileLimit.raise()
       if options.machine != nil {

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
+import BorealisControl
 import BorealisMetrics
 import BorealisParsing
 import BorealisService
@@ -56,6 +57,12 @@ struct TopCommand: ParsableCommand {
         ($0, history.profile(of: $0, during: start..<now, period: period, now: now))
       }
       view.add(profiles.filter { $0.1.load != nil })
+      // A cluster that is stopped or does not respond has no current figures.
+      _ = try? ControlClient(directory: directory, duringStart: false, seconds: 2).ask(
+        ControlRequest(.status), within: 2
+      ) {
+        if case .status(let status) = $0 { view.lines += status.localCacheLines(of: instance) }
+      }
       view.add(reading.sample(since: before, ofClusterIn: directory))
       show(view.lines.map(printable), isLive: isLive)
       (before, pause) = (reading, 1)

@@ -147,6 +147,7 @@
         add(.available, instance.isAvailable, own)
         add(.writer, instance.isWriter, own)
         add(.connectionsMax, instance.connectionsMax, own)
+        if let cache = instance.load?.localCache { add(cache, own) }
       }
       for node in status.nodes {
         let own = labels + ["node": node.identifier, "zone": node.zone]

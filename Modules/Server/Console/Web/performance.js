@@ -171,6 +171,7 @@ export function loadPage(app) {
         ),
         commitCard(part.commits),
       ),
+      localCacheCard(app.cluster.status?.instances.find(({ identifier }) => identifier === whole.instance)),
     ];
   }
 
@@ -257,6 +258,26 @@ function markers(series, range, cluster) {
     .filter(({ time }) => time >= range.start)
     .sort((a, b) => a.time - b.time)
     .slice(-30);
+}
+
+function localCacheCard(instance) {
+  const cache = instance?.load?.localCache;
+  if (!cache) return null;
+  const facts = [
+    ["Size", `${bytes(cache.bytes)}, in ${bytes(cache.diskBytes)} of disk space`],
+    ["Hits", `${number(cache.hitsPerSecond)}/s, ${number(cache.hits)} in all`],
+    ["Reads from the storage nodes", `${number(cache.missesPerSecond)}/s`],
+    ["Bypassed", `${cache.bypassedPercent} %`],
+    ["Errors", number(cache.errors)],
+  ];
+  return card(
+    "Local cache",
+    null,
+    h(
+      "dl.figures",
+      facts.map(([label, value]) => h("div", h("dt", label), h("dd", value))),
+    ),
+  );
 }
 
 function systemCard(system, cluster) {

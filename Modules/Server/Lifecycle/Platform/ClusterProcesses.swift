@@ -36,6 +36,7 @@ extension SystemPlatform {
     defer { close(log) }
     let (scopes, arguments) = (ClusterScopes.enabled, ["up", directory] + options)
     var up = scopes?.program(program, arguments, for: directory) ?? .inheriting(program, arguments)
+    up.environment = MachineCaches.variables + up.environment
     up.files = (nil, log, log)
     up.signalAtDeath = 0
     let child = try ChildProcess(up, failing: SystemError.self)

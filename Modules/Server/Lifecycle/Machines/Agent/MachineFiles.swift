@@ -21,11 +21,13 @@
 
     var editedCredentials: String? { credentials.withLock { $0.edited } }
     /// The free and the total space in bytes, rounded down to mebibytes so that the machine's report seldom changes.
+    ///
+    /// The space of the local caches counts as free, so that they have no effect on the placement of volumes.
     var space: (free: UInt64?, total: UInt64?) {
       var status = statvfs()
       guard statvfs(directory, &status) == 0 else { return (nil, nil) }
       let bytes = [status.f_bavail, status.f_blocks].map { (UInt64($0) * UInt64(status.f_frsize)) & ~0xF_FFFF }
-      return (bytes[0], bytes[1])
+      return (min(bytes[0] + MachineCaches.reclaimableBytes, bytes[1]), bytes[1])
     }
 
     // MARK: The catalog
