@@ -40,7 +40,9 @@ PG_RARE_CASES = PG + (
     r"|FullDiskTests/roomThatWasGranted|ClusterTests/aTablespaceWithin)"
 )
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
-PG_CLUSTERS = PG + r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|PoolScheduler|Refusal|Replication)Tests"
+PG_CLUSTERS = PG + (
+    r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|CommitDelay|PoolScheduler|Refusal|Replication)Tests"
+)
 MYSQL_USE = 'Tests/EndToEnd/Machines/mysql_engine.py "$BOREALIS"'
 READER_CLIENTS = 'Tests/EndToEnd/Replication/reader_clients.py "$BOREALIS"'
 MYSQL_BASICS = "clients privileges parameters dump readers kills repeated_ddl xa hidden_ddl"

@@ -72,6 +72,7 @@ extension VolumeWriter {
         counters.quorums += 1
         counters.quorumNanoseconds += taken
         hold.noteQuorum(nanoseconds: taken)
+        quorumSamples.note(nanoseconds: taken, of: groups[number])
         rotation.noteQuorum(nanoseconds: taken, wasWithheld: groups[number].wasWithheld)
       }
       advance(now: now, into: &e)

@@ -110,6 +110,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var waiters = WaiterQueue()
   var wakeCount: UInt64 = 0
   var hold = CommitHold()
+  var quorumSamples: QuorumSamples = QuorumSamples()
   var rotation = ZoneRotation()
   /// Whether a commit with `isAwaited: false` may still be unsent.
   ///

@@ -311,6 +311,8 @@ public final class VolumeWriterHost: MessageReceiver {
   public var statistics: VolumeWriterStatistics { driver.withWriter { $0.statistics } }
   /// The time that each member of each protection group has taken to acknowledge batches.
   package var acknowledgementTimes: [(node: NodeID, timing: Timing)] { driver.withWriter { $0.acknowledgementTimes } }
+  /// Returns the nanoseconds to the write quorum of the latest small batches since the last call.
+  package func takeQuorumSamples() -> [UInt64] { driver.withWriter { $0.takeQuorumSamples() } }
 
   /// Resizes the page cache without interrupting reads or commits.
   ///

@@ -15,6 +15,8 @@ final class TestDisks: Sendable {
   private let disks: [FaultyStorageBackend<InMemoryStorageBackend>]
   private let metadataStore = InMemoryMetadataStore()
   private let volume = VolumeID(SystemClock.wallClock)
+  /// The time that each sync takes.
+  let syncMicroseconds: Guarded<UInt32> = Guarded(1500)
 
   init() {
     disks = StorageFleet.topology(for: AuroraPolicy()).indices.map {
@@ -29,10 +31,10 @@ final class TestDisks: Sendable {
     try StorageFleet(
       volume: volume, topology: StorageFleet.topology(for: AuroraPolicy()), metadataStore: metadataStore,
       configuration: StorageNodeConfiguration(chunkSize: 4 << 20)
-    ) { [disks] (placement) throws(StorageBackendError) in
+    ) { [disks, syncMicroseconds] (placement) throws(StorageBackendError) in
       let disk = disks[Int(placement.node.value)]
       try disk.reopen()
-      return SlowDisk(disk)
+      return SlowDisk(disk, syncMicroseconds)
     }
   }
   /// Opens the volume, or makes it.
@@ -69,15 +71,17 @@ final class TestDisks: Sendable {
 
 /// A disk whose syncs take as long as those of one, so that power is lost while there is something to lose.
 private final class SlowDisk: WrappingStorageBackend {
-  private static let syncMicroseconds: UInt32 = 1500
+  private let syncMicroseconds: Guarded<UInt32>
   private let disk: FaultyStorageBackend<InMemoryStorageBackend>
   var base: any StorageBackend { disk }
   /// Each sync is to come by here.
   var queuesLogJobs: Bool { false }
 
-  init(_ disk: FaultyStorageBackend<InMemoryStorageBackend>) { self.disk = disk }
+  init(_ disk: FaultyStorageBackend<InMemoryStorageBackend>, _ syncMicroseconds: Guarded<UInt32>) {
+    (self.disk, self.syncMicroseconds) = (disk, syncMicroseconds)
+  }
   func sync(_ file: StorageFile) throws(StorageBackendError) {
-    if disk.hasUnsyncedChanges(file) { usleep(Self.syncMicroseconds) }
+    if disk.hasUnsyncedChanges(file) { usleep(syncMicroseconds.withLock { $0 }) }
     try disk.sync(file)
   }
 }

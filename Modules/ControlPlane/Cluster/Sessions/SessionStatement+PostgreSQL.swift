@@ -79,9 +79,11 @@ extension SessionStatement {
       tuningPrefixes.contains { name.hasPrefix($0) }
       || !name.contains(".") && tuningSuffixes.contains { name.hasSuffix($0) }
     if hasAffix || tuningParameters.contains(name) { return SessionStatement(.tuning, name: name) }
-    // The view `pg_settings` lacks the roles and custom parameters, and no query shows the seed.
+    // The view `pg_settings` lacks the roles and custom parameters, and no query shows the seed. The writer may
+    // change the two excluded parameters at any time.
     let probe: String =
-      "SELECT name, setting FROM pg_catalog.pg_settings UNION ALL VALUES (current_user::text, session_user::text), "
+      "SELECT name, setting FROM pg_catalog.pg_settings WHERE name NOT IN ('commit_delay', 'commit_siblings') "
+      + "UNION ALL VALUES (current_user::text, session_user::text), "
       + "('', coalesce(pg_catalog.current_setting('\(name)', true), '')) ORDER BY 1, 2"
     let isPlain: Bool = name.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "." }
     return SessionStatement(.state, name: name, probe: isPlain && name != "seed" ? probe : nil)

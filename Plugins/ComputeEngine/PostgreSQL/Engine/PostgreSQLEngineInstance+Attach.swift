@@ -154,7 +154,10 @@ extension PostgreSQLEngineInstance {
   private func noteLog(_ line: String) {
     // SIGHUP reloads the configuration, which may have new `ALTER SYSTEM` settings. Only the writer warns, because the
     // readers have the same `postgresql.auto.conf` and would repeat its warnings.
-    if role == .writer, line.contains("] postmaster LOG:  received SIGHUP") { warnOfIgnoredSettings(after: line) }
+    if role == .writer, line.contains("] postmaster LOG:  received SIGHUP") {
+      warnOfIgnoredSettings(after: line)
+      if let server = attachment()?.database.server { _ = WorkerThread { server.applyCommitDelay() } }
+    }
     if SlotWatch.isRefusal(line) { state.withLock { $0.own.slots.refusedAt = SystemClock.now } }
     guard let staleness = Self.staleness(in: line) else { return }
     state.withLock { state in

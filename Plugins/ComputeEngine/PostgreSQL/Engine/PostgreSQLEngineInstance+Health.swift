@@ -49,6 +49,7 @@ extension PostgreSQLEngineInstance {
       return
     }
     attachment.database.limit?.recheck()
+    adjustCommitDelay(of: attachment.database)
     // The writer has passed the health check. `checkRole` only uses the remaining time, and cannot fail the check.
     let rest = timeoutMilliseconds - min(timeoutMilliseconds, SystemClock.now.nanoseconds(since: begin) / 1_000_000)
     _ = await withTimeout(milliseconds: rest) { [self] in await checkRole(attachment.database.server, rest) }

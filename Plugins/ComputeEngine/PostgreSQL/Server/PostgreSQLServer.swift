@@ -20,6 +20,9 @@ package final class PostgreSQLServer: Sendable {
   /// The inputs from which the server's parameters were derived.
   let settings: ServerSettings
   private let files: ServerFiles
+  /// What the configuration file contains; it is written under this lock.
+  private let settingsFile: Guarded<SettingsFile>
+  let commitDelay: Guarded<CommitDelay> = Guarded(CommitDelay())
   private let process: ChildProcess
   private let models: ModelSocket?
   private let log: LastLines
@@ -84,6 +87,7 @@ package final class PostgreSQLServer: Sendable {
     self.settings = settings
     let parameters = try Self.parameters(configuration, installation, settings, files)
     fixedParameters = parameters.filter { $0.place == .commandLine }
+    settingsFile = Guarded(SettingsFile(parameters: parameters))
     ServerFiles.removeLeftovers(notedIn: files.directory)
     try files.write(parameters, hasLDAP: configuration.access.loginPort != nil && installation.hasLDAP)
     if hasModels { try ModelExtension.write(for: installation, in: files.directory) }
@@ -152,8 +156,31 @@ package final class PostgreSQLServer: Sendable {
   }
   /// Rewrites the configuration file and makes the server reload it.
   func reload(_ parameters: [ServerParameter]) throws(PostgreSQLError) {
-    try files.writeSettings(parameters)
+    try settingsFile.withLock { file throws(PostgreSQLError) in
+      var changed: SettingsFile = file
+      changed.parameters = parameters
+      try files.writeSettings(changed.all)
+      file = changed
+    }
     process.signal(SIGHUP)
+  }
+  /// Reloads the configuration if the automatic `commit_delay` must be added to it, changed or removed.
+  func applyCommitDelay() {
+    // This reads from the volume, which can block, so no lock is held.
+    let isAltered: Bool = alteredSettings.contains { $0.name.lowercased() == "commit_delay" }
+    do throws(PostgreSQLError) {
+      try settingsFile.withLock { file throws(PostgreSQLError) in
+        var changed: SettingsFile = file
+        (changed.commitDelay, changed.hasAlteredDelay) = (commitDelay.withLock { $0.microseconds }, isAltered)
+        if changed.all.map(\.value) != file.all.map(\.value), isRunning {
+          try files.writeSettings(changed.all)
+          process.signal(SIGHUP)
+        }
+        file = changed
+      }
+    } catch {
+      configuration.onLog("[\(getpid())] borealis WARNING:  commit_delay keeps its previous value: \(error)")
+    }
   }
   package func apply(_ rules: AccessRules) throws(PostgreSQLError) {
     try files.writeClientRules(rules, hasLDAP: rules.loginPort != nil && installation.hasLDAP)

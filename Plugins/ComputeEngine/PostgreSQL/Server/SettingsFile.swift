@@ -1,0 +1,27 @@
+/// The contents of a running server's `postgresql.conf`, to which a writer adds its `CommitDelay`.
+///
+/// The file belongs to one server and is not on the volume, so no copy of the database inherits the delay.
+struct SettingsFile: Sendable {
+  /// The cluster's parameters and those of the user.
+  var parameters: [ServerParameter]
+  /// The automatic `commit_delay` in microseconds, or 0 for none.
+  var commitDelay: UInt64 = 0
+  /// Whether `ALTER SYSTEM` has set `commit_delay`.
+  var hasAlteredDelay: Bool = false
+
+  /// All parameters of the file.
+  ///
+  /// A user who has chosen a delay gets no automatic `commit_siblings` either, which would change what that delay does.
+  var all: [ServerParameter] {
+    let names: [String] = parameters.map(\.name)
+    guard commitDelay > 0, !hasAlteredDelay, !names.contains("commit_delay") else { return parameters }
+    let added: [ServerParameter] = [
+      ServerParameter(
+        name: "commit_delay", value: "\(commitDelay)",
+        reason: "follows the latency of the write quorum, so that more commits share a sync"),
+      ServerParameter(
+        name: "commit_siblings", value: "0", reason: "a client that is between two transactions is not counted"),
+    ]
+    return parameters + added.filter { !names.contains($0.name) }
+  }
+}
