@@ -1,4 +1,4 @@
-// Serves a PostgreSQL writer's reads and overwrites of cached pages from memory that it shares with its mount.
+// Serves a PostgreSQL writer's reads, overwrites and appends of pages from memory that it shares with its mount.
 // Plugins/FileSystemMounter/SharedIO.md describes the protocol.
 //
 // Each function either completes the whole call or passes it to the C library, which is always correct. Nothing is
@@ -63,7 +63,7 @@ __attribute__((constructor)) static void attach(void) {
 struct shared_file { uint64_t inode, object, size; };
 
 // Returns whether a descriptor refers to a shared file. This makes no FUSE request. The size that the kernel has cached
-// is correct, because only FUSE requests change it.
+// is correct unless `append_shared` has exceeded it, because only FUSE requests change it otherwise.
 static bool identify(int descriptor, struct shared_file *file) {
   if (shared.start == NULL || sio_is_closed(shared)) return false;
   struct statx status;
@@ -74,6 +74,8 @@ static bool identify(int descriptor, struct shared_file *file) {
   }
   if (status.stx_dev_major != 0 || status.stx_dev_minor != SIO_LOAD(SIO_HEADER(shared)->device)) return false;
   *file = (struct shared_file){status.stx_ino, sio_object(shared, status.stx_ino), status.stx_size};
+  uint64_t grown = sio_shared_blocks(shared, file->inode) * SIO_PAGE;
+  if (grown > file->size) file->size = grown;
   return file->object != 0;
 }
 
@@ -128,11 +130,39 @@ static size_t read_shared(int descriptor, const struct iovec *parts, int count, 
   return total;
 }
 
+static bool is_zeros(const char *page) { return page[0] == 0 && memcmp(page, page + 1, SIO_PAGE - 1) == 0; }
+
+// Appends pages within the mount's grant, or returns 0. The mount has checked the free space for the whole grant. If
+// the ring is full, the file has already grown, and the FUSE request fills the new pages.
+static size_t append_shared(int descriptor, const struct shared_file *file, const struct iovec *parts, int count) {
+  size_t total = 0;
+  if (count > WRITE_PAGES_MAX) return 0;
+  for (int i = 0; i < count; i++) {
+    if (parts[i].iov_len % SIO_PAGE != 0 || parts[i].iov_len > WRITE_PAGES_MAX * SIO_PAGE - total) return 0;
+    total += parts[i].iov_len;
+  }
+  uint64_t block = file->size / SIO_PAGE;
+  int flags = fcntl(descriptor, F_GETFL) & (O_ACCMODE | O_APPEND | O_SYNC | O_DSYNC);
+  if (total == 0 || (flags != O_RDWR && flags != O_WRONLY)) return 0;
+  if (!sio_append(shared, file->inode, block, total / SIO_PAGE)) return 0;
+  bool has_queued = false;
+  for (int i = 0; i < count; i++) {
+    for (size_t done = 0; done < parts[i].iov_len; done += SIO_PAGE, block++) {
+      const char *page = (const char *)parts[i].iov_base + done;
+      if (is_zeros(page)) continue;
+      if (!sio_enqueue(shared, file->inode, block, page)) return 0;
+      has_queued = true;
+    }
+  }
+  return has_queued || sio_enqueue(shared, file->inode, SIO_NO_BLOCK, NULL) ? total : 0;
+}
+
 // Queues the overwrite of cached pages, or returns 0. Such a write needs no new space, so it cannot fail with ENOSPC.
 // If only its first pages were queued, the FUSE request writes them again.
 static size_t write_shared(int descriptor, const struct iovec *parts, int count, off_t offset) {
   struct shared_file file;
   if (offset % SIO_PAGE != 0 || !identify(descriptor, &file)) return 0;
+  if ((uint64_t)offset == file.size) return append_shared(descriptor, &file, parts, count);
   size_t total = size_within(&file, parts, count, offset);
   if (total == 0 || total > WRITE_PAGES_MAX * SIO_PAGE) return 0;
   for (int i = 0; i < count; i++)

@@ -44,7 +44,9 @@ extension FUSEMount {
   ) throws(FileSystemError) -> fuse_file_info {
     if information.flags & O_TRUNC != 0, attributes.size > 0 {
       defer { shared?.refresh(file.inode) }
-      do throws(FileSystemError) { try files.truncate(file, to: 0) } catch {
+      do throws(FileSystemError) {
+        try truncating(file.inode, to: 0) { () throws(FileSystemError) in try files.truncate(file, to: 0) }
+      } catch {
         // The caller needs the error of the truncation. The file is closed even if `close` throws.
         try? files.close(file)
         throw error
@@ -198,12 +200,15 @@ extension FUSEMount {
   ) throws(FileSystemError) -> Answer {
     if let own = localFiles?.file(number) { return .written(try own.write(at: offset, bytes)) }
     let handle = try handle(number)
+    try shared?.growth.settle(handle.file)
     if handle.scan == nil || shared?.isExtension(handle.file, at: offset, bytes) != true { try shared?.drain() }
     func write(_ offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) {
+      let isAppend: Bool = try files.attributes(of: handle.file).size == offset && handle.scan != nil
       try checkGrowth(of: handle.file, from: offset, to: offset &+ UInt64(bytes.count), "write")
       try retrying { () throws(FileSystemError) in _ = try files.write(handle.file, at: offset, bytes) }
       options.promised?.wrote(handle.file.inode, at: offset, bytes)
       if handle.scan != nil { shared?.publishWritten(handle.file, at: offset, bytes) }
+      if isAppend { shared?.appended(offset..<offset + UInt64(bytes.count), to: handle.file) }
     }
     if let blocks = handle.blocks { try blocks.write(at: offset, bytes, write) } else { try write(offset, bytes) }
     return .written(bytes.count)
@@ -216,6 +221,9 @@ extension FUSEMount {
     if let own = localFiles?.file(number) { return try allocate(own, mode, at: offset, count: count) }
     try shared?.drain()
     let file = try file(number)
+    // A hole can unmap the extent of a grant.
+    shared?.growth.revoke(file.inode)
+    try shared?.growth.settle(file)
     if mode & FALLOC_FL_KEEP_SIZE == 0 { try checkGrowth(of: file, from: offset, to: end, "allocate") }
     switch mode {
     case 0: try files.allocate(file, to: end)
@@ -231,6 +239,7 @@ extension FUSEMount {
   }
   func seek(_ number: UInt64, from offset: UInt64, _ whence: Int32) throws(FileSystemError) -> Answer {
     if let own = localFiles?.file(number) { return seek(own, from: offset, whence) }
+    try shared?.growth.settle(try file(number))
     switch whence {
     case SEEK_DATA: return .offset(try files.seekData(try file(number), from: offset))
     case SEEK_HOLE: return .offset(try files.seekHole(try file(number), from: offset))

@@ -52,7 +52,9 @@ extension FUSEMount {
     do throws(FileSystemError) {
       // If the size is unchanged, ftruncate(2) updates the modification time, but truncate(2) does not.
       if isOpen, let size = change.size, try files.attributes(of: inode).size == size { change.modified = now }
-      try files.setAttributes(of: inode, change)
+      try truncating(inode, to: change.size) { () throws(FileSystemError) in
+        try files.setAttributes(of: inode, change)
+      }
       if let size = change.size { options.promised?.cut(inode, to: size) }
       return .attributes(try files.attributes(of: inode))
     } catch {

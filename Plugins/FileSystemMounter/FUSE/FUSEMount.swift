@@ -69,12 +69,12 @@ final class FUSEMount: MemorySharingMount {
     self.files = files
     self.options = options
     reads = Guarded(ThreadAdmission(forReadsAmong: options.threadsMax))
-    caching = KernelCaching(options, isStill: files.space.isStill)
     self.point = point
     state = Guarded(State(balance: ThreadBalance(idleMax: options.threads, activeMax: options.threadsMax)))
     counters = MountCounters()
     let shared = SharedIO(files, options, counters)
     self.shared = shared
+    caching = KernelCaching(options, isStill: files.space.isStill, growth: shared?.growth)
     blockFiles = options.wholeBlocks.map { BlockFiles($0) }
     prefetcher =
       if let blockFiles, let isWanted = options.prefetches, !caching.isDirect {

@@ -58,7 +58,7 @@ struct FUSERequest: Sendable {
     case .error(let number): code = fuse_reply_err(raw, number)
     case .attributes(let attributes):
       var numbers = caching.numbers(attributes)
-      code = fuse_reply_attr(raw, &numbers, caching.seconds(of: attributes.type))
+      code = fuse_reply_attr(raw, &numbers, caching.seconds(of: attributes))
     case .entry(let attributes):
       var entry = caching.entry(attributes)
       code = fuse_reply_entry(raw, &entry)
@@ -123,11 +123,14 @@ struct KernelCaching: Sendable {
   let ownerMapping: OwnerMapping?
   /// Whether writes through shared memory change the timestamps of files without the kernel's knowledge.
   private let hasSharedFiles: Bool
+  /// Knows the files that grow without the kernel's knowledge.
+  private let growth: SharedGrowth?
 
   /// The cache timeout if only this mount changes the files; it can be long, because the kernel sees every change.
   private static let longSeconds = 86400.0
 
-  init(_ options: MountOptions, isStill: Bool) {
+  init(_ options: MountOptions, isStill: Bool, growth: SharedGrowth?) {
+    self.growth = growth
     let mayMove = options.contentsMayMove || !isStill
     seconds = mayMove ? 0 : KernelCaching.longSeconds
     keepsData = !mayMove
@@ -141,13 +144,16 @@ struct KernelCaching: Sendable {
   ///
   /// A reply can reach the kernel after a change that it does not reflect. The kernel detects this for files, but would
   /// keep a directory's stale timestamp, so a directory's attributes are cached for at most one second.
-  func seconds(of type: FileType) -> Double { type == .directory || hasSharedFiles ? min(seconds, 1) : seconds }
+  func seconds(of attributes: FileAttributes) -> Double {
+    if let growth, growth.size(of: attributes.inode) > 0 { return 0 }
+    return attributes.type == .directory || hasSharedFiles ? min(seconds, 1) : seconds
+  }
   func entry(_ attributes: FileAttributes?) -> fuse_entry_param {
     var entry = fuse_entry_param()
     entry.attr_timeout = seconds
     entry.entry_timeout = seconds
     guard let attributes else { return entry }
-    entry.attr_timeout = seconds(of: attributes.type)
+    entry.attr_timeout = seconds(of: attributes)
     entry.ino = attributes.inode.value
     // The generation distinguishes reuses of an inode number, and this file system never reuses one.
     entry.generation = 1
@@ -157,6 +163,9 @@ struct KernelCaching: Sendable {
   /// Returns the attributes as the kernel is to see them.
   func numbers(_ attributes: FileAttributes) -> borealis_stat {
     var numbers = attributes.numbers
+    if let grown = growth?.size(of: attributes.inode), grown > attributes.size {
+      (numbers.st_size, numbers.st_blocks) = (off_t(grown), .init(grown / 512))
+    }
     if let owner = ownerMapping?.showing(.init(user: attributes.uid, group: attributes.gid)) {
       (numbers.st_uid, numbers.st_gid) = (owner.user, owner.group)
     }

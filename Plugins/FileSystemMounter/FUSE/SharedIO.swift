@@ -9,7 +9,7 @@ import Synchronization
 /// The mount's side of the shared memory through which a server reads and overwrites cached pages.
 ///
 /// Every request that changes or syncs the volume first calls `drain`, which keeps the server's operations in order.
-/// The only exception is `isExtension`. Plugins/FileSystemMounter/SharedIO.md describes the protocol.
+/// Only the zeros that extend a file may overtake. Plugins/FileSystemMounter/SharedIO.md describes the protocol.
 final class SharedIO: Sendable {
   private static let pageSize = UInt64(SIO_PAGE)
   /// The longest time for which a write stays in the ring if no request needs it.
@@ -28,6 +28,7 @@ final class SharedIO: Sendable {
     /// The files whose last handle was closed, and whose writes may still be in the ring.
     var released: Set<InodeNumber> = []
   }
+  let growth: SharedGrowth
   private let files: VolumeFileSystem
   private let promised: PromisedSpace?
   private let counters: MountCounters
@@ -55,6 +56,7 @@ final class SharedIO: Sendable {
     (self.files, self.counters, self.frames, self.control) = (files, counters, frames, control)
     (promised, onFailure) = (options.promised, options.onSharedFailure)
     syncs = Guarded(ThreadAdmission(limit: options.threadsMax / 16))
+    growth = SharedGrowth(files, control, options.promised)
     selections = rules.map { BlockFiles($0) }
     localIndex = SharedLocalIndex(of: files)
   }
@@ -128,6 +130,12 @@ final class SharedIO: Sendable {
     publish(file, at: offset, bytes)
     files.publishUntouched(file, from: (offset + UInt64(bytes.count)) / Self.pageSize, count: Self.pagesAhead)
   }
+  /// Lets the server continue through shared memory after a request has appended the bytes in `range`.
+  func appended(_ range: Range<UInt64>, to file: OpenFile) {
+    growth.grant(file, after: range) { other in
+      selections.allSatisfy { $0.assembler(for: other) == nil } && openFiles.withLock { $0.entries[other] == nil }
+    }
+  }
   /// Returns whether a write only appends a page of zeros, which need not wait for the writes in the ring.
   func isExtension(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) -> Bool {
     guard bytes.count == SIO_PAGE, let start = bytes.baseAddress, bytes[0] == 0,
@@ -148,7 +156,7 @@ final class SharedIO: Sendable {
     // The ring is read first. In the opposite order, both steps would miss a write that is applied between them.
     let queued = blocks.compactMap { block in queuedPage(file.inode, block).map { (block * Self.pageSize, $0) } }
     guard !isClosed.load(ordering: .sequentiallyConsistent) else { throw Self.ending("the mount has ended") }
-    let count = try load(file, at: offset, into: buffer)
+    let count = addGrowth(of: file, at: offset, to: buffer, after: try load(file, at: offset, into: buffer))
     for (start, page) in queued {
       let (from, to) = (max(start, offset), min(start + Self.pageSize, offset + UInt64(count)))
       guard from < to else { continue }
@@ -162,6 +170,15 @@ final class SharedIO: Sendable {
       }
     }
     return count
+  }
+  /// Adds zeros to a short read for the appended pages that the volume lacks, and returns the new count.
+  private func addGrowth(
+    of file: OpenFile, at offset: UInt64, to buffer: UnsafeMutableRawBufferPointer, after count: Int
+  ) -> Int {
+    let end: UInt64 = count < buffer.count ? min(growth.size(of: file.inode), offset + UInt64(buffer.count)) : 0
+    guard end > offset + UInt64(count) else { return count }
+    buffer[count..<Int(end - offset)].initializeMemory(as: UInt8.self, repeating: 0)
+    return Int(end - offset)
   }
   /// Returns the newest write of a block in the ring, or nil if all of its writes have been applied.
   private func queuedPage(_ inode: InodeNumber, _ block: UInt64) -> [UInt8]? {
@@ -216,24 +233,27 @@ final class SharedIO: Sendable {
     var write = sio_write()
     let action = Int(sio_take(control.map, ticket, &write))
     if action != SIO_SKIP {
-      let inode = InodeNumber(write.inode)
-      guard action == SIO_APPLY, write.block < VolumeFileSystem.fileSizeMax / Self.pageSize,
-        let file = openFiles.withLock({ $0.entries[inode]?.file })
+      guard action == SIO_APPLY, let file = openFiles.withLock({ $0.entries[InodeNumber(write.inode)]?.file })
       else { throw Self.damage }
-      // The mini-transaction copies the bytes once, so its record and the cache agree even if the slot changes.
-      let (offset, bytes) = (write.block * Self.pageSize, UnsafeRawBufferPointer(start: write.bytes, count: SIO_PAGE))
-      try overwrite(file, at: offset, bytes)
-      promised?.wrote(inode, at: offset, bytes)
-      files.publish(file, at: offset, bytes)
-      counters.wrote(bytes.count)
+      try retrying { () throws(FileSystemError) in try growth.settle(file) }
+      if write.block != SIO_NO_BLOCK { try apply(write, to: file) }
     }
     sio_finish(control.map, ticket)
     head.store(ticket + 1, ordering: .sequentiallyConsistent)
   }
-  /// Writes a block, and retries like `FUSEMount.retrying`.
-  private func overwrite(_ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) {
+  private func apply(_ write: sio_write, to file: OpenFile) throws(FileSystemError) {
+    guard write.block < VolumeFileSystem.fileSizeMax / Self.pageSize else { throw Self.damage }
+    // The mini-transaction copies the bytes once, so its record and the cache agree even if the slot changes.
+    let (offset, bytes) = (write.block * Self.pageSize, UnsafeRawBufferPointer(start: write.bytes, count: SIO_PAGE))
+    try retrying { () throws(FileSystemError) in try files.overwrite(file, at: offset, bytes) }
+    promised?.wrote(file.inode, at: offset, bytes)
+    files.publish(file, at: offset, bytes)
+    counters.wrote(bytes.count)
+  }
+  /// Runs a change, and retries like `FUSEMount.retrying`.
+  private func retrying(_ change: () throws(FileSystemError) -> Void) throws(FileSystemError) {
     while !isClosed.load(ordering: .relaxed) {
-      do throws(FileSystemError) { return try files.overwrite(file, at: offset, bytes) } catch {
+      do throws(FileSystemError) { return try change() } catch {
         guard let cause = error.volumeError, cause.code == .unavailable, !cause.isFull else { throw error }
         usleep(FUSEMount.readRetryMicroseconds)
       }

@@ -37,11 +37,13 @@ struct SharedIOTests {
   }
 
   @Test func theModelHoldsAndFindsItsPlantedBugs() throws {
-    let outcome = try Programs.probe("/", "shared-model", "100")
+    let outcome = try Programs.probe("/", "shared-model", "200")
     #expect(outcome.status == 0, "\(outcome.text)")
   }
 
-  @Test(arguments: ["compare", "interrupt", "kill", "access", "splice", "hole", "bad-tail", "bad-file"])
+  @Test(arguments: [
+    "compare", "interrupt", "kill", "access", "splice", "hole", "growth", "abandon", "bad-tail", "bad-file",
+  ])
   func theLibraryPasses(check: String) throws {
     let causes = Mutex<[String]>([])
     let mounted = try mounted { $0.onSharedFailure = { cause in causes.withLock { $0.append(cause) } } }
@@ -101,6 +103,35 @@ struct SharedIOTests {
     try mounted.mountAgain()
     expectSuccess(try start("local", on: mounted))
     #expect(mounted.volume.cacheUse.local.hits > 0 && mounted.volume.cacheUse.local.errors == 0)
+    try mounted.unmount()
+    try mounted.expectSound()
+  }
+
+  @Test func aSyncPutsExactlyTheAppendedPagesOnTheVolume() throws {
+    let promised: PromisedSpace = PromisedSpace(pageSize: 8192)
+    let mounted: Mounted = try mounted {
+      $0.refusesGrowth = { false }
+      $0.promised = promised
+    }
+    expectSuccess(try start("append", on: mounted))
+    mounted.mount.abort()
+    let successor: Volume = try Volume.open(on: mounted.fleet)
+    defer { successor.close() }
+    let files: VolumeFileSystem = try VolumeFileSystem.mount(successor)
+    let table: OpenFile = try files.file(at: "/table")
+    #expect(try files.attributes(of: table).size == 139 * 8192)
+    #expect(try (132...134).flatMap { try files.read(table, at: $0 * 8192, count: 1) } == [0, 1, 0])
+    #expect(promised.granted == 139 * 8192)
+  }
+
+  @Test func aFullDiskIsReportedByTheCallThatExtendsAFile() throws {
+    let isFull: Mutex<Bool> = Mutex(false)
+    let mounted: Mounted = try mounted { $0.refusesGrowth = { isFull.withLock { $0 } } }
+    let program: Started = try start("full", on: mounted)
+    try #require(program.line(with: "ready") != nil)
+    isFull.withLock { $0 = true }
+    try program.input.fileHandleForWriting.close()
+    expectSuccess(program)
     try mounted.unmount()
     try mounted.expectSound()
   }

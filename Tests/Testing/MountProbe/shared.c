@@ -218,6 +218,95 @@ static void use_local_cache(void) {
   for (int block = 0; block < LARGE; block++) CHECK(get(block, false) == 0);
 }
 
+// The mount grants appends to a file that has more than so many blocks.
+enum { LARGE = 128 };
+static off_t blocks_of(int file) { return lseek(file, 0, SEEK_END) / SIO_PAGE; }
+static void fill_large(void) { for (off_t block = blocks_of(table); block <= LARGE; block++) put(block, 1); }
+// Checks the size that is seen with the library, without it, and by name.
+static void check_size(off_t size) {
+  struct stat status;
+  CHECK(lseek(table, 0, SEEK_END) == size && stat("table", &status) == 0 && status.st_size == size);
+  CHECK(syscall(SYS_lseek, table, 0L, SEEK_END) == size);
+}
+
+// Compares random calls around the end of a growing file with the same calls on a file in memory.
+static void compare_growth(void) {
+  static uint8_t bytes[3 * SIO_PAGE], expected[3 * SIO_PAGE];
+  int model = memfd_create("model", 0), granted = 0;
+  CHECK(ftruncate(table, 0) == 0);
+  probe_random random = {2};
+  for (int i = 0; i < 4000; i++) {
+    off_t end = lseek(model, 0, SEEK_END), at = end - ((off_t)probe_below(&random, 6) - 1) * SIO_PAGE;
+    size_t size = (1 + probe_below(&random, 3)) * SIO_PAGE;
+    uint64_t kind = end < LARGE * SIO_PAGE ? 99 : probe_below(&random, 100), is_raw = probe_below(&random, 8) == 0;
+    if (kind < 3) {
+      if (probe_below(&random, 10) == 0) at = 0;
+      CHECK((is_raw ? truncate("table", at) : ftruncate(table, at)) == 0 && ftruncate(model, at) == 0);
+    } else if (kind < 5) {
+      CHECK(posix_fallocate(table, at, (off_t)size) == 0 && posix_fallocate(model, at, (off_t)size) == 0);
+    } else if (kind < 7) {
+      CHECK(close(table) == 0 && (table = open("table", O_RDWR | (is_raw ? O_TRUNC : 0))) >= 0);
+      if (is_raw) CHECK(ftruncate(model, 0) == 0);
+    } else if (kind < 9) {
+      CHECK(posix_fadvise(table, at, (off_t)size, POSIX_FADV_WILLNEED) == 0 && lseek(table, 0, SEEK_HOLE) <= end);
+    } else if (kind < 30) {
+      at += (off_t)probe_below(&random, 2) * 100;
+      ssize_t count = is_raw ? syscall(SYS_pread64, table, bytes, size, at) : pread(table, bytes, size, at);
+      CHECK(count == pread(model, expected, size, at) && memcmp(bytes, expected, (size_t)count) == 0);
+    } else {
+      if (kind >= 45) at = end;
+      probe_fill(&random, bytes, size);
+      memset(bytes, 0, probe_below(&random, 4) * SIO_PAGE);
+      uint64_t tail = sio_tail(shared);
+      ssize_t count = is_raw ? syscall(SYS_pwrite64, table, bytes, size, at) : pwrite(table, bytes, size, at);
+      CHECK(count == pwrite(model, bytes, size, at));
+      granted += at == end && sio_tail(shared) > tail;
+    }
+    // Each request for the attributes corrects the kernel's size, so most steps make none.
+    CHECK(blocks_of(table) == blocks_of(model));
+    if (probe_below(&random, 8) == 0) check_size(lseek(model, 0, SEEK_END));
+  }
+  CHECK(granted > 500 && fdatasync(table) == 0);
+  for (off_t at = 0; at < lseek(model, 0, SEEK_END); at += SIO_PAGE) {
+    CHECK(pread(table, bytes, SIO_PAGE, at) == SIO_PAGE && pread(model, expected, SIO_PAGE, at) == SIO_PAGE);
+    CHECK(memcmp(bytes, expected, SIO_PAGE) == 0);
+  }
+}
+
+// Appends to many files, and continues after the disk has become full. Each append then succeeds or has no effect.
+static void fill_disk(void) {
+  enum { FILES = 20, GRANTS = 16, GRANTED = 64 };
+  static uint8_t zeros[SIO_PAGE];
+  int files[FILES];
+  for (int i = 0; i < FILES; i++) {
+    CHECK((table = files[i] = open((char[]){(char)('a' + i), 0}, O_RDWR | O_CREAT, 0600)) >= 0);
+    CHECK(ftruncate(table, LARGE * SIO_PAGE) == 0);
+    put(LARGE, 1);
+  }
+  CHECK(puts("ready") >= 0 && fflush(stdout) == 0 && getchar() == EOF);
+  for (int i = 0; i < FILES; i++) {
+    table = files[i];
+    off_t end = LARGE + 1;
+    while (pwrite(table, zeros, SIO_PAGE, end * SIO_PAGE) == SIO_PAGE) end++;
+    CHECK(errno == ENOSPC && blocks_of(table) == end && end == LARGE + 1 + (i < FILES - GRANTS ? 0 : GRANTED));
+    for (off_t block = LARGE; block < end; block++) put(block, 2);
+    CHECK(fdatasync(table) == 0 && get(end - 1, true) == 2);
+  }
+}
+
+// A backend that dies after the first step of an append leaves a page of zeros, and a wrong shared size is limited.
+static void abandon_append(void) {
+  struct shared_file file;
+  fill_large();
+  CHECK(identify(table, &file) && sio_append(shared, file.inode, LARGE + 1, 1));
+  check_size((LARGE + 2) * SIO_PAGE);
+  CHECK(get(LARGE + 1, false) == 0 && get(LARGE + 1, true) == 0);
+  put(LARGE + 2, 3);
+  CHECK(fdatasync(table) == 0 && get(LARGE + 1, true) == 0 && get(LARGE + 2, true) == 3);
+  sio_set_blocks(shared, file.inode, 1 << 20);
+  CHECK(syscall(SYS_lseek, table, 0L, SEEK_END) == (LARGE + 1 + 64) * SIO_PAGE);
+}
+
 int probe_shared(const char *name) {
   CHECK(shared.start != NULL && (table = open("table", O_RDWR | O_CREAT | O_TRUNC, 0600)) >= 0);
   for (int block = 0; block < BLOCKS; block++) put(block, 1);
@@ -237,6 +326,16 @@ int probe_shared(const char *name) {
     use_local_cache();
   } else if (!strcmp(name, "hole")) {
     fill_hole();
+  } else if (!strcmp(name, "growth")) {
+    compare_growth();
+  } else if (!strcmp(name, "full")) {
+    fill_disk();
+  } else if (!strcmp(name, "abandon")) {
+    abandon_append();
+  } else if (!strcmp(name, "append")) {
+    fill_large();
+    for (int block = LARGE + 1; block < LARGE + 11; block++) put(block, block == LARGE + 5);
+    CHECK(sio_tail(shared) == 10 && fdatasync(table) == 0);
   } else if (!strcmp(name, "access")) {
     CHECK(write(FRAMES_FILE, page, 1) < 0 && ftruncate(FRAMES_FILE, 0) < 0);
     CHECK(pwrite(open("table", O_RDONLY), page, SIO_PAGE, 0) < 0 && errno == EBADF);

@@ -7,7 +7,8 @@
 
 enum {
   NO_BUG, IGNORE_QUEUED_WRITE, ACCEPT_CHANGED_FRAME, LOWER_MARK, IGNORE_CANCELLATION, REUSE_SEQUENCE,
-  REUSE_CANCELLED_SLOT, ADVANCE_BEFORE_APPLYING, WRITE_WITHOUT_DRAINING, READ_OLDEST_SLOT, ACCEPT_CHANGED_SLOT, BUG_COUNT
+  REUSE_CANCELLED_SLOT, ADVANCE_BEFORE_APPLYING, WRITE_WITHOUT_DRAINING, READ_OLDEST_SLOT, ACCEPT_CHANGED_SLOT,
+  APPEND_WITHOUT_SWAP, GRANT_OLD_SIZE, REVOKE_WITH_STORE, APPEND_WITHOUT_SLOT, BUG_COUNT
 };
 static int bug;
 static void step(void);
@@ -22,7 +23,7 @@ enum { SIO_PAGE = 4, SIO_SLOTS = 3, SIO_MARKS = 2, SIO_FILES = 1, SIO_BUCKETS_MI
 #include "../../../Plugins/FileSystemMounter/FUSE/C/shared_io.h"
 
 // Each backend writes one block, and reads all. Every byte of a page is its version times BACKENDS plus its block.
-enum { BACKENDS = 4, FRAMES = 3, VERSIONS = 12, INODE = 5, OBJECT = 7, SWITCHES_MAX = 1000000 };
+enum { BACKENDS = 4, FRAMES = 3, VERSIONS = 12, INODE = 5, GROWING = 6, OBJECT = 7, SWITCHES_MAX = 1000000 };
 static struct {
   probe_random random;
   sio_map map;
@@ -31,12 +32,14 @@ static struct {
   int frame_blocks[FRAMES], stored[BACKENDS], returned[BACKENDS];
   // For each write, the versions that had returned when it began.
   int earlier[BACKENDS][VERSIONS + 1][BACKENDS];
+  // The blocks of a second file: on the volume, at the end of its grants, and after the appends that have returned.
+  uint64_t stored_blocks, granted_blocks, returned_blocks;
   int current, running, lock_owner;
-  bool is_done[BACKENDS + 1];
+  bool is_done[BACKENDS + 1], has_appends;
   const char *violation;
 } world;
 static ucontext_t scheduler, contexts[BACKENDS + 1];
-static uint64_t hits, queued, skipped, kills;
+static uint64_t hits, queued, skipped, kills, appends;
 
 static uint64_t below(uint64_t bound) { return probe_below(&world.random, bound); }
 static void yield(void) { swapcontext(&contexts[world.current], &scheduler); }
@@ -71,17 +74,54 @@ static void apply(int block, const void *bytes) {
   for (int i = 0; i < BACKENDS; i++) expect(world.stored[i] >= world.earlier[block][version][i], "a broken prefix");
   cache(block);
 }
+static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
+static void settle(void) {
+  uint64_t blocks = sio_shared_blocks(world.map, GROWING);
+  expect(blocks <= world.granted_blocks, "growth without a grant");
+  world.stored_blocks = larger(world.stored_blocks, blocks);
+}
 static void drain(void) {
+  uint64_t blocks_before = world.returned_blocks;
   int before[BACKENDS];
   memcpy(before, world.returned, sizeof before);
   for (uint64_t end = sio_tail(world.map); world.head < end; world.head++) {
     sio_write write = {0};
     int action = sio_take(world.map, world.head, &write);
     expect(action != SIO_DAMAGED, "a false report of damage");
-    if (action == SIO_APPLY) apply((int)write.block, write.bytes); else skipped++;
+    if (action != SIO_APPLY) skipped++;
+    else if (write.block == SIO_NO_BLOCK) settle();
+    else apply((int)write.block, write.bytes);
     sio_finish(world.map, world.head);
   }
   for (int i = 0; i < BACKENDS; i++) expect(world.stored[i] >= before[i], "a sync without an earlier write");
+  expect(world.stored_blocks >= blocks_before, "a sync without an earlier append");
+}
+
+// Appends a block at the size that the backend sees, sometimes without the library. `stored_blocks` also stands for
+// the size that the kernel has.
+static void append_block(void) {
+  uint64_t least = world.returned_blocks, stored = world.stored_blocks;
+  uint64_t block = larger(stored, sio_shared_blocks(world.map, GROWING));
+  expect(block >= least, "a size that has shrunk");
+  if (below(4) > 0 && sio_append(world.map, GROWING, block, 1) &&
+      (bug == APPEND_WITHOUT_SLOT || sio_enqueue(world.map, GROWING, SIO_NO_BLOCK, NULL))) {
+    appends++;
+  } else {
+    lock();
+    settle();
+    yield();
+    if (block == world.stored_blocks) {
+      world.granted_blocks = larger(world.granted_blocks, ++world.stored_blocks + 4);
+      sio_grant(world.map, GROWING, world.stored_blocks, 4);
+    }
+    unlock();
+  }
+  world.returned_blocks = larger(world.returned_blocks, block + 1);
+}
+// Ends the grant as a truncation does, after which the file must not grow.
+static void revoke_grant(void) {
+  sio_revoke(world.map, GROWING);
+  world.granted_blocks = sio_shared_blocks(world.map, GROWING);
 }
 
 static void read_block(int block) {
@@ -120,11 +160,18 @@ static void run_backend(void) {
     }
     world.returned[block] = version;
     while (below(3) > 0) read_block((int)below(BACKENDS));
+    while (world.has_appends && below(6) > 0) append_block();
   }
   world.is_done[block] = true, world.running--;
 }
 static void run_mount(void) {
-  for (bool is_last = false; !is_last; yield()) is_last = world.running == 0, lock(), drain(), unlock();
+  for (bool is_last = false; !is_last; yield()) {
+    is_last = world.running == 0;
+    lock();
+    drain();
+    if (world.has_appends && below(4) == 0) revoke_grant();
+    unlock();
+  }
   world.is_done[BACKENDS] = true;
 }
 
@@ -139,7 +186,7 @@ static void prepare(int process) {
 static const char *run(uint64_t seed) {
   memset(&world, 0, sizeof world);
   memset(world.frame_blocks, -1, sizeof world.frame_blocks);
-  world.random.state = seed, world.running = BACKENDS, world.lock_owner = -1;
+  world.has_appends = seed % 2, world.random.state = seed / 2, world.running = BACKENDS, world.lock_owner = -1;
   world.map = (sio_map){calloc(1, sio_size(FRAMES)), FRAMES};
   sio_initialize(world.map);
   for (int i = 0; i <= BACKENDS; i++) prepare(i);
@@ -165,7 +212,7 @@ int probe_shared_model(uint64_t seeds) {
     if (run(seed) != NULL) return printf("FAILED: seed %lu has %s\n", seed, world.violation), 1;
   }
   printf("%lu reads from memory, %lu queued writes, %lu skipped tickets, %lu kills\n", hits, queued, skipped, kills);
-  CHECK(hits > 0 && queued > 0 && skipped > 0 && kills > 0);
+  CHECK(hits > 0 && queued > 0 && skipped > 0 && kills > 0 && appends > 0);
   for (bug = NO_BUG + 1; bug < BUG_COUNT; bug++) {
     uint64_t seed = 0;
     while (seed < seeds && run(seed) == NULL) seed++;

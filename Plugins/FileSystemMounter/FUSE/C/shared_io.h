@@ -23,11 +23,13 @@ enum { SIO_PAGE = 8192, SIO_SLOTS = 256, SIO_MARKS = 1 << 14, SIO_FILES = 1 << 1
 #endif
 
 // The version changes with the layout or the protocol. A library of another version leaves all calls to FUSE.
-enum { SIO_VERSION = 2, SIO_WAYS = 8, SIO_BATCH = 32, SIO_OBJECT_BITS = 40, SIO_ALL_REFERENCES = 3 };
+enum { SIO_VERSION = 3, SIO_WAYS = 8, SIO_BATCH = 32, SIO_OBJECT_BITS = 40, SIO_ALL_REFERENCES = 3 };
 // The phases of a slot. Its state is four times its ticket plus its phase.
 enum { SIO_FREE, SIO_FILLING, SIO_READY, SIO_CANCELLED };
 // The results of `sio_take`.
 enum { SIO_SKIP, SIO_APPLY, SIO_DAMAGED };
+// The block of a slot that has no bytes, and only reports that its file's shared size has grown.
+static const uint64_t SIO_NO_BLOCK = UINT64_MAX;
 
 #define SIO_LOAD(place) (SIO_STEP(), __atomic_load_n(&(place), __ATOMIC_SEQ_CST))
 #define SIO_STORE(place, value) (SIO_STEP(), __atomic_store_n(&(place), value, __ATOMIC_SEQ_CST))
@@ -47,6 +49,8 @@ typedef struct {
   uint64_t marks[SIO_MARKS];
   // For each remainder of an inode number, the quotient and the file's object.
   uint64_t files[SIO_FILES];
+  // For each remainder of an inode number, a `sio_growth` in 32, 24 and 8 bits.
+  uint64_t growths[SIO_FILES];
   sio_slot slots[SIO_SLOTS];
   // The frames follow, and then the buckets, each with `SIO_WAYS` frame numbers plus 1 as hints.
 } sio_header;
@@ -55,9 +59,12 @@ typedef struct {
 typedef struct { void *start; uint64_t frame_count; } sio_map;
 typedef struct { uint64_t inode, block; const void *bytes; } sio_write;
 typedef struct { uint64_t frame, sequence; uint32_t checksum; } sio_found;
+// The quotient of an inode number, the file's shared size, and the number of blocks that the server may still append.
+typedef struct { uint64_t quotient, blocks, granted; } sio_growth;
 
 #define SIO_HEADER(map) ((sio_header *)(map).start)
 #define SIO_SLOT(map, ticket) (&SIO_HEADER(map)->slots[(ticket) % SIO_SLOTS])
+#define SIO_GROWTH(map, inode) (SIO_HEADER(map)->growths[(inode) % SIO_FILES])
 #define SIO_MARK(map, inode, block) (SIO_HEADER(map)->marks[sio_hash(inode, block) % SIO_MARKS])
 
 static inline uint64_t sio_hash(uint64_t file, uint64_t block) {
@@ -89,6 +96,18 @@ static inline bool sio_is_queued(sio_map map, uint64_t inode, uint64_t block) {
 static inline void sio_wake(sio_map map) {
   uint32_t *word = &SIO_HEADER(map)->wake_count;
   if (__atomic_exchange_n(word, 0, __ATOMIC_SEQ_CST) != 0) syscall(SYS_futex, word, FUTEX_WAKE, 1, NULL, NULL, 0);
+}
+
+static inline uint64_t sio_pack(uint64_t inode, uint64_t blocks, uint64_t granted) {
+  return inode / SIO_FILES << 32 | blocks << 8 | granted;
+}
+static inline sio_growth sio_unpack(uint64_t word) {
+  return (sio_growth){word >> 32, word >> 8 & 0xFFFFFF, word & 0xFF};
+}
+// Returns a file's shared size in blocks, or 0 if it has none. The file is at least that long.
+static inline uint64_t sio_shared_blocks(sio_map map, uint64_t inode) {
+  sio_growth growth = sio_unpack(SIO_LOAD(SIO_GROWTH(map, inode)));
+  return growth.quotient == inode / SIO_FILES ? growth.blocks : 0;
 }
 
 // MARK: The server's side
@@ -135,7 +154,7 @@ static inline bool sio_enqueue(sio_map map, uint64_t inode, uint64_t block, cons
   __atomic_thread_fence(__ATOMIC_RELEASE);
   SIO_STORE(slot->inode, inode);
   SIO_STORE(slot->block, block);
-  SIO_COPY(slot->bytes, bytes, SIO_PAGE);
+  if (bytes != NULL) SIO_COPY(slot->bytes, bytes, SIO_PAGE);
   uint64_t mark = SIO_LOAD(SIO_MARK(map, inode, block));
   while ((mark <= ticket || SIO_HAS_BUG(LOWER_MARK)) && !SIO_SWAP(SIO_MARK(map, inode, block), mark, ticket + 1)) {}
   state = ticket * 4 + SIO_FILLING;
@@ -148,6 +167,16 @@ static inline bool sio_enqueue(sio_map map, uint64_t inode, uint64_t block, cons
   uint32_t wanted = SIO_LOAD(header->wake_count);
   if (wanted != 0 && ticket + 1 - head >= wanted) sio_wake(map);
   return true;
+}
+// Adds `count` blocks of zeros to a file whose shared size is `block`, or returns false if no grant allows that. The
+// caller must then queue a write of the file or send one through FUSE, which makes the mount extend it on the volume.
+static inline bool sio_append(sio_map map, uint64_t inode, uint64_t block, uint64_t count) {
+  uint64_t word = SIO_LOAD(SIO_GROWTH(map, inode));
+  sio_growth growth = sio_unpack(word);
+  if (growth.quotient != inode / SIO_FILES || growth.blocks != block || growth.granted < count) return false;
+  uint64_t grown = sio_pack(inode, block + count, growth.granted - count);
+  if (SIO_HAS_BUG(APPEND_WITHOUT_SWAP)) return SIO_STORE(SIO_GROWTH(map, inode), grown), true;
+  return SIO_SWAP(SIO_GROWTH(map, inode), word, grown);
 }
 
 // MARK: The mount's side
@@ -170,6 +199,30 @@ static inline void sio_set_object(sio_map map, uint64_t inode, uint64_t object) 
   if (sio_object(map, inode) == object) return;
   bool fits = object >> SIO_OBJECT_BITS == 0 && inode / SIO_FILES >> (64 - SIO_OBJECT_BITS) == 0;
   SIO_STORE(SIO_HEADER(map)->files[inode % SIO_FILES], fits ? inode / SIO_FILES << SIO_OBJECT_BITS | object : 0);
+}
+
+// Returns whether a shared size can describe a file of so many blocks.
+static inline bool sio_can_grant(uint64_t inode, uint64_t blocks) {
+  return inode / SIO_FILES >> 32 == 0 && blocks >> 24 == 0;
+}
+// Lets the server append `count` blocks to a file that has `blocks` on the volume, unless it has appended more already.
+static inline void sio_grant(sio_map map, uint64_t inode, uint64_t blocks, uint64_t count) {
+  uint64_t word = SIO_LOAD(SIO_GROWTH(map, inode));
+  sio_growth growth = sio_unpack(word);
+  if (growth.quotient == inode / SIO_FILES && growth.blocks > blocks && !SIO_HAS_BUG(GRANT_OLD_SIZE)) return;
+  (void)SIO_SWAP(SIO_GROWTH(map, inode), word, sio_pack(inode, blocks, count));
+}
+// Ends a file's grant, and keeps its shared size.
+static inline void sio_revoke(sio_map map, uint64_t inode) {
+  uint64_t word = SIO_LOAD(SIO_GROWTH(map, inode));
+  if (sio_unpack(word).quotient != inode / SIO_FILES) return;
+  if (SIO_HAS_BUG(REVOKE_WITH_STORE)) SIO_STORE(SIO_GROWTH(map, inode), word & ~0xFFull);
+  SIO_STEP();
+  __atomic_fetch_and(&SIO_GROWTH(map, inode), ~0xFFull, __ATOMIC_SEQ_CST);
+}
+// Sets the shared size of a file that has no grant.
+static inline void sio_set_blocks(sio_map map, uint64_t inode, uint64_t blocks) {
+  SIO_STORE(SIO_GROWTH(map, inode), sio_pack(inode, blocks, 0));
 }
 
 static inline void sio_withdraw(sio_map map, uint64_t number) {
