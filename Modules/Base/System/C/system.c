@@ -25,7 +25,7 @@
 #endif
 
 #if defined(__x86_64__)
-#include <nmmintrin.h>
+#include <immintrin.h>
 #elif defined(__aarch64__)
 #include <arm_acle.h>
 #if defined(__linux__)
@@ -35,6 +35,9 @@
 
 static uint32_t table[8][256];
 static int hardware;
+#if defined(__x86_64__)
+static void prepare_folding(void);
+#endif
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 
 static void prepare_zeros(uint32_t zeros[4][256], size_t length);
@@ -54,6 +57,7 @@ static void prepare(void) {
     for (int t = 1; t < 8; t++) table[t][i] = (table[t - 1][i] >> 8) ^ table[0][table[t - 1][i] & 0xff];
 #if defined(__x86_64__)
   hardware = __builtin_cpu_supports("sse4.2") != 0;
+  prepare_folding();
 #elif defined(__aarch64__) && defined(__linux__)
   hardware = (getauxval(AT_HWCAP) & (1 << 7)) != 0;
 #elif defined(__aarch64__)
@@ -146,8 +150,59 @@ static uint32_t crc_hardware(uint32_t seed, const void *bytes, size_t length) {
 }
 #endif
 
+#if defined(__x86_64__)
+// With AVX-512, carry-less multiplication is several times as fast as the CRC instruction. It *folds* 16 bytes onto
+// those that are a fixed distance ahead, without changing the checksum of the whole (V. Gopal et al., "Fast CRC
+// Computation for Generic Polynomials Using PCLMULQDQ Instruction").
+#define FOLD_TARGET __attribute__((target("sse4.2,crc32,avx512f,vpclmulqdq")))
+enum { vector_bytes = 64, fold_bytes = 4 * vector_bytes };
+static int can_fold;
+// The factors of the two halves of 16 bytes, for distances of `fold_bytes` and `vector_bytes`.
+static uint64_t far_factors[2], near_factors[2];
+
+// Returns x^exponent modulo the CRC's polynomial, with reflected bits.
+static uint32_t power_of_x(int exponent) {
+  uint32_t c = 1u << 31;
+  while (exponent--) c = (c >> 1) ^ (0x82F63B78u & (0u - (c & 1u)));
+  return c;
+}
+static void prepare_folding(void) {
+  can_fold = hardware && __builtin_cpu_supports("avx512f") && __builtin_cpu_supports("vpclmulqdq");
+  for (int half = 0; half < 2; half++) {
+    far_factors[half] = power_of_x(8 * fold_bytes + 31 - 64 * half);
+    near_factors[half] = power_of_x(8 * vector_bytes + 31 - 64 * half);
+  }
+}
+FOLD_TARGET static inline __m512i fold(__m512i from, const uint64_t factors[2], __m512i onto) {
+  const __m512i both = _mm512_broadcast_i32x4(_mm_loadu_si128((const void *)factors));
+  enum { xor_of_three = 0x96 };
+  return _mm512_ternarylogic_epi64(
+      _mm512_clmulepi64_epi128(from, both, 0x00), _mm512_clmulepi64_epi128(from, both, 0x11), onto, xor_of_three);
+}
+// `length` is at least `fold_bytes`.
+FOLD_TARGET static uint32_t crc_folding(uint32_t seed, const uint8_t *p, size_t length) {
+  __m512i a = _mm512_xor_si512(_mm512_loadu_si512(p), _mm512_maskz_set1_epi32(1, (int)~seed));
+  __m512i b = _mm512_loadu_si512(p + 64), c = _mm512_loadu_si512(p + 128), d = _mm512_loadu_si512(p + 192);
+  for (p += fold_bytes, length -= fold_bytes; length >= fold_bytes; p += fold_bytes, length -= fold_bytes) {
+    a = fold(a, far_factors, _mm512_loadu_si512(p));
+    b = fold(b, far_factors, _mm512_loadu_si512(p + 64));
+    c = fold(c, far_factors, _mm512_loadu_si512(p + 128));
+    d = fold(d, far_factors, _mm512_loadu_si512(p + 192));
+  }
+  d = fold(fold(fold(a, near_factors, b), near_factors, c), near_factors, d);
+  for (; length >= vector_bytes; p += vector_bytes, length -= vector_bytes)
+    d = fold(d, near_factors, _mm512_loadu_si512(p));
+  uint8_t folded[vector_bytes];
+  _mm512_storeu_si512(folded, d);
+  return crc_hardware(crc_hardware(UINT32_MAX, folded, vector_bytes), p, length);
+}
+#endif
+
 uint32_t borealis_crc32c(uint32_t seed, const void *bytes, size_t length) {
   pthread_once(&once, prepare);
+#if defined(__x86_64__)
+  if (can_fold && length >= 2 * fold_bytes) return crc_folding(seed, bytes, length);
+#endif
   return hardware ? crc_hardware(seed, bytes, length) : borealis_crc32c_table(seed, bytes, length);
 }
 
