@@ -10,6 +10,10 @@ extension SegmentReads {
   private static let readsQueued: Int = 8
   /// The same number for runs.
   private static let runsQueued: Int = 2
+  /// The nanoseconds beyond its latency for which a run must have waited for a home before further ones go elsewhere.
+  ///
+  /// Another node has not read ahead, so it needs several times as many disk requests for the run.
+  private static let runWait: UInt64 = 3_000_000
 
   /// Returns the node for the read of one page, or nil if no member is eligible.
   ///
@@ -26,11 +30,13 @@ extension SegmentReads {
   }
 
   /// Returns the node for a run, or nil if no member can serve it.
-  func nodeForRun(from page: PageID, _ group: some ReadableGroup, _ requiredSCL: LSN) -> NodeID? {
+  func nodeForRun(from page: PageID, _ group: some ReadableGroup, _ requiredSCL: LSN, now: Instant) -> NodeID? {
     let members: [SegmentMember] = group.configuration.members
     func isEligible(_ i: Int) -> Bool { members[i].kind == .full && group.mayServe(member: i, upTo: requiredSCL) }
     guard let fastest = fastest(among: members, turn: 0, isEligible) else { return nil }
     let home: NodeID = home(of: page, among: members, fastest: fastest, isEligible)
+    let waited: UInt64 = runs.first { $0.node == home }.map { now.nanoseconds(since: $0.begun) } ?? 0
+    guard waited >= latency(of: home) + Self.runWait else { return home }
     var (chosen, fewest): (NodeID, Int) = (home, runs.count { $0.node == home } - Self.runsQueued + 1)
     // A scan that waits for its home depends on bandwidth, so any node with up to twice the lowest latency helps.
     let latencyMax: UInt64 = 2 * latency(of: fastest) + NodeLatencies.margin

@@ -32,7 +32,8 @@ extension SegmentReads {
     groups: [G], into sends: inout [Outgoing]
   ) -> Bool {
     let number = Int(group.value)
-    guard number < groups.count, let node = nodeForRun(from: first, groups[number], requiredSCL) else { return false }
+    guard number < groups.count, let node = nodeForRun(from: first, groups[number], requiredSCL, now: now)
+    else { return false }
     var header = envelope
     header.group = group
     header.membershipEpoch = groups[number].configuration.epoch

@@ -142,11 +142,13 @@ struct NodeChoiceTests {
     #expect((0..<3).map { node in asked.count { $0 == node } }.sorted() == [4, 4, 12])
   }
 
-  @Test mutating func runsGoToTheHomeUntilItHasAQueue() {
+  @Test mutating func runsGoToTheHomeUntilTheyWaitThere() {
     readRandomly(100)
     for (stripe, home) in homes().prefix(20).enumerated() {
       let asked: [Int] = (0..<4).map { beginRun(page(UInt64(stripe), 32 * $0)) }
-      #expect(asked[0] == home && asked[1] == home && Set(asked).count == 3)
+      now = now.advanced(byMilliseconds: 4)
+      let later: [Int] = (4..<8).map { beginRun(page(UInt64(stripe), 32 * $0)) }
+      #expect(asked == [home, home, home, home] && Set(later) == Set(0..<3).subtracting([home]))
       _ = reads.takeRuns()
     }
   }
@@ -154,8 +156,11 @@ struct NodeChoiceTests {
   @Test mutating func runsDoNotMoveToFarNodes() {
     microseconds = [2100, 100, 2100]
     readRandomly(100)
-    let asked: [Int] = (0..<16).map { beginRun(page($0)) }
-    #expect(asked.allSatisfy { $0 == 1 })
+    for stripe in UInt64(0)..<16 {
+      now = now.advanced(byMilliseconds: 1)
+      let node: Int = beginRun(page(stripe))
+      #expect(node == 1)
+    }
   }
 
   @Test func theResponseToARepeatedRequestDoesNotMakeANodeNear() {
