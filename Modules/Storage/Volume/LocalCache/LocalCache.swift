@@ -129,7 +129,7 @@ package struct LocalCache: ~Copyable, Sendable {
 
   // MARK: Adding pages
 
-  /// Queues an evicted page for the file, unless the file has it or has no room, or too many pages are queued.
+  /// Queues an evicted page for the file, unless the file has it or is full, or too many pages are queued.
   ///
   /// A page that was only written, such as one of the WAL or of a bulk load, never gets a chunk of its own. Pages of
   /// zeros are left out, so that the extent of every entry is mapped and overwriting the page needs no new space.

@@ -29,8 +29,8 @@ enum LocalCacheBudget {
   static func size(
     used: UInt64, free: UInt64, total: UInt64, promised: UInt64, configured: UInt64?, defaultMax: UInt64
   ) -> UInt64 {
-    let room: UInt64 = used + free - min(used + free, total / 5 + promised)
-    return configured.map { min($0, room) } ?? min(room / 2, defaultMax)
+    let usable: UInt64 = used + free - min(used + free, total / 5 + promised)
+    return configured.map { min($0, usable) } ?? min(usable / 2, defaultMax)
   }
   /// Returns the limit of each cache, such that a small cache can grow at the expense of the largest ones.
   static func divide(_ size: UInt64, among used: [UInt64]) -> [UInt64] {
