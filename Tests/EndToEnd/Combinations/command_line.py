@@ -79,6 +79,7 @@ class CommandLine(Deployment):
         options = ["--backup-window", "3d", "--tier", "io-optimized", "--set", "balancing=least-connections"]
         options += ["--key", key] if key else []
         options += ["--max-reader-lag", "20s", "--set", "healthChecks.drainMilliseconds=1100"] * self.has_features
+        options += ["--set", "localCache=64MiB"] * self.has_features
         options += ["--backup-spool"] if self.has_features and self.layout == "regions" else []
         if self.has_features and self.engine in ("sqlite", "postgresql"):
             options += ["--parallel-query", "--model", "small=openai:http://127.0.0.1:9/v1,model=small"]
