@@ -85,7 +85,7 @@ struct SegmentReads: Sendable {
   private(set) var hedges: UInt64 = 0
   private(set) var probes: UInt64 = 0
   /// The successful reads of single pages since the local cache last compared its disk with them.
-  var fetchTimes: LocalBalance.Samples = LocalBalance.Samples()
+  var fetchTimes: FetchTimes = FetchTimes()
   /// One read in this many also goes to a second node, and the nodes take turns.
   private static let probeInterval: UInt64 = 64
   private static let overtakenMax: Int = 16
@@ -201,7 +201,8 @@ struct SegmentReads: Sendable {
       return nil
     }
     let read = pending.remove(at: at)
-    fetchTimes.add(LocalBalance.Samples(count: 1, nanoseconds: now.nanoseconds(since: read.begun)))
+    let askedAt: Instant = read.asked.first { $0.node == node }?.at ?? read.begun
+    fetchTimes.note(now.nanoseconds(since: askedAt), from: node)
     return Completion(
       purpose: read.purpose, page: read.page, readPoint: read.readPoint, result: .success((lsn: lsn, image: image)))
   }

@@ -103,6 +103,14 @@ struct LocalCacheTests {
     #expect(share(local: 100_000, nodes: 5000, from: &balance) >= 62)
   }
 
+  @Test func aNodeOnTheSameSlowDiskDoesNotHideTheOthers() {
+    var times = FetchTimes()
+    for read in UInt32(0)..<90 { times.note(read % 3 == 0 ? 9000 : 300, from: NodeID(read % 3)) }
+    times.note(1, from: NodeID(7))
+    let samples = times.take()
+    #expect(samples.count == 91 && samples.nanoseconds == 91 * 300)
+  }
+
   @Test func fillingTakesAnEighthOfASlowDisk() {
     #expect(LocalBalance.pause(afterWriting: 100 << 13, requests: 100, nanoseconds: 100_000_000) == 700_000_000)
     #expect(LocalBalance.pause(afterWriting: 100 << 13, requests: 100, nanoseconds: 4_000_000) == 1_000_000)

@@ -27,6 +27,8 @@ package struct LocalBalance: Sendable {
   /// The latest mean duration of a fetch from the nodes, or nil before the first one is known.
   private var fetchTime: UInt64?
   private var idleReviews: Int = 0
+  /// The number of consecutive reviews that have raised the share, with which its steps grow.
+  private var raises: Int = 0
 
   /// Whether the local disk serves the range of pages with this number.
   func serves(_ range: UInt64) -> Bool { Int(range % UInt64(Self.parts)) < share }
@@ -45,10 +47,11 @@ package struct LocalBalance: Sendable {
     // The estimate decays while nothing is fetched, so that the nodes are tried again after a time of slowness.
     if measured == nil { self.fetchTime = fetchTime - fetchTime / 64 }
     let nodeTime: UInt64 = fetchTime + Self.fetchOverhead
+    raises = 2 * localTime < 3 * nodeTime && share < Self.parts ? raises + 1 : 0
     if localTime > 2 * nodeTime {
       share = max(0, share - (measured == nil ? 1 : max(1, share / 8)))
-    } else if 2 * localTime < 3 * nodeTime {
-      share = min(Self.parts, share + 1)
+    } else if raises > 0 {
+      share = min(Self.parts, share + 1 + raises / 4)
     }
   }
 

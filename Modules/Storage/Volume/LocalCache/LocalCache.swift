@@ -106,7 +106,7 @@ package struct LocalCache: ~Copyable, Sendable {
   /// Forgets all pages, when the owner may have missed changes or has stopped.
   mutating func removeAll() {
     for chunk in chunks.indices { clear(chunk) }
-    (chunks, freeChunks, fills, hand) = ([], [], [], 0)
+    (freeChunks, fills) = (chunks.indices.reversed(), [])
   }
   private mutating func clear(_ chunk: Int) {
     guard let first = chunks[chunk].first else { return }

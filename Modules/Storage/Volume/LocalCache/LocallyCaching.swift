@@ -63,7 +63,7 @@ extension PageReads {
     return true
   }
   fileprivate mutating func reviewLocalCache() {
-    local.balance.remote.add(exchange(&segments.fetchTimes, with: LocalBalance.Samples()))
+    local.balance.remote.add(segments.fetchTimes.take())
     cacheHits &+= local.review()
   }
 }
