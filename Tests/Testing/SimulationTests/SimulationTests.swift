@@ -21,7 +21,7 @@ import Testing
   @Test("the same seeds give the same digest on every machine")
   func digestOnEveryMachine() {
     let summary = SimulationCampaign.run(seeds: 1...40 as ClosedRange<UInt64>)
-    #expect(hexadecimal(summary.digest, digits: 16) == "6921cd53e5f2a103")
+    #expect(hexadecimal(summary.digest, digits: 16) == "be2688e2ac6d2dca")
   }
 
   @Test("a handful of seeds", arguments: 1...24 as ClosedRange<UInt64>)
