@@ -87,16 +87,17 @@ struct LocalCacheTests {
           count: UInt64(rate * part / 4), nanoseconds: UInt64(rate * part / 4 * seconds * 1e9))
       }
       balance.local.add(samples(part, of: local, least: 0.0002))
-      balance.remote.add(samples(1 - part, of: nodes, least: 0.0005))
-      if balance.share == LocalBalance.parts, local < 20_000 {
-        balance.remote.add(LocalBalance.Samples(count: 32, nanoseconds: 16_000_000))
-      }
-      balance.review()
+      balance.review(fetchTime: samples(1 - part, of: nodes, least: 0.0005).mean)
     }
     return balance.share
   }
   @Test func readsAreDividedByTheSpeedOfTheirSources() {
     var balance = LocalBalance()
+    // Neither a missing nor an old estimate of the nodes may keep the reads on a slow disk.
+    #expect(share(local: 1000, nodes: 2000, from: &balance) <= 26)
+    balance = LocalBalance()
+    balance.review(fetchTime: 5_000_000_000)
+    #expect(share(local: 1000, nodes: 2000, from: &balance) <= 26)
     #expect(share(local: 100_000, nodes: 5000, from: &balance) >= 62)
     #expect((16...26).contains(share(local: 1000, nodes: 2000, from: &balance)))
     #expect(share(local: 5, nodes: 5000, from: &balance) <= 1)
@@ -107,8 +108,10 @@ struct LocalCacheTests {
     var times = FetchTimes()
     for read in UInt32(0)..<90 { times.note(read % 3 == 0 ? 9000 : 300, from: NodeID(read % 3)) }
     times.note(1, from: NodeID(7))
-    let samples = times.take()
-    #expect(samples.count == 91 && samples.nanoseconds == 91 * 300)
+    let fastest = times.take()
+    times.note(9000, from: NodeID(0))
+    let unknown = times.take()
+    #expect(fastest == 300 && unknown == nil)
   }
 
   @Test func fillingTakesAnEighthOfASlowDisk() {

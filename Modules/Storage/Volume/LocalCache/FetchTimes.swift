@@ -9,13 +9,13 @@ struct FetchTimes: Sendable {
     guard let i = nodes.firstIndex(where: { $0.node == node }) else { return nodes.append((node, sample)) }
     nodes[i].samples.add(sample)
   }
-  /// Removes the reads, and returns them as if each had taken the mean time of the fastest node that has served many.
+  /// Removes the reads and returns the mean time of the fastest node that has served many, or nil if they are too few.
   ///
   /// The mean of all nodes would hide that the local disk is slow, because one node usually shares that disk.
-  mutating func take() -> LocalBalance.Samples {
+  mutating func take() -> UInt64? {
+    let sum: LocalBalance.Samples = nodes.reduce(into: LocalBalance.Samples()) { $0.add($1.samples) }
+    guard sum.mean != nil else { return nil }
     let all: [LocalBalance.Samples] = exchange(&nodes, with: []).map(\.samples)
-    let count: UInt64 = all.reduce(0) { $0 + $1.count }
-    let means: [UInt64] = all.filter { 2 * $0.count * UInt64(all.count) >= count }.map { $0.nanoseconds / $0.count }
-    return LocalBalance.Samples(count: count, nanoseconds: count &* (means.min() ?? 0))
+    return all.filter { 4 * $0.count * UInt64(all.count) >= sum.count }.map { $0.nanoseconds / $0.count }.min()
   }
 }

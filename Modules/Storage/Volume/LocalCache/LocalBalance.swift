@@ -14,18 +14,20 @@ package struct LocalBalance: Sendable {
       (count, nanoseconds) = (count &+ other.count, nanoseconds &+ other.nanoseconds)
     }
     /// The mean duration, or nil if the reads are too few and too short to judge.
-    fileprivate var mean: UInt64? { count >= 32 || (count > 0 && nanoseconds >= 1 << 30) ? nanoseconds / count : nil }
+    var mean: UInt64? { count >= 32 || (count > 0 && nanoseconds >= 1 << 30) ? nanoseconds / count : nil }
   }
   package static let parts: Int = 64
   /// The cost of a fetch that its measured duration omits, which is that of the file system request and of its threads.
   private static let fetchOverhead: UInt64 = 50_000
+  /// The duration of a fetch that is assumed before the first one, and at most after `reviewsPerEstimate` without any.
+  private static let (assumedFetchTime, reviewsPerEstimate): (UInt64, Int) = (400_000, 8)
   /// The number of reviews without enough local reads after which the local disk gets one more part.
   private static let reviewsPerProbe: Int = 40
 
   package private(set) var share: Int = LocalBalance.parts
-  var (local, remote): (Samples, Samples) = (Samples(), Samples())
-  /// The latest mean duration of a fetch from the nodes, or nil before the first one is known.
-  private var fetchTime: UInt64?
+  var local: Samples = Samples()
+  /// The estimated duration of a fetch from the nodes, and the number of reviews since it was measured.
+  private var fetch: (time: UInt64, age: Int) = (LocalBalance.assumedFetchTime, LocalBalance.reviewsPerEstimate)
   private var idleReviews: Int = 0
   /// The number of consecutive reviews that have raised the share, with which its steps grow.
   private var raises: Int = 0
@@ -34,22 +36,22 @@ package struct LocalBalance: Sendable {
   func serves(_ range: UInt64) -> Bool { Int(range % UInt64(Self.parts)) < share }
 
   /// Adjusts the share to the reads since the last review, which is due about four times a second.
-  mutating func review() {
-    let measured: UInt64? = remote.mean
-    if let measured { (fetchTime, remote) = (measured, Samples()) }
+  ///
+  /// - Parameter measured: The duration of a fetch, if enough pages have been fetched since it was last given.
+  mutating func review(fetchTime measured: UInt64?) {
+    fetch = measured.map { ($0, 0) } ?? (fetch.time, fetch.age + 1)
+    // An old estimate is not trusted, so that a slow disk always leads to fetches that measure the nodes again.
+    if fetch.age >= Self.reviewsPerEstimate { fetch.time = min(fetch.time - fetch.time / 128, Self.assumedFetchTime) }
     guard let localTime = local.mean else {
       idleReviews = (idleReviews + 1) % Self.reviewsPerProbe
       if idleReviews == 0 { share = min(Self.parts, share + 1) }
       return
     }
     (local, idleReviews) = (Samples(), 0)
-    guard let fetchTime else { return }
-    // The estimate decays while nothing is fetched, so that the nodes are tried again after a time of slowness.
-    if measured == nil { self.fetchTime = fetchTime - fetchTime / 64 }
-    let nodeTime: UInt64 = fetchTime + Self.fetchOverhead
+    let nodeTime: UInt64 = fetch.time + Self.fetchOverhead
     raises = 2 * localTime < 3 * nodeTime && share < Self.parts ? raises + 1 : 0
     if localTime > 2 * nodeTime {
-      share = max(0, share - (measured == nil ? 1 : max(1, share / 8)))
+      share = max(0, share - (fetch.age >= Self.reviewsPerEstimate ? 1 : max(1, share / 8)))
     } else if raises > 0 {
       share = min(Self.parts, share + 1 + raises / 4)
     }

@@ -32,11 +32,11 @@ extension LocalCache {
     directory = new
   }
   /// Reviews the division of the reads, and returns how many the server has made since the last call.
-  mutating func review() -> UInt64 {
+  mutating func review(fetchTime: UInt64?) -> UInt64 {
     let reads: LocalBalance.Samples = directory?.takeSamples() ?? LocalBalance.Samples()
     hits &+= reads.count
     balance.local.add(reads)
-    balance.review()
+    balance.review(fetchTime: fetchTime)
     directory?.set(share: balance.share)
     return reads.count
   }

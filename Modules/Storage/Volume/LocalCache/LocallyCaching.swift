@@ -62,10 +62,7 @@ extension PageReads {
     cache.noteRead(frame, checksum: entry.checksum)
     return true
   }
-  fileprivate mutating func reviewLocalCache() {
-    local.balance.remote.add(segments.fetchTimes.take())
-    cacheHits &+= local.review()
-  }
+  fileprivate mutating func reviewLocalCache() { cacheHits &+= local.review(fetchTime: segments.fetchTimes.take()) }
 }
 
 extension LocalCache {
