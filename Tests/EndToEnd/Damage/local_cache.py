@@ -39,12 +39,12 @@ AUDIT = f"""SELECT count(*), sum(CASE WHEN digest = md5(concat(version, body)) T
 
 
 def limit_memory() -> None:
-    """Hides the control groups behind files that report 768 MiB, which leaves each instance the smallest caches."""
+    """Hides the control groups behind files that report 512 MiB, which leaves each instance the smallest caches."""
     for line in Path("/proc/self/mounts").read_text().splitlines():
         _, point, kind, options = line.split()[:4]
         if kind == "cgroup2" or (kind == "cgroup" and "memory" in options.split(",")):
             run("mount", "-t", "tmpfs", "none", point)
-            Path(point, "memory.max" if kind == "cgroup2" else "memory.limit_in_bytes").write_text(f"{768 * MIB}\n")
+            Path(point, "memory.max" if kind == "cgroup2" else "memory.limit_in_bytes").write_text(f"{512 * MIB}\n")
 
 
 def cache_files(pid: int) -> dict[int, Path]:
