@@ -4,7 +4,7 @@
 /// the second half of the time until its deadline, that share rises evenly, and from the deadline on it never pauses.
 package struct BackupPace: Sendable {
   /// A deliberate bug, which tests use to verify the checks of `PacingSimulation`.
-  package enum Bug: Sendable, CaseIterable { case ignoresDeadline, ignoresLog, pacesExemptWork }
+  package enum Bug: Sendable, CaseIterable { case ignoresDeadline, ignoresLog, pacesExemptWork, forgetsEarlierAttempts }
 
   /// What the driver knows at the time of a decision.
   package struct Situation: Sendable {
@@ -32,16 +32,30 @@ package struct BackupPace: Sendable {
   private let log: (begin: UInt64, limit: UInt64)
   /// The shares of the time without and with active clients, while the deadline is far away.
   private let shares: (idle: Double, active: Double)
+  /// The time and the size of the log from which no attempt pauses, however many earlier ones were abandoned.
+  private var lastLimits: (time: UInt64, logBytes: UInt64) = (.max, .max)
   package var plantedBug: Bug?
+
+  private init(times: (UInt64, UInt64), log: (UInt64, UInt64), shares: (Double, Double)) {
+    (self.times, self.log, self.shares) = (times, log, shares)
+  }
 
   /// Returns the pace of a base backup that begins now.
   ///
   /// It pauses for at most a quarter of the retention period, and only until the log that a restore reads has doubled.
   /// A log below `logBytesMin` may grow by that size.
-  package static func base(now: UInt64, retention: UInt64, logBytes: UInt64, logBytesMin: UInt64) -> BackupPace {
+  ///
+  /// A restart of the writer abandons the work, so two further limits do not depend on the beginning: the previous base
+  /// backup is a quarter older than the retention period, or the log is three times as large as the volume.
+  package static func base(
+    now: UInt64, retention: UInt64, logBytes: UInt64, logBytesMin: UInt64, previousAge: UInt64, volumeBytes: UInt64
+  ) -> BackupPace {
     let (limit, overflows) = logBytes.addingReportingOverflow(max(logBytes, logBytesMin))
-    return BackupPace(
+    var pace: BackupPace = BackupPace(
       times: (now, now + retention / 4), log: (logBytes, overflows ? .max : limit), shares: (1, leastShare))
+    let (ageMax, size): (UInt64, UInt64) = (retention + retention / 4, max(volumeBytes, logBytesMin))
+    pace.lastLimits = (now + ageMax - min(ageMax, previousAge), 3 * min(size, .max / 3))
+    return pace
   }
   /// Returns the pace of the scrub that follows the one that began at `last`.
   package static func scrub(after last: UInt64, _ schedule: ScrubSchedule) -> BackupPace {
@@ -61,9 +75,10 @@ package struct BackupPace: Sendable {
   package func pause(worked: UInt64, rested: UInt64, _ situation: Situation) -> UInt64 {
     let isExempt: Bool = situation.isAwaited || situation.isEndangered || situation.isSpaceLow
     guard !isExempt || plantedBug == .pacesExemptWork else { return 0 }
+    let last: (time: UInt64, logBytes: UInt64) = plantedBug == .forgetsEarlierAttempts ? (.max, .max) : lastLimits
     let urgency: Double = max(
-      plantedBug == .ignoresDeadline ? 0 : Self.urgency(situation.now, times.begin, times.deadline),
-      plantedBug == .ignoresLog ? 0 : Self.urgency(situation.logBytes, log.begin, log.limit))
+      plantedBug == .ignoresDeadline ? 0 : Self.urgency(situation.now, times.begin, min(times.deadline, last.time)),
+      plantedBug == .ignoresLog ? 0 : Self.urgency(situation.logBytes, log.begin, min(log.limit, last.logBytes)))
     let share: Double = max(
       situation.areClientsActive ? shares.active : shares.idle, 1 - (1 - Self.leastShare) * (1 - urgency))
     let left: Double = Double(worked) * (1 - share) / share - Double(rested)

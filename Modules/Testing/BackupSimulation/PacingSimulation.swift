@@ -32,6 +32,7 @@ package struct PacingSimulation {
     simulation.pace.plantedBug = bug
     do {
       try simulation.play()
+      try simulation.playRestarts(bug: bug)
       return nil
     } catch { return "\(error)" }
   }
@@ -50,7 +51,9 @@ package struct PacingSimulation {
       work = (pausingTime / 4 + schedule.period - schedule.lateInterval) >> chance.below(5)
       deadline = schedule.period
     } else {
-      pace = .base(now: begin, retention: retention, logBytes: logBytes, logBytesMin: Self.logBytesMin)
+      pace = .base(
+        now: begin, retention: retention, logBytes: logBytes, logBytesMin: Self.logBytesMin,
+        previousAge: chance.below(retention), volumeBytes: logBytes + chance.below(8 << 30))
       let secondsToDouble: UInt64 = max(logBytes, Self.logBytesMin) / max(1, rate) + 1
       pausingTime = min(retention / 4 / Self.second, secondsToDouble) * Self.second
       work = (10 * Self.second) << chance.below(10)
@@ -86,6 +89,35 @@ package struct PacingSimulation {
       let late: UInt64 = (situation.now - deadline) / Self.second
       throw DamageViolation("a \(isScrub ? "scrub" : "base backup") has missed its deadline by \(late) s")
     }
+  }
+
+  /// Lets the writer restart so often under load that only an attempt which hardly pauses can complete.
+  private mutating func playRestarts(bug: BackupPace.Bug?) throws {
+    let (retention, volumeBytes): (UInt64, UInt64) = (24 * 3600 * Self.second, (1 + chance.below(64)) << 28)
+    let (step, rate): (UInt64, UInt64) = ((1 + chance.below(60)) * Self.second, chance.below(2) << chance.below(24))
+    let uptime: UInt64 = (40 + chance.below(60)) * step
+    let overdue: UInt64 = min(retention / 4, min(2 * volumeBytes / max(1, rate) + 1, 86_400) * Self.second)
+    var now: BackupPace.Situation = BackupPace.Situation(now: 0, areClientsActive: true)
+    while now.now <= overdue + uptime {
+      now.logBytes = volumeBytes + now.now / Self.second * rate
+      var pace: BackupPace = .base(
+        now: now.now, retention: retention, logBytes: now.logBytes, logBytesMin: Self.logBytesMin,
+        previousAge: retention + now.now, volumeBytes: volumeBytes)
+      pace.plantedBug = bug
+      let restart: UInt64 = now.now + uptime
+      var steps: Int = 0
+      while now.now + step <= restart {
+        (steps, now.now) = (steps + 1, now.now + step)
+        if steps == 20 { return }
+        let end: UInt64 = now.now
+        while now.now < restart, case let pause = pace.pause(worked: step, rested: now.now - end, now), pause > 0 {
+          now.now += pause
+          now.logBytes = volumeBytes + now.now / Self.second * rate
+        }
+      }
+      now.now = restart
+    }
+    throw DamageViolation("a base backup has missed its deadline, because each restart has renewed it")
   }
 
   private mutating func rest(after worked: UInt64) throws {

@@ -1,6 +1,7 @@
 import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
+import BorealisMetadataStore
 import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
@@ -131,9 +132,7 @@ final class BaseBackupWriter {
     func deleteParts() async throws(BackupError) {
       for name in try await history.sizes(prefix).keys { try await history.delete(name) }
     }
-    let pace: BackupPace = .base(
-      now: SystemClock.now.nanoseconds, retention: context.settings.window.nanoseconds, logBytes: space.logBytes,
-      logBytesMin: context.settings.logBytesMin)
+    let pace: BackupPace = pace(at: base.time)
     // An attempt that has failed at the same LSN may have left parts under the same names.
     try await deleteParts()
     do throws(BackupError) {
@@ -163,6 +162,15 @@ final class BaseBackupWriter {
 
   // MARK: Pacing
 
+  private func pace(at time: UInt64) -> BackupPace {
+    // Extents can be small or partly empty, so this is an upper bound on the size of the volume.
+    let volume: Volume = context.volume
+    let size: UInt64 = UInt64(volume.statistics.extents) * UInt64(volume.metadata.extentPages * volume.pageSize)
+    return .base(
+      now: SystemClock.now.nanoseconds, retention: context.settings.window.nanoseconds, logBytes: space.logBytes,
+      logBytesMin: context.settings.logBytesMin, previousAge: time - min(time, verification.verifiedBase?.time ?? 0),
+      volumeBytes: size)
+  }
   /// Reports the progress after a part, and pauses before the next one.
   private func endPart(totalBytes: UInt64, at pace: BackupPace) async {
     context.status.withLock { $0.fullCopyBytes = totalBytes }
