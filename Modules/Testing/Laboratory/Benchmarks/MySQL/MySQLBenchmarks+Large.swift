@@ -23,8 +23,11 @@
     }
     private func measureCluster(_ run: LargeRun, rows: Int, in directory: String) async throws {
       let flavor: MySQLFlavor = installation.flavor
+      var setup: DeploymentSetup = run.setup
+      // The connections of one run of sysbench can still be open when the next one begins.
+      setup.parameters["max_connections"] = "\(2 * clients + 10)"
       try await DeployedCluster.with(
-        [.nodes], engine: flavor.name, size: .localSmall, setup: run.setup, in: directory, interruption
+        [.nodes], engine: flavor.name, size: .localSmall, setup: setup, in: directory, interruption
       ) { all in
         guard let cluster = all[.nodes] else { throw BenchError("the cluster did not start") }
         let client = Sysbench(
