@@ -59,3 +59,8 @@ public final class ReadPointSpace: PageSpace {
     }
   }
 }
+
+extension ReadPointSpace: ExpectingPageSpace {
+  /// A reader tries the latest version of a page first, whereas a writer fetches the version at the read point.
+  func expect(_ pages: Range<PageID>) { if case .reader(let reader) = source { reader.expect(pages) } }
+}

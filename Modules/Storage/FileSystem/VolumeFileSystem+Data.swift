@@ -95,6 +95,7 @@ extension VolumeFileSystem {
   func readPages(
     of file: FileAttributes, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(FileSystemError) {
+    expectPages(of: file, at: offset, count: buffer.count)
     let layout = file.layout
     var locator = PageLocator(pageSize: pageSize)
     var done = 0

@@ -23,7 +23,7 @@ extension PageReads {
     use.local = local.use
     use.cachedBytes = UInt64((cache.memory == nil ? cache.count : cache.frameCount) * cache.pageSize)
     use.workingSetBytes = UInt64(workingSet.pages(at: now)) * UInt64(cache.pageSize)
-    use.readIOs = cacheMisses + pagesAhead
+    use.readIOs = cacheMisses + pagesAhead - joinedReads
     return use
   }
 }

@@ -50,7 +50,7 @@ extension PageReads {
       into: &e.sends)
     return isAsked ? nil : .run(SegmentReads.CompletedRun(first: first, count: count, readPoint: head, pages: nil))
   }
-  private func canBeAsked<Group>(_ page: PageID, of storage: Storage<Group>) -> Bool {
+  func canBeAsked<Group>(_ page: PageID, of storage: Storage<Group>) -> Bool {
     if cache.contains(page) || pending.contains(page) || local.find(page) != nil { return false }
     if storage.knowsUntouched, storage.catalog.isKnownZero(page) { return false }
     return needed(for: page) <= storage.head

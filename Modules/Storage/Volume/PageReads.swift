@@ -56,6 +56,8 @@ struct PageReads: ~Copyable, Sendable {
   var cacheHits: UInt64 = 0
   var cacheMisses: UInt64 = 0
   var pagesAhead: UInt64 = 0
+  /// The misses that have waited for an earlier request, and so have caused no read of their own.
+  var joinedReads: UInt64 = 0
   /// The number of cached pages that were dropped because they did not match their checksums.
   private(set) var damagedFrames: UInt64 = 0
   private var reportedDamagedFrames: UInt64 = 0

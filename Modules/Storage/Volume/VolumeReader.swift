@@ -183,6 +183,7 @@ public struct VolumeReader: ~Copyable, Sendable {
       return pages.ask(page, group: group, at: readPoint, purpose: .point(id), groups: groups, now: now, into: &e)
     }
     if pages.pending.join(page, id: id) {
+      pages.joinedReads += 1
       // The page is already being fetched. A sequential scan may have caught up with the read-ahead, so prefetch more
       // pages.
       _ = readAhead(now: now, into: &e)
@@ -231,7 +232,7 @@ public struct VolumeReader: ~Copyable, Sendable {
     if let failed { complete(failed, now: now, into: &e) }
   }
 
-  private var storage: PageReads.Storage<ReaderGroup> {
+  var storage: PageReads.Storage<ReaderGroup> {
     PageReads.Storage(catalog: catalog, groups: groups, head: appliedVDL, knowsUntouched: false)
   }
   /// Requests the pending pages that have not been requested yet.

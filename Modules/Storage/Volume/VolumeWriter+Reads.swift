@@ -50,6 +50,7 @@ extension VolumeWriter {
       return pages.ask(page, group: group, at: readPoint, purpose: .point(id), groups: groups, now: now, into: &e)
     }
     if pages.pending.join(page, id: id) {
+      pages.joinedReads += 1
       // This read now waits for an earlier request for the same page. That request may be a prefetch with which a
       // sequential scan has caught up, so prefetch further pages if any are due.
       _ = readAhead(now: now, into: &e)
@@ -89,7 +90,7 @@ extension VolumeWriter {
     if let failed { complete(failed, now: now, into: &e) }
   }
 
-  private var storage: PageReads.Storage<WriterGroup> {
+  var storage: PageReads.Storage<WriterGroup> {
     PageReads.Storage(catalog: catalog, groups: groups, head: vdl, knowsUntouched: true)
   }
   /// Requests the pending pages whose last change has become durable.

@@ -242,6 +242,14 @@ public final class VolumeReaderHost: MessageReceiver {
     }
   }
 
+  /// Announces that a few consecutive pages are about to be read, so that they are fetched together.
+  package func expect(_ pages: Range<PageID>) {
+    guard inheritedSlot.active() == nil else { return }
+    var isLocal: Bool = false
+    step { reader, effects in isLocal = reader.expect(pages, now: SystemClock.now, into: &effects) }
+    if isLocal { local.file?.prefetch() }
+  }
+
   /// Reads a page like the blocking `read`, but suspends on a cache miss.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
     if let base = inheritedSlot.active(at: readPoint) {

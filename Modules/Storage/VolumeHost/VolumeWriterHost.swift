@@ -233,6 +233,9 @@ public final class VolumeWriterHost: MessageReceiver {
     return try driver.read(page, atOrAfter: readPoint, into: buffer)
   }
 
+  /// Announces that a few consecutive pages are about to be read, so that they are fetched together.
+  package func expect(_ pages: Range<PageID>) { if inheritedSlot.active() == nil { driver.expect(pages) } }
+
   /// Reads a page like the blocking `read`, but suspends on a cache miss.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
     if let base = inheritedSlot.active(at: readPoint) {

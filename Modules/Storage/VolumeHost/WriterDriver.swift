@@ -164,6 +164,13 @@ final class WriterDriver: MessageReceiver, LocalCacheFile.Owner {
     if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
     return lsn ?? local.read(entry, of: writer, into: buffer)
   }
+  func expect(_ pages: Range<PageID>) {
+    var isLocal: Bool = false
+    var effects: VolumeEffects = VolumeEffects()
+    writer.withLock { isLocal = $0.expect(pages, now: SystemClock.now, into: &effects) }
+    if !effects.sends.isEmpty { perform(effects) }
+    if isLocal { local.file?.prefetch() }
+  }
   func image(of page: PageID, at readPoint: LSN?) async throws(VolumeError) -> PageImage {
     try await reads.value { id in self.begin(page, readPoint, id) }
   }

@@ -223,6 +223,7 @@ extension Simulation {
 
   func beginRead(_ writer: SimulatedWriter, _ page: Int, at point: LSN?, for task: Int? = nil) {
     guard writer.writer != nil else { return }
+    if let pages = announcedPages(from: page) { stepWriter(writer) { _ = $0.expect(pages, now: $2, into: &$1) } }
     let id = nextRead
     nextRead += 1
     writer.reads.append(

@@ -154,6 +154,7 @@ extension Simulation {
   }
 
   func beginRead(_ reader: SimulatedReader, _ page: Int, at point: LSN?, for task: Int? = nil) {
+    if let pages = announcedPages(from: page) { stepReader(reader) { _ = $0.expect(pages, now: $2, into: &$1) } }
     let id = nextRead
     nextRead += 1
     reader.reads.append(.init(id: id, page: page, point: point, from: reader.applied, begun: now, task: task))

@@ -49,6 +49,13 @@ extension Simulation {
     after(scanPause()) { $0.scan(pages.dropFirst(), on: reader) }
   }
 
+  /// Sometimes returns the pages that a file system announces before it reads the first, in runs with local caches.
+  func announcedPages(from page: Int) -> Range<PageID>? {
+    guard options.localChunkPages > 0, options.plantedBug == nil, localChance.chance(1, in: 3) else { return nil }
+    let first: PageID = oracle.page(page)
+    return first..<PageID(object: first.object, index: first.index + localChance.within(2...4))
+  }
+
   /// Returns a time that is sometimes shorter and sometimes longer than a read from a node.
   private func scanPause() -> UInt64 { clientChance.within(10_000...3_000_000) }
 }
