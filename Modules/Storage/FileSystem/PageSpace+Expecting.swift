@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 import BorealisVolumeHost
 
 /// A page space that reads consecutive pages faster if they are announced together.
