@@ -59,7 +59,7 @@ package struct BlueGreen {
       let begin = ContinuousClock.now
       if try production.server.isFollowed(by: standby.server, within: .seconds(10)) {
         lag = .now - begin
-        obstacles = try BlueGreenComparison(production.server, standby.server)
+        obstacles = try RowComparison(production.server, standby.server)
           .differencesInRows(timeout: .seconds(60), onProgress: onProgress)
       } else {
         obstacles = [try lagMessage(production, standby)]
@@ -107,7 +107,7 @@ package struct BlueGreen {
     return (record, downtime)
   }
   /// Makes production read-only, and waits until the standby has all its changes; both must have closed their ports.
-  func handOver(_ record: Record, from old: Side, to new: Side, _ comparison: BlueGreenComparison) throws {
+  func handOver(_ record: Record, from old: Side, to new: Side, _ comparison: RowComparison) throws {
     try old.server.setReadOnly(true)
     try old.server.disconnectClients()
     guard try old.server.isFollowed(by: new.server, within: Self.catchUpTimeout) else {
@@ -124,7 +124,7 @@ package struct BlueGreen {
   }
   /// Compares the clusters while clients keep working, and returns when the standby is less than a second behind.
   func prepareSwitch(_ record: Record, _ production: Side, _ standby: Side, timeout: Duration) throws
-    -> BlueGreenComparison
+    -> RowComparison
   {
     func refuse(_ found: [String]) throws {
       guard found.isEmpty else { throw ControlError("nothing was switched:\n  " + found.joined(separator: "\n  ")) }
@@ -140,7 +140,7 @@ package struct BlueGreen {
     try refuse(obstacles(record, production, standby))
     try awaitPages(of: standby, timeout: timeout)
     try catchUp()
-    let comparison = try BlueGreenComparison(production.server, standby.server)
+    let comparison = try RowComparison(production.server, standby.server)
     try comparison.startWatching()
     try refuse(comparison.differencesInRows(timeout: timeout, onProgress: onProgress))
     // `breaches` scans the WAL since its previous call for changes that invalidate the comparison. The first call

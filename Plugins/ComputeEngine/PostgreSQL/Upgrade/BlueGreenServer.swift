@@ -9,7 +9,7 @@ import BorealisSystem
 /// that refuse DDL, and a one-row marker table, whose updates show how far replication has come. Production has a
 /// replication slot for each database. The standby has the subscriptions, and `default_transaction_read_only` is on
 /// there.
-package struct BlueGreenServer {
+package struct BlueGreenServer: ReplicatedServer {
   /// The name of the schema, the publication and the subscription, and the prefix of the slots and the triggers.
   static let name = "borealis_blue_green"
   private static let slot = "'\(name)_' || left(md5(current_database()), 16)"
@@ -19,14 +19,13 @@ package struct BlueGreenServer {
       AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
     """
   private static let databaseCount = "(SELECT count(*) FROM pg_database WHERE datallowconn AND NOT datistemplate)"
-  static let userRelations = """
-    pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-    WHERE c.oid >= 16384 AND relpersistence <> 't' AND nspname <> 'information_schema'
-    """
 
   package let client: AdminClient
   /// The databases that are replicated; `template1` is included only if it contains user data.
-  let databases: [String]
+  package let databases: [String]
+  package let terms: ReplicationTerms = ReplicationTerms(
+    schema: Self.name, publication: Self.name, relations: Self.userRelations, source: "production",
+    target: "the standby", restart: "run `borealis blue-green finish` and create a new deployment")
 
   package init(_ client: AdminClient) throws(SQLError) {
     var databases = try client.databases()
@@ -249,21 +248,6 @@ package struct BlueGreenServer {
 
   // MARK: The switch
 
-  /// Updates the marker in `database` (in all if nil), and returns whether `standby` applies the updates in time.
-  package func isFollowed(by standby: BlueGreenServer, in database: String? = nil, within timeout: Duration)
-    throws(SQLError) -> Bool
-  {
-    let (token, deadline) = (ServerDirectories.randomPassword(), ContinuousClock.now + timeout)
-    let databases = database.map { [$0] } ?? databases
-    for database in databases { try client.run("UPDATE \(Self.name).marker SET token = $1", token, in: database) }
-    for database in databases {
-      while try standby.client.texts("SELECT token FROM \(Self.name).marker", in: database) != [token] {
-        guard .now < deadline else { return false }
-        usleep(5000)
-      }
-    }
-    return true
-  }
   /// Copies this server's role passwords to `standby`, including previous passwords that a rotation has left valid.
   package func copyPasswords(to standby: BlueGreenServer, except role: String = "") throws(SQLError) {
     let query = """
@@ -297,19 +281,6 @@ package struct BlueGreenServer {
     for overlap in overlaps {
       for row in try standby.run(creation, overlap.get(0), overlap.get(1), overlap.get(2)) {
         try standby.run(row.get(0, as: String.self))
-      }
-    }
-  }
-  package func copySequences(to standby: BlueGreenServer) throws(SQLError) {
-    for database in databases {
-      let queries = try client.texts(
-        """
-        SELECT format('SELECT format(''SELECT setval(%%L, %%s, %%L)'', %L, last_value, is_called) FROM %1$s', c.oid::regclass)
-        FROM \(Self.userRelations) AND relkind = 'S'
-        """, in: database)
-      for start in stride(from: 0, to: queries.count, by: 200) {
-        let statements = try client.texts(queries[start...].prefix(200).joined(separator: " UNION ALL "), in: database)
-        try standby.client.run(statements.joined(separator: ";"), in: database)
       }
     }
   }
