@@ -63,8 +63,8 @@ struct BorealisTool: AsyncParsableCommand {
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
     RemoveInstanceCommand.self, ModifyCommand.self, RebootCommand.self, FailoverCommand.self, EndpointCommand.self,
     SetCommand.self, ParametersCommand.self,
-    ProxyCommand.self, PatchCommand.self, BlueGreenCommand.self, ChaosCommand.self, CapacityCommand.self,
-    CostCommand.self, HealthCheckCommand.self, ScrubCommand.self,
+    ProxyCommand.self, PatchCommand.self, BlueGreenCommand.self, CutoverCommand.self, ChaosCommand.self,
+    CapacityCommand.self, CostCommand.self, HealthCheckCommand.self, ScrubCommand.self,
     ServeCommand.self,
   ]
   private static let machines: [any ParsableCommand.Type] = [

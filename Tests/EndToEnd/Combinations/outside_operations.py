@@ -5,7 +5,7 @@ import time
 
 from deployment import Deployment
 from history import require
-from outside_servers import MySQLPublisher, MySQLSubscriber, PostgreSQLPublisher, PostgreSQLSubscriber
+from outside_servers import MySQLPublisher, MySQLSubscriber, PostgreSQLMove, PostgreSQLPublisher, PostgreSQLSubscriber
 from sessions import query
 from sql_operations import operation
 
@@ -148,6 +148,23 @@ def publish(d: Deployment, number: int) -> None:
     d.check_data()
     outgoing[0].begin()
     d.partners.add("subscriber")
+
+
+@operation("outside servers", when=lambda d: d.is_postgresql and d.allows_partners() and not d.repair)
+def move_in(d: Deployment, number: int) -> None:
+    """Moves a database from a plain server into production, and drops it again."""
+    d.allow_logical_replication()
+    # A new replication slot waits for the open transactions.
+    d.stop_clients()
+    d.check_data()
+    move = PostgreSQLMove(d)
+    move.sql("INSERT INTO items SELECT FROM generate_series(1, 100)")
+    d.tool("cutover", "check", *move.arguments, prefix=move.prefix)
+    move.sql("INSERT INTO items DEFAULT VALUES")
+    d.tool("cutover", "switch", *move.arguments, prefix=move.prefix)
+    found = move.on_target("INSERT INTO items DEFAULT VALUES", "SELECT count(*), max(id) FROM items")
+    require(found == [["102", "102"]], "a cutover brings every row and sequence", found)
+    move.remove()
 
 
 @operation("outside servers", weight=2, when=lambda d: "publisher" in d.partners)

@@ -2,6 +2,7 @@
 
 import psycopg
 from deployment import CLIENT_ADDRESS, Deployment
+from history import require
 from sessions import DATABASE, Refusal, Target, query
 from support.outside_mysql import OutsideMySQL
 from support.outside_postgresql import OutsidePostgreSQL
@@ -98,6 +99,40 @@ class PostgreSQLSubscriber(PostgreSQLServer):
         query(self.d.master(), slots)
         if query(self.d.writer(), "SELECT 1 FROM pg_publication WHERE pubname = 'ledger'"):
             query(self.d.writer(), "DROP PUBLICATION ledger")
+
+
+class PostgreSQLMove(PostgreSQLServer):
+    """A plain server whose table `items` is replicated into a new database of production, for `borealis cutover`."""
+
+    def __init__(self, d: Deployment) -> None:
+        super().__init__(d)
+        name, login, master = "borealis_cutover", self.server.login, d.master()
+        marker = f"CREATE SCHEMA {name} CREATE TABLE marker (id int PRIMARY KEY, token text)"
+        schema = (marker, "CREATE TABLE items (id serial PRIMARY KEY)")
+        self.sql(*schema, f"CREATE PUBLICATION {name} FOR ALL TABLES")
+        query(master, "CREATE DATABASE moved TEMPLATE template0")
+        source = "{} host={} port={}".format(self.server.connection, *reachable(login.port))
+        self.on_target(*schema, f"CREATE SUBSCRIPTION {name} CONNECTION '{source}' PUBLICATION {name}")
+        copying = "SELECT FROM pg_subscription_rel WHERE srsubstate <> 'r'"
+        d.eventually(lambda: require(not self.on_target(f"SELECT 1 WHERE EXISTS ({copying})"), "tables are copied", ""))
+        host, port = master.address.rsplit(":", 1)
+        passwords = self.server.path / "pgpass"
+        passwords.touch(0o600)
+        escaped = master.password.replace("\\", "\\\\").replace(":", "\\:")
+        passwords.write_text(f"*:*:moved:*:{escaped}\n*:*:postgres:*:{login.password}\n")
+        self.prefix = ("env", f"PGPASSFILE={passwords}")
+        self.arguments = ["--source", f"host={login.host} port={login.port} user={login.user} dbname=postgres"]
+        self.arguments += ["--target", f"host={host} port={port} user={master.user} dbname=moved"]
+
+    def on_target(self, *statements: str) -> list[list[str]]:
+        return query(self.d.master(), *statements, database="moved")
+
+    def remove(self) -> None:
+        self.on_target(
+            "ALTER SUBSCRIPTION borealis_cutover SET (slot_name = NONE)", "DROP SUBSCRIPTION borealis_cutover"
+        )
+        self.d.eventually(lambda: query(self.d.master(), "DROP DATABASE IF EXISTS moved"))
+        self.server.__exit__(None)
 
 
 class MySQLServer:

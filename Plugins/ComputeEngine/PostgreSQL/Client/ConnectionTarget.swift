@@ -33,6 +33,8 @@ package struct ConnectionTarget: Hashable, Sendable {
   package var security = Security.plain
   /// The `application_name` that `pg_stat_activity` shows.
   package var application: String
+  /// A user's own connection parameters, which replace all the others.
+  var custom: ConnectionString?
 
   /// Creates a target without fallback databases or roles.
   package init(
@@ -58,6 +60,7 @@ package struct ConnectionTarget: Hashable, Sendable {
   /// Even default values are passed explicitly, so that libpq does not take them from the user's environment variables.
   /// The path `/dev/null/none` cannot exist, and keeps libpq from reading default files such as `~/.pgpass`.
   func settings(timeoutMilliseconds: UInt64) -> [(String, String)] {
+    if let custom { return custom.settings }
     var all = [
       ("host", host), ("port", "\(port)"), ("user", user), ("dbname", database), ("application_name", application),
       ("password", password ?? ""), ("passfile", "/dev/null/none"), ("client_encoding", "UTF8"),

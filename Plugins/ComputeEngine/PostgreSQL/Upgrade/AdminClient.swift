@@ -4,17 +4,19 @@ import CBorealisPQ
 
 /// Runs statements in any database of a server as the cluster's internal superuser, `ClusterRole`; all calls block.
 ///
-/// The sessions fire no triggers, and can write while the server's default is read-only.
+/// The sessions fire no triggers, and can write while the server's default is read-only. A client that is made from a
+/// `ConnectionString` instead has the privileges of its user, and one session in its database.
 package final class AdminClient {
   /// The statements with which each session begins.
   ///
   /// Among other things, they give values the same text format on every server, and disable the transaction and idle
   /// session timeouts in the PostgreSQL versions that have them.
   private static let setup = """
-    SET session_replication_role = replica; SET lock_timeout = '1min'; SET synchronous_commit = local;
+    SET lock_timeout = '1min';
     SET TimeZone = UTC; SET IntervalStyle = postgres; SET lc_monetary = 'C'; SET quote_all_identifiers = off; SET jit = off;
     SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('transaction_timeout', 'idle_session_timeout')
     """
+  private static let superuserSetup: String = "SET session_replication_role = replica; SET synchronous_commit = local;"
   private let target: ConnectionTarget
   private var sessions: [String: PQSession] = [:]
 
@@ -44,14 +46,19 @@ package final class AdminClient {
     try session(in: database).query(sql, parameters: parameters.map(SQLValue.text))
   }
   private func session(in database: String?) throws(SQLError) -> PQSession {
-    if let session = sessions[database ?? ""], !session.isLost { return session }
+    let key: String = key(of: database)
+    if let session = sessions[key], !session.isLost { return session }
     var target = target
-    (target.database, target.otherDatabases) = database.map { ($0, []) } ?? ("postgres", ["template1"])
-    let session = try PQSession(target, timeoutMilliseconds: 60_000)
-    _ = try session.execute(Self.setup, parameters: [])
-    sessions[database ?? ""] = session
+    if target.custom == nil {
+      (target.database, target.otherDatabases) = database.map { ($0, []) } ?? ("postgres", ["template1"])
+    }
+    let session = try PQSession(target, instance: target.custom?.title, timeoutMilliseconds: 60_000)
+    let setup: String = (target.custom == nil ? Self.superuserSetup : ConnectionString.setup) + Self.setup
+    _ = try session.execute(setup, parameters: [])
+    sessions[key] = session
     return session
   }
+  private func key(of database: String?) -> String { target.custom == nil ? database ?? "" : "" }
   /// Sends `sql`, calls `body` while the server runs it, and then waits for `sql` and ignores its outcome.
   func during<T>(_ sql: String, in database: String, _ body: () throws(SQLError) -> T) throws(SQLError) -> T {
     let session = try session(in: database)
@@ -70,7 +77,7 @@ package final class AdminClient {
     if try session(in: database).isInTransaction { try run("ROLLBACK", in: database) }
   }
   /// Closes the connection to one database.
-  func close(_ database: String) { sessions[database] = nil }
+  func close(_ database: String) { sessions[key(of: database)] = nil }
   static func literal(_ text: String) -> String {
     "E'" + text.escaping("\\", with: "\\").escaping("'", with: "'") + "'"
   }

@@ -1,0 +1,140 @@
+import BorealisComputeEngine
+import BorealisSystem
+
+/// Why a cutover was refused or has failed, and in which state it has left the source.
+package struct CutoverError: Error, CustomStringConvertible {
+  package let description: String
+
+  init(_ description: String) { self.description = description }
+  init(_ error: SQLError) { description = (error.instance.map { "on \($0), " } ?? "") + error.message }
+}
+
+/// The verified end of a move of one database through a subscription; all calls block.
+///
+/// The rows are compared while clients keep writing. Replication keeps equal tables equal, so the pause only has to
+/// show that everything has arrived, and that nothing else has changed either database since the comparison began.
+/// Its length therefore does not depend on the size of the tables. The last step disables the subscription. No step
+/// removes anything, so reopening the source is all that an interrupted attempt needs.
+package struct Cutover {
+  /// The longest wait for the last writes, or for any statement, while the source is closed.
+  private static let pauseSeconds: Int = 30
+
+  private let source: CutoverServer
+  private let timeout: Duration
+  private let onProgress: (String) -> Void
+
+  /// Connects to the source; `timeout` limits each wait for the target while clients keep working.
+  package init(source: String, timeout: Duration, onProgress: @escaping (String) -> Void) throws(CutoverError) {
+    do throws(SQLError) {
+      self.source = try CutoverServer(ConnectionString(source, title: "the source"))
+    } catch {
+      let advice: String = error.state == "53300" ? "\nIt may be that \(SourceLock.closedMessage)." : ""
+      throw CutoverError(CutoverError(error).description + advice)
+    }
+    (self.timeout, self.onProgress) = (timeout, onProgress)
+  }
+
+  /// Fails if the source cannot be replicated, or, with a target, if a switch would be refused.
+  package func check(target: String?) throws {
+    try reporting("a switch would be refused") {
+      guard let target else {
+        for note in try source.notesAsSource() { onProgress("note: \(note)") }
+        return try refuse(source.obstaclesAsSource())
+      }
+      try verifying(CutoverServer(ConnectionString(target, title: "the target"))) { verify in try verify() }
+    }
+  }
+  /// Closes the source, makes the target its complete successor, and returns for how long that has taken.
+  package func switchOver(to target: String) throws -> Duration {
+    var pause: Duration = .zero
+    try reporting("nothing was switched") {
+      let target = try CutoverServer(ConnectionString(target, title: "the target"))
+      try verifying(target) { verify in
+        let lock = try SourceLock(source)
+        // Each call reads the target's WAL since the previous one, so little is left to read during the pause.
+        try verify()
+        try verify()
+        try catchUp(target)
+        pause = try handOver(to: target, lock, verify)
+      }
+    }
+    return pause
+  }
+
+  private func reporting(_ outcome: String, _ body: () throws -> Void) throws {
+    do { try body() } catch { throw CutoverError("\(outcome):\n  \(Self.describe(error))") }
+  }
+  private static func describe(_ error: any Error) -> String {
+    (error as? SQLError).map { CutoverError($0).description } ?? "\(error)"
+  }
+  private func refuse(_ obstacles: [String]) throws(CutoverError) {
+    guard obstacles.isEmpty else { throw CutoverError(obstacles.joined(separator: "\n  ")) }
+  }
+
+  /// Compares all rows, and then calls `body` with a function that fails if that comparison no longer holds.
+  private func verifying(_ target: CutoverServer, _ body: (_ verify: @escaping () throws -> Void) throws -> Void) throws
+  {
+    for note in try source.notesAsSource() + source.notes(on: target) { onProgress("note: \(note)") }
+    try refuse(source.obstaclesAsSource() + source.obstacles(to: target))
+    try catchUp(target)
+    let fingerprints: [[String]] = try [source.fingerprint(), target.fingerprint()]
+    let removal: String = "DROP PUBLICATION IF EXISTS \(target.terms.publication)"
+    try target.client.run("\(removal); CREATE PUBLICATION \(target.terms.publication) FOR ALL TABLES")
+    // A publication that stays behind has no effect, and the next run replaces it.
+    defer { _ = try? target.client.run(removal) }
+    let comparison = try RowComparison(source, target)
+    try comparison.startWatching()
+    defer { try? comparison.stopWatching() }
+    try refuse(comparison.differencesInRows(timeout: timeout, onProgress: onProgress))
+    try body {
+      // A write that commits between these two checks is found by the second.
+      try refuse(target.openWrites())
+      try refuse(comparison.breaches())
+      try refuse(source.obstaclesAsSource() + source.obstacles(to: target))
+      for (server, fingerprint) in zip([source, target], fingerprints) where try server.fingerprint() != fingerprint {
+        throw CutoverError(
+          "DDL, TRUNCATE or a restart of the replication has changed \(server.title) during the comparison; run the "
+            + "command again")
+      }
+    }
+  }
+  /// Returns when the target is less than a second behind.
+  private func catchUp(_ target: CutoverServer) throws {
+    let deadline: ContinuousClock.Instant = .now + timeout
+    var attempts: Int = 0
+    while try !source.isFollowed(by: target, within: .seconds(1)) {
+      guard .now < deadline else {
+        throw CutoverError("the target does not catch up; its log shows any error, or else try again under less load")
+      }
+      if attempts.isMultiple(of: 10) { onProgress("waiting for the target to catch up") }
+      attempts += 1
+    }
+  }
+
+  private func handOver(to target: CutoverServer, _ lock: SourceLock, _ verify: () throws -> Void) throws -> Duration {
+    let remedy: String = "connect to another database of the source's server, and run: \(lock.reopening)"
+    for server in [source, target] { try server.client.run("SET statement_timeout = '\(Self.pauseSeconds)s'") }
+    onProgress("closing the source; if this command is interrupted, \(remedy)")
+    let begin: ContinuousClock.Instant = .now
+    do {
+      try lock.close()
+      try refuse(lock.remainingClients())
+      try lock.blockWrites()
+      guard try source.isFollowed(by: target, within: .seconds(Self.pauseSeconds)) else {
+        throw CutoverError("the last writes have not reached the target; its log shows any error")
+      }
+      try source.copySequences(to: target)
+      try verify()
+      try refuse(source.openWrites() + lock.remainingClients())
+      // A subscription commits asynchronously. This commit flushes the WAL, which makes all applied changes durable.
+      try target.client.run("ALTER SUBSCRIPTION \(CutoverServer.name) DISABLE")
+      return .now - begin
+    } catch let failure {
+      do throws(SQLError) { try lock.reopen() } catch {
+        throw CutoverError(
+          "\(Self.describe(failure))\nThe source may still be closed (\(Self.describe(error))). To open it, \(remedy)")
+      }
+      throw CutoverError("\(Self.describe(failure))\nThe source is open again, and remains the database to use.")
+    }
+  }
+}
