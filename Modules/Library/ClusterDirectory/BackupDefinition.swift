@@ -30,7 +30,8 @@ package struct BackupDefinition: Sendable {
   /// The cluster's file; while the definition is locked, it lacks the parameters that may hold credentials.
   package private(set) var original: ClusterFile
   private var secretFiles: [String: String] = [:]
-  private var withheld: [String] = []
+  /// The names of the parameters that `original` lacks while the definition is locked.
+  package private(set) var withheld: [String] = []
   private var sealed: String?
   /// Why some of the directory's secrets are left out, or nil if none are.
   package private(set) var secretsProblem: String?

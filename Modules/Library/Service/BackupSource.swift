@@ -39,8 +39,8 @@ package struct BackupSource: Sendable {
   private var end = End.unknown
   /// The sources that a Swift program supplies, which are not saved in the file of a new cluster.
   var programSources: [BackupDestination] = []
-  /// Throws if the creation of a cluster has been cancelled.
-  var checkCancellation: @Sendable () throws -> Void = {}
+  /// Throws if the creation of a cluster or of an export has been cancelled.
+  package var checkCancellation: @Sendable () throws -> Void = {}
 
   package var places: KnownPlaces {
     KnownPlaces(([history.place] + programSources + sources + [.ofAnyKind]).map { $0.using(history.place.keys) })
@@ -233,6 +233,26 @@ package struct BackupSource: Sendable {
       guard archived.history == history.number else { return try search() }
       return try resolve(point, .archived(archived), needsAllParts: needsAllParts)
     }
+  }
+  /// Returns a sentence that says whether `point`, to which `.latest` was resolved, is the cluster's last commit.
+  package func describeLatest(_ point: ArchivedPoint) throws(ControlError) -> String {
+    switch end {
+    case .running, .archived:
+      return "It has every commit that was acknowledged before this command began. The cluster is still running, so "
+        + "its later commits are missing."
+    case .unknown, .stopped, .incomplete: break
+    }
+    let last: UInt64? = directory.flatMap { BackupState.load(from: $0)?.end }
+    guard let last, last >= point.commit.lsn.value else {
+      return "This is the last commit in the backup. A cluster that is running or was killed can have later ones, "
+        + "which only a command on the directory of its writer can rule out."
+    }
+    guard last == point.commit.lsn.value else {
+      throw ControlError(
+        "the cluster stopped at LSN \(last), but its backup ends earlier. Start the cluster so that it archives its "
+          + "last commits, or specify lsn:\(point.commit.lsn) for the last commit in the backup")
+    }
+    return "This is the last commit before the cluster was stopped."
   }
   /// Returns the last commit in the backup, regardless of whether the cluster has later ones that are not archived.
   package func lastArchivedCommit() throws -> ArchivedPoint { try resolve(.latest, .unknown) }

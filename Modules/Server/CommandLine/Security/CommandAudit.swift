@@ -55,6 +55,7 @@ extension RestoreCommand: AuditedCommand {
 extension CloneCommand: AuditedCommand {
   var auditText: String { "clone to \(directory) at \(target.at)" + (options.key.map { " with the key \($0)" } ?? "") }
 }
+extension ExportCommand: AuditedCommand { var auditText: String { "export to \(directory) at \(to)" } }
 extension AtCommand: AuditedCommand { var auditText: String { "at \(when)" } }
 extension BackupsCommand.Release: AuditedCommand { var auditText: String { "backups release \(hold)" } }
 extension SnapshotCommand.Create: AuditedCommand { var auditText: String { "snapshot create \(name) at \(at)" } }

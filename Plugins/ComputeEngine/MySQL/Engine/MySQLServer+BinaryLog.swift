@@ -19,7 +19,9 @@
     /// A new server identity does not suffice, because a source accepts a replica that has GTIDs of other servers. The
     /// new log therefore counts a made-up GTID as purged, which no replica has. Its files get random numbers, so that
     /// no file name of another history is valid in it.
-    func restartBinaryLog(in data: DataDirectory) throws -> String {
+    ///
+    /// - Parameter withEmptyFile: Calls a function while the data directory has an empty file of a name.
+    func restartBinaryLog(withEmptyFile: (String, () throws -> Void) throws -> Void) throws -> String {
       let session: MySQLSession = try unloggedSession()
       let number: Int = .random(in: 100_000_000..<900_000_000)
       let last: SQLRow? = try session.query("SHOW BINARY LOGS").last
@@ -33,7 +35,7 @@
         ? "\(resetStatement) TO \(number); SET GLOBAL gtid_purged = \(gtids)"
         : "\(resetStatement); SET GLOBAL gtid_binlog_state = \(gtids)"
       // Setting the state resets MariaDB's log once more, and numbers it after the highest file in the directory.
-      try data.withEmptyFile(named: "binlog.\(number - 1)") {
+      try withEmptyFile("binlog.\(number - 1)") {
         var attempts: Int = 100
         // A replica that connects to the instance's own address, or a scheduled event that commits, fails an attempt.
         while true {

@@ -38,7 +38,7 @@
       }
       if record != stored { try session.execute(record.statement) }
       if let rewind = history.rewind {
-        let position: String = try server.restartBinaryLog(in: data)
+        let position: String = try server.restartBinaryLog(withEmptyFile: data.withEmptyFile)
         start.log("[Note] The binary log was started again because \(rewind.cause). It had ended at \(position).")
         try reportEnd(after: rewind, session, namingSource: !isSourceNamed)
       }

@@ -75,6 +75,7 @@
 
     var pid: Int32 { process.pid }
     var isRunning: Bool { process.ending == nil }
+    var hasExitedCleanly: Bool { process.ending == .exited(0) }
     var flavor: MySQLFlavor { configuration.settings.flavor }
     /// Whether the server has loaded the `AccessLibrary`, which checks clients' IP addresses and IAM tokens.
     var hasAccessControl: Bool { log.withLock { $0.hasAccessControl } }

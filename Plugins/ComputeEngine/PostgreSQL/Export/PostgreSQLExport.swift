@@ -1,0 +1,157 @@
+import BorealisComputeEngine
+import BorealisCore
+import BorealisFileSystem
+import BorealisSystem
+
+/// Makes a data directory for an unmodified PostgreSQL server from the files of a volume.
+///
+/// The server that recovers the copy runs on the local disk without the access library, and with the configuration
+/// that the export keeps. All calls block.
+package struct PostgreSQLExport {
+  private static let source: String = "/\(ServedDatabase.folder)"
+  /// The settings of the server that recovers the copy, which has no clients and no workers, and needs little memory.
+  private static let recoverySettings: [String] = [
+    "listen_addresses=", "port=5432", "unix_socket_directories=../socket", "hba_file=socket/pg_hba.conf", "ssl=off",
+    "max_worker_processes=0", "max_logical_replication_workers=0", "autovacuum=off", "archive_mode=off",
+    "synchronous_standby_names=", "shared_buffers=128MB", "huge_pages=off", "logging_collector=off",
+    "log_destination=stderr", "lc_messages=C", "restart_after_crash=off", "fsync=on",
+  ]
+
+  private let job: ExportJob
+  private let installation: PostgreSQLInstallation
+  private let owner: ServiceUser?
+  private var data: String { job.workDirectory + "/data" }
+
+  /// Checks that this machine can run the database.
+  package init(_ job: ExportJob) throws {
+    guard let text = try job.text(of: Self.source + "/PG_VERSION"), let version = Int(text.prefix(while: \.isNumber))
+    else {
+      throw PostgreSQLError(.unusableData, "the commit", "it precedes the database's creation; choose a later one")
+    }
+    self.job = job
+    installation = try PostgreSQLInstallation.find(version: version)
+    owner = try ServiceUser.needed(PostgreSQLOptions().serviceUser)
+    try SystemFiles.checkTraversal(to: data, for: owner)
+  }
+
+  package func run() throws -> ExportJob.Outcome {
+    var outcome: ExportJob.Outcome = ExportJob.Outcome(data: data)
+    let slots: [String] = try copyFiles()
+    let control: ControlData = try ControlData(of: data, by: installation, nil)
+    let settings: ExportedSettings = try settings(for: control)
+    try write(settings.text, to: "postgresql.conf")
+    try write(settings.altered, to: "postgresql.auto.conf")
+    // On a timeline of its own, the export cannot continue the original's standbys or overwrite its WAL archive.
+    let current: UInt32 = control["Latest checkpoint's TimeLineID"].flatMap { UInt32($0) } ?? 1
+    let number: UInt32 = RewindHandler.timeline(after: current, wallClock: SystemClock.wallClock)
+    let timeline: String = hexadecimal(UInt64(number), digits: 8).uppercased()
+    try write("# The database was exported.\n", to: "pg_wal/\(timeline).history")
+    try SystemFiles.give(data, to: owner)
+
+    let (administrator, notes) = try recover()
+    // `pg_resetwal` refuses a database that was not shut down cleanly.
+    let arguments: [String] = ["-l", timeline + String(repeating: "0", count: 16), "-D", data]
+    _ = try ChildProcess.run(
+      Program(path: installation.program("pg_resetwal"), arguments: arguments, user: owner), milliseconds: 600_000)
+    try write(ExportedSettings.clientRules(administrator: administrator), to: "pg_hba.conf")
+    let user: String = owner?.name ?? ServiceUser.ownName
+    try write(ExportedSettings.userMap(administrator: administrator, owner: user), to: "pg_ident.conf")
+
+    if !settings.disabled.isEmpty {
+      let names: String = settings.disabledNames.joined(separator: ", ")
+      outcome.notes.append("The cluster's values of these parameters are only comments in postgresql.conf: \(names).")
+    }
+    if !slots.isEmpty {
+      outcome.notes.append("These replication slots are left out: \(slots.joined(separator: ", ")).")
+    }
+    outcome.notes += try notes + collationNotes()
+    outcome.owner = owner
+    let port: [String] = settings.values["port"].map { ["-p", $0] } ?? []
+    outcome.commands = (
+      [installation.program("pg_ctl"), "start", "-D", job.destination, "-l", job.destination + "/server.log"],
+      ["psql", "-h", ExportedSettings.socketDirectory] + port + ["-U", administrator, "postgres"]
+    )
+    return outcome
+  }
+  private func write(_ text: String, to name: String) throws(PostgreSQLError) {
+    try SystemFiles.write(text, to: "\(data)/\(name)", mode: 0o600, owner: owner)
+  }
+
+  /// Copies the data directory without its replication slots, and returns their names.
+  private func copyFiles() throws -> [String] {
+    var slots: [String] = []
+    try job.copy(Self.source, to: data, owner: owner) { path in
+      guard path.hasPrefix("pg_replslot/") else { return !["postmaster.pid", "postmaster.opts"].contains(path) }
+      slots.append(String(path.trimmingPrefix("pg_replslot/")))
+      return false
+    }
+    // `pg_upgrade` renames the control file of the old version, which is still complete until `MajorUpgrade` ends.
+    let control: String = data + "/global/pg_control"
+    if !SystemFiles.exists(control) { try SystemFiles.move(control + ".old", to: control) }
+    return slots.filter { !$0.hasPrefix(BlueGreenServer.name) }.sorted()
+  }
+  private func settings(for control: ControlData) throws -> ExportedSettings {
+    var limits: [String: Int] = control.minima.filter { $0.key != "max_wal_senders" }
+    let prepared: Int = try DataRequirements(job.files).preparedTransactions
+    limits["max_prepared_transactions"] = max(prepared, limits["max_prepared_transactions"] ?? 0)
+    var required: [String: String] = limits.mapValues { "\($0)" }
+    if try job.files.hasOwnTablespaces() { required["allow_in_place_tablespaces"] = "on" }
+    return ExportedSettings(
+      required: required, parameters: installation.supported(among: job.parameters, in: PostgreSQLInstallation.places),
+      altered: try job.text(of: Self.source + "/postgresql.auto.conf") ?? "", overrides: job.overrides,
+      version: installation.version)
+  }
+  private func collationNotes() throws -> [String] {
+    guard let record = try CollationRecord.read(from: job.files) else { return [] }
+    guard record.isSettled else {
+      return ["The cluster had not rebuilt all indexes for a new collation, so run `reindexdb --all` before any query."]
+    }
+    return [
+      "The indexes are sorted by glibc \(record.version). With any other version, run `reindexdb --all` before any query."
+    ]
+  }
+
+  /// Runs crash recovery, prepares the catalogs, and shuts the server down.
+  private func recover() throws -> (administrator: String, notes: [String]) {
+    job.onProgress(.step("recovering the database with PostgreSQL \(installation.fullVersion)"))
+    // `trust` is safe, because only the server's user and root can enter the directory of the socket.
+    let folder: String = job.workDirectory + "/socket"
+    try SystemFiles.makeDirectory(folder, mode: 0o700)
+    try SystemFiles.write("local all all trust\n", to: folder + "/pg_hba.conf", mode: 0o600, owner: owner)
+    try SystemFiles.give(folder, to: owner)
+    let socket: SocketDirectory = try SocketDirectory(folder)
+    var program: Program = Program(
+      path: installation.program("postgres"), arguments: ["-D", data] + Self.recoverySettings.flatMap { ["-c", $0] },
+      user: owner, directory: job.workDirectory)
+    program.signalAtDeath = SIGQUIT
+    let log: LastLines = LastLines(12)
+    let server: ChildProcess = try ChildProcess(program, onLine: { log.add($0) })
+    defer {
+      server.signal(SIGQUIT)
+      while server.waitForEnd(milliseconds: 1000) == nil {}
+      withExtendedLifetime(socket) {}
+    }
+    func failure(_ what: String) -> PostgreSQLError {
+      PostgreSQLError(
+        .notStarted, "the server that recovers the export",
+        "\(what):\(log.lines.map { "\n  " + $0 }.joined())\nIf the log names a server parameter, override it with "
+          + "--parameter NAME=VALUE. If it names a library or a locale, install that on this machine.")
+    }
+    while PostmasterFile(SystemFiles.text(of: data + "/postmaster.pid") ?? "")?.isReady != true {
+      try job.checkCancellation()
+      if let ending = server.waitForEnd(milliseconds: 20) { throw failure("it \(ending)") }
+    }
+    var target: ConnectionTarget = ConnectionTarget(
+      host: socket.path, port: 5432, user: ClusterRole.name, application: OwnConnection.role.rawValue)
+    (target.otherUsers, target.version) = ([job.superuser ?? PostgreSQLOptions().superuser], installation.version)
+    var catalogs: ExportedCatalogs = ExportedCatalogs(AdminClient(target))
+    let administrator: String
+    do { administrator = try catalogs.prepare(checkCancellation: job.checkCancellation) } catch let error as SQLError {
+      throw failure("it could not remove the cluster's roles and objects (\(error.message))")
+    }
+    server.signal(SIGINT)
+    while server.waitForEnd(milliseconds: 100) == nil { try job.checkCancellation() }
+    guard server.ending == .exited(0) else { throw failure("it has not shut down cleanly") }
+    return (administrator, catalogs.notes)
+  }
+}
