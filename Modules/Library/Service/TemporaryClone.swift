@@ -46,6 +46,7 @@ package struct TemporaryClone {
       while up.waitForEnd(milliseconds: 1000) == nil {}
     }
     while (try? ControlClient(directory: directory)) == nil {
+      try source.checkCancellation()
       guard up.waitForEnd(milliseconds: 10) == nil else {
         throw ControlError(
           "could not start a temporary cluster from the backup:\n" + lastLines.withLock { $0.joined(separator: "\n") }

@@ -103,8 +103,12 @@ struct AtCommand: ParsableCommand {
       The queries run read-only on a temporary clone, and the cluster itself is not affected. If no SQL is given, \
       statements are read from standard input, as with `borealis sql`.
 
-      Example:
+      With --exec, a program such as pg_dump or mysqldump runs instead, and finds the connection in its environment. \
+      Its standard streams and its exit code are those of this command.
+
+      Examples:
         borealis at /srv/orders '10 min ago' -- 'SELECT count(*) FROM orders'
+        borealis at /srv/orders '10 min ago' --exec pg_dump --table orders shop > orders.sql
       """
   )
   @OptionGroup var source: SourceOptions
@@ -114,22 +118,49 @@ struct AtCommand: ParsableCommand {
   @Option(help: "The database to query, as for `borealis sql --database`. It does not apply to SQLite.")
   var database: String?
   @OptionGroup var parameters: ParameterOptions
+  @Option(
+    parsing: .remaining,
+    help: ArgumentHelp(
+      "Run a program instead of SQL. All remaining arguments are the program's. It does not apply to SQLite.",
+      valueName: "program"))
+  var exec: [String] = []
   @Argument(help: "SQL statements or dot commands to run.") var sql: [String] = []
 
+  func validate() throws {
+    if !exec.isEmpty, !sql.isEmpty { throw ValidationError("specify either SQL or --exec") }
+  }
   func run() throws {
     let moment = try PointInTime.echoing(when)
-    let opened = try source.open(for: moment)
+    let program: PastProgram? = exec.isEmpty ? nil : try PastProgram(exec)
+    var opened = try source.open(for: moment)
     let point = try opened.resolve(moment)
     if database != nil, try !EngineKind.named(opened.manifest().engine).isServer {
       throw ControlError(
         "--database applies only to \(EngineKind.serverTitles), and this backup belongs to a SQLite cluster; omit it")
     }
+    if program != nil {
+      guard try EngineKind.named(opened.manifest().engine).isServer else {
+        throw ControlError(
+          "--exec needs a database server, and this backup belongs to a SQLite cluster; run the program on the file "
+            + "that `borealis export` writes")
+      }
+      SignalTrap.install()
+      opened.checkCancellation = { try SignalTrap.check() }
+    }
     printToStderr("at \(point.described)")
     try TemporaryClone.with(opened, at: point, readers: 1, adjusting: parameters.applyToCopy) { past in
       // `past-2` is the clone's reader, so the statements cannot write.
+      if let program { return try program.run(on: target("past-2", in: past.directory)) }
       let options = ["--cluster", past.directory, "--endpoint", "past-2", "--mode", mode.rawValue]
       try SQLCommand.parse(options + (database.map { ["--database=\($0)"] } ?? []) + ["--"] + sql).run()
     }
+  }
+  private func target(_ instance: String, in directory: String) throws -> ClientTarget {
+    guard var target = try ClientTarget(ClusterFile.existing(in: directory), in: directory, endpoint: instance) else {
+      throw ControlError("the temporary cluster has no running reader; try again")
+    }
+    target.database = database
+    return target
   }
 }
 

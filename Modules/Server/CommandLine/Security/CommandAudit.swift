@@ -56,7 +56,9 @@ extension CloneCommand: AuditedCommand {
   var auditText: String { "clone to \(directory) at \(target.at)" + (options.key.map { " with the key \($0)" } ?? "") }
 }
 extension ExportCommand: AuditedCommand { var auditText: String { "export to \(directory) at \(to)" } }
-extension AtCommand: AuditedCommand { var auditText: String { "at \(when)" } }
+extension AtCommand: AuditedCommand {
+  var auditText: String { "at \(when)" + (exec.first.map { " with the program \($0)" } ?? "") }
+}
 extension BackupsCommand.Release: AuditedCommand { var auditText: String { "backups release \(hold)" } }
 extension SnapshotCommand.Create: AuditedCommand { var auditText: String { "snapshot create \(name) at \(at)" } }
 extension SnapshotCommand.Delete: AuditedCommand { var auditText: String { "snapshot delete \(name)" } }
