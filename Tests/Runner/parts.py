@@ -313,6 +313,12 @@ PARTS = [
     Part("late-mounts", LONG, 20, 900,
          'unshare --mount Tests/EndToEnd/Destinations/run.py "$BOREALIS" backup_disk data_disk', needs_root=True),
     Part("backup-commands", LONG, 40, 900, 'Tests/EndToEnd/Time/commands.py "$BOREALIS"'),
+    Part("export", LONG, 90, 1200, scripts("Time", export="sqlite postgresql standby", one_table="postgresql"),
+         needs=("aws",)),
+    Part("export-mysql", LONG, 150, 1800,
+         'export PATH="/opt/mysql-8.4/bin:$PATH"; '
+         + scripts("Time", export="mariadb mysql", one_table="mariadb mysql"), needs=AWS_MYSQL),
+    Part("export-service", LONG, 120, 1800, scripts("Time", export_service=""), needs=("aws", "etcd"), needs_root=True),
     Part("disaster-sqlite", LONG, 20, 900, 'Tests/EndToEnd/Time/disaster.py "$BOREALIS" sqlite', needs=("minio",)),
     Part("disaster-postgresql", LONG, 60, 1200, 'Tests/EndToEnd/Time/disaster.py "$BOREALIS" postgresql',
          needs=("minio",)),

@@ -7,6 +7,7 @@ import signal
 import time
 
 from deployment import NEW_VERSION, OLD_VERSION, OUTSIDE_ADDRESS, pick
+from exports import check_export, check_program
 from history import PRECISION, Point, State, require
 from rds_api import SMALL_CLASS, API, Cluster, Description, operation
 from sessions import query, read_state
@@ -483,6 +484,16 @@ def restore_or_clone(d: API, number: int) -> None:
     if number % 5 == 0:
         d.restart_service(seconds=1)
     check_or_move(d, cluster, point, number)
+
+
+@operation("history")
+def export(d: API, number: int) -> None:
+    check_export(d, d.directory(d.production))
+
+
+@operation("history")
+def run_on_the_past(d: API, number: int) -> None:
+    check_program(d, d.directory(d.production), "latest")
 
 
 @operation("history", when=is_alone)

@@ -9,6 +9,7 @@ from typing import Any
 
 from command_line import CommandLine, operation, reported_time
 from deployment import NEW_VERSION, pick
+from exports import check_export, check_program
 from history import PRECISION, PREPARED, Point, differences, require
 from sessions import Refusal, query
 from support.hosts import Place
@@ -74,6 +75,20 @@ def check_past_rows(d: CommandLine, source: object, point: Point, *options: str)
 def query_the_past(d: CommandLine, number: int) -> None:
     check_past_rows(d, d.source().directory, past_point(d, number))
     d.ask(d.source(), "backups verify")
+
+
+@operation("history")
+def export(d: CommandLine, number: int) -> None:
+    if d.points and number % 2:
+        check_export(d, d.source().directory, past_point(d, number // 2))
+    else:
+        check_export(d, d.source().directory)
+
+
+@operation("history", when=lambda d: d.points and d.is_server)
+def run_on_the_past(d: CommandLine, number: int) -> None:
+    point = past_point(d, number)
+    check_program(d, d.source().directory, point.name, point)
 
 
 @operation("history", weight=2, when=lambda d: d.points, may_refuse=lambda d: d.layout == "regions")

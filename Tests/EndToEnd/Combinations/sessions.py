@@ -170,15 +170,19 @@ CATALOG = {
 
 def read_state(target: Target, is_reader: bool = False) -> State:
     """Reads everything that the clients write. Only the writer lists the transactions that are prepared."""
-    state: State = {}
     with connected(target) as session:
-        if target.engine != "sqlite" and not is_reader:
-            listing = "XA RECOVER" if target.is_mysql else "SELECT gid FROM pg_prepared_xacts"
-            state |= {f"row {row[-1]}": PREPARED for row in session.run(listing)}
-        for statement in (ROWS, *CATALOG["mysql" if target.is_mysql else target.engine]):
-            state |= {f"{kind} {name}": value for kind, name, value in session.run(statement)}
-        if BALLAST_ROWS:
-            state["ballast totals"] = " ".join(session.run("SELECT sum(n), sum(length(pad)) FROM ballast")[0])
-        for table in [key.split()[1] for key in state if key.startswith("table ")]:
-            state |= {f"cells {table}": " ".join(row) for row in session.run(f"SELECT * FROM {table}")}
+        return state_in(session, target, is_reader)
+
+
+def state_in(session: Any, target: Target, is_reader: bool = False) -> State:
+    state: State = {}
+    if target.engine != "sqlite" and not is_reader:
+        listing = "XA RECOVER" if target.is_mysql else "SELECT gid FROM pg_prepared_xacts"
+        state |= {f"row {row[-1]}": PREPARED for row in session.run(listing)}
+    for statement in (ROWS, *CATALOG["mysql" if target.is_mysql else target.engine]):
+        state |= {f"{kind} {name}": value for kind, name, value in session.run(statement)}
+    if BALLAST_ROWS:
+        state["ballast totals"] = " ".join(session.run("SELECT sum(n), sum(length(pad)) FROM ballast")[0])
+    for table in [key.split()[1] for key in state if key.startswith("table ")]:
+        state |= {f"cells {table}": " ".join(row) for row in session.run(f"SELECT * FROM {table}")}
     return state

@@ -22,7 +22,7 @@ STEPS = {
     "parameters": ("set-parameter:1", "set-parameter:1"),
     "patches": ("patch:0", "patch:0"),
     "snapshots": ("snapshot:1", "snapshot:1"),
-    "queries of the past": ("query-the-past:0", ""),
+    "queries of the past": ("query-the-past:0 export:1", "run-on-the-past:0 export:0"),
     "backtracking": ("backtrack:0", "backtrack:0"),
     "restores with the original's settings": ("restore:1", "restore-snapshot:1"),
     "clones": ("clone:1", "restore-or-clone:2"),
