@@ -514,8 +514,10 @@ PARTS = [
     Part("replication-notices", LONG, 30, 900, scripts("Replication", notices=""), needs=("aws",)),
     Part("postgresql-outside-long", LONG, 220, 2400, scripts("Replication", postgresql_outside="", postgresql_api=""),
          needs=("aws",)),
-    Part("postgresql-guide", LONG, 240, 2400, scripts("Replication", postgresql_guide=""), needs=("aws",),
-         reads_manual=True),
+    Part("postgresql-guide", LONG, 180, 2400,
+         scripts("Replication", postgresql_guide="") + f'; PATH="$(realpath {servers("17.10")}):$PATH"; '
+         + scripts("Replication", postgresql_guide="replication"),
+         needs=WITH_PROXY, reads_manual=True),
     Part("postgresql-rewinds", LONG, 330, 3000,
          scripts("Replication", postgresql_rewinds="undo keeps_data interrupted copies regions versions major_upgrade "
                  "blue_green"), needs=(*WITH_PROXY, "postgresql-versions")),

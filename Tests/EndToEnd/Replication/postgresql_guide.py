@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
 """Runs the commands of the PostgreSQL migration guide, and plants the faults that `borealis cutover` must refuse.
 
-The source is a plain server, and the target a cluster of a service. Neither user is a superuser.
+The source is a plain server, and the target a cluster of a service. Neither user is a superuser. The source has
+Debian's version. The other servers have the version of an `initdb` on the PATH, if there is one.
 
 Usage: postgresql_guide.py BINARY [SCENARIO...]
 """
 
 import contextlib
+import os
 import re
 import signal
+import shutil
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -26,12 +29,15 @@ from postgresql_move import (
     plain_source,
 )
 from support.checks import contains, equal, expect
+from support.exported import Exported
 from support.login import PASSWORD, Login
 from support.outside_postgresql import OutsidePostgreSQL
 from support.scenarios import run_scenarios
 from support.service import Service
+from support.system import free_port
 from support.waiting import wait_until
 
+PROGRAMS: str = os.path.dirname(shutil.which("initdb") or "")
 COMPARE: str = "4. Compare"
 REOPENED: str = "The source is open again"
 PUBLISH_ALL: str = "ALTER PUBLICATION borealis_cutover SET (publish = 'insert, update, delete, truncate')"
@@ -97,20 +103,28 @@ def prepared(binary: str) -> Iterator[Move]:
 
 
 def dump(move: Move) -> None:
+    """The database moves in with a dump, and out with an export."""
     move.is_open()
     move.guide.run("Moving with a dump", "Loading a dump")
     equal(contents(connect(move.target)), contents(connect(move.source)))
     as_app(move.target).sql("INSERT INTO orders (account) VALUES (1); REFRESH MATERIALIZED VIEW totals")
+    left, plain = contents(connect(move.target)), replace(move.target, host="127.0.0.1", port=free_port())
+    commands = move.guide.commands("With an export").replace("5433", str(plain.port))
+    commands = commands.replace("/srv", str(move.service.work))
+    commands = commands.replace("/var/lib/borealis/rds", str(move.service.directory))
+    with Exported(move.guide.finish(move.guide.start(commands))):
+        equal(contents(connect(plain)), left)
 
 
 def replication(move: Move) -> None:
     """The application moves in and out again under load."""
     guide = move.guide
-    with Application(move.source) as application, OutsidePostgreSQL() as outside:
+    with Application(move.source) as application, OutsidePostgreSQL(programs=PROGRAMS) as outside:
         said = guide.run(*REPLICATION, COMPARE)
         contains(said, "materialized view public.totals", "a move of its own: postgres", "has the same rows")
-        # A dump changes the order of this table's columns, which is the only difference.
-        equal(re.findall(r"note: (.*), and DDL is not", said), ["the relation public.private_notes differs"])
+        # A dump changes the order of this table's columns, and a later server may have a later extension.
+        differing = set(re.findall(r"note: (.*), and DDL is not", said)) - {"the extension citext differs"}
+        equal(differing, {"the relation public.private_notes differs"})
         print(guide.run(SWITCH).splitlines()[-1])
         as_app(move.source).denied("SELECT 1", "too many connections")
         move.superuser.denied("DELETE FROM orders", "read-only transaction")
@@ -121,7 +135,7 @@ def replication(move: Move) -> None:
 
         back = replace(outside.login, database="shop")
         guide.name(move.target, back)
-        guide.run("Moving out")
+        guide.run("With a dump or replication")
         guide.copy_roles(back)
         guide.run(*REPLICATION, SWITCH)
         arrived = contents(application.move(back)[1])
