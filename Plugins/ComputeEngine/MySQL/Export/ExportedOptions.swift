@@ -10,7 +10,7 @@
     /// The cluster's defaults that applications can notice.
     private static let keptDefaults: Set<String> = [
       "character_set_server", "collation_server", "log_bin_trust_function_creators", "local_infile",
-      "max_allowed_packet", "max_connections",
+      "max_allowed_packet",
     ]
 
     private let directory: String
