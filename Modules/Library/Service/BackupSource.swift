@@ -240,6 +240,7 @@ package struct BackupSource: Sendable {
     case .running, .archived:
       return "It has every commit that was acknowledged before this command began. The cluster is still running, so "
         + "its later commits are missing."
+        + (file?.region == nil ? "" : " A secondary Region also lacks the commits that it had not received yet.")
     case .unknown, .stopped, .incomplete: break
     }
     let last: UInt64? = directory.flatMap { BackupState.load(from: $0)?.end }
@@ -251,6 +252,11 @@ package struct BackupSource: Sendable {
       throw ControlError(
         "the cluster stopped at LSN \(last), but its backup ends earlier. Start the cluster so that it archives its "
           + "last commits, or specify lsn:\(point.commit.lsn) for the last commit in the backup")
+    }
+    // The record of one directory says nothing about the other machines that can open the volume.
+    guard file?.host == nil, file?.storage == nil, file?.nodes == nil, file?.region == nil else {
+      return "This is the last commit before the writer in this directory was stopped. If a writer has run on another "
+        + "machine or in another Region since, that one has later commits."
     }
     return "This is the last commit before the cluster was stopped."
   }
