@@ -133,7 +133,7 @@ def interrupt(w: Workspace, number: signal.Signals) -> None:
 
 def postgresql(w: Workspace) -> None:
     parameters = ["wal_level=logical", "max_prepared_transactions=5", "work_mem=7MB", "full_page_writes=off"]
-    parameters += ["shared_preload_libraries=pg_stat_statements", "archive_mode=on", "archive_command=true"]
+    parameters += ["shared_preload_libraries=auto_explain", "archive_mode=on", "archive_command=true"]
     login = start(w, "postgresql", *parameters)
     first = fill(login)
     w.tool("snapshot", "shop", "first")
@@ -144,6 +144,7 @@ def postgresql(w: Workspace) -> None:
         "ALTER SUBSCRIPTION feed ENABLE",
         "ALTER SYSTEM SET fsync = off",
         "ALTER SYSTEM SET ssl = on",
+        "ALTER SYSTEM SET shared_preload_libraries = pg_stat_statements, pg_cron",
         "ALTER SYSTEM SET random_page_cost = 1.5",
         "UPDATE orders SET item = 'changed' WHERE id % 7 = 0",
         "BEGIN; INSERT INTO orders VALUES (30000, 'prepared'); PREPARE TRANSACTION 'open'",
@@ -157,7 +158,8 @@ def postgresql(w: Workspace) -> None:
     interrupt(w, signal.SIGKILL)
     login.sql("INSERT INTO orders VALUES (20000, 'last')")
     said, plain = export(w, login, "shop", "plain")
-    contains(said, "feed (slot feed)", "left out: consumer", "'open'", "archive_mode, fsync, full_page_writes, ssl")
+    contains(said, "feed (slot feed)", "left out: consumer", "'open'")
+    contains(said, "archive_mode, fsync, full_page_writes, shared_preload_libraries, ssl")
     with Exported(said) as server:
         contains(server.log(), "database system was shut down at")
         equal(rows_of(plain), rows_of(login))
@@ -204,6 +206,16 @@ def standby(w: Workspace) -> None:
         expect(has_page_image("on"), "the standby has received no page image")
 
 
+def follow(server: Exported, login: Login, engine: str, position: str) -> None:
+    """Makes an export a replica of its cluster."""
+    options = [f"HOST = '{login.host}'", f"PORT = {login.port}", f"USER = '{login.user}'", "SSL = 1"]
+    options += [f"PASSWORD = '{login.password}'", "AUTO_POSITION = 1" if engine == "mysql" else "USE_GTID = slave_pos"]
+    if engine == "mariadb":
+        server.administer(f"SET GLOBAL gtid_slave_pos = '{position}'")
+    change, prefix = ("REPLICATION SOURCE", "SOURCE") if engine == "mysql" else ("MASTER", "MASTER")
+    server.administer(f"CHANGE {change} TO {', '.join(f'{prefix}_{one}' for one in options)}; START REPLICA")
+
+
 def mysql_family(w: Workspace, engine: str) -> None:
     login = start(w, engine, "time_zone=Europe/Berlin", "event_scheduler=ON")
     fill(login)
@@ -232,7 +244,10 @@ def mysql_family(w: Workspace, engine: str) -> None:
         equal(server.administer("SELECT user FROM mysql.user WHERE user LIKE 'borealis%' OR plugin LIKE 'AWS%'"), "")
         equal(server.administer("SHOW PROCEDURE STATUS LIKE 'rds%'; SHOW TABLES FROM mysql LIKE 'rds%'"), "")
         equal(server.administer("SELECT name FROM mysql.func; SHOW DATABASES LIKE 'query_rewrite'"), "")
-        server.administer("XA COMMIT 'open'; ALTER USER reports IDENTIFIED BY 'new-password'")
+        follow(server, login, engine, position)
+        login.sql("INSERT INTO orders VALUES (20000, 'later')")
+        plain.sees("SELECT item FROM orders WHERE id = 20000", "later")
+        server.administer("STOP REPLICA; XA COMMIT 'open'; ALTER USER reports IDENTIFIED BY 'new-password'")
         equal(plain.sql("SELECT item FROM orders WHERE id = 30000"), "prepared")
     login.sql("XA ROLLBACK 'open'")
 
