@@ -447,6 +447,8 @@ PARTS = [
          needs_root=True),
     Part("service-upkeep", LONG, 300, 2400, aws("service_upkeep.py"), alone=True, needs=("aws", "etcd"),
          needs_root=True),
+    Part("service-imports", LONG, 400, 2400, aws("imports.py"), alone=True, needs=(*AWS_MYSQL, "etcd", "minio"),
+         needs_root=True),
     Part("service-plugins", LONG, 150, 1200, aws("service_plugins.py").replace("$BOREALIS", "$BUILD/CustomCommand"),
          alone=True, needs=("aws", "etcd"), needs_root=True, builds=("CustomCommand",)),
     Part("vanished-clients", LONG, 120, 1800, aws("vanished_clients.py"), alone=True,

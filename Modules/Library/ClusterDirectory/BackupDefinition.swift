@@ -233,6 +233,16 @@ extension BackupDefinition {
   package static func copy(from source: BackupHistory, to target: BackupHistory) async throws {
     if let (_, text) = try await newest(in: source) { _ = try await store(text, in: target) }
   }
+  /// Copies the definition of a backup, if it has one, without its encrypted secrets.
+  ///
+  /// Those of a service's cluster include the key of the service's authority, which must not leave with a copy.
+  package static func copyWithoutSecrets(from source: BackupHistory, to target: BackupHistory) async throws {
+    guard let (name, text) = try await newest(in: source) else { return }
+    var document: Document = try StoredJSON.decode(text, at: "the cluster definition \(source.place.address)/\(name)")
+    document.sealed = nil
+    _ = try await store(StoredJSON.encode(document) + "\n", in: target)
+  }
+
   /// Makes `text` the definition of a history, and returns the name of its object.
   package static func store(_ text: String, in history: BackupHistory) async throws(BackupSinkError) -> String {
     let (old, sink) = (try await names(in: history), history.place.sink)

@@ -13,8 +13,11 @@ package struct BackupState: Codable, Equatable, Sendable {
   package static func path(in directory: String) -> String { directory + "/backup.state" }
 
   /// Reads the file, and returns nil if it is absent or cannot be understood; blocks.
-  package static func load(from directory: String) -> BackupState? {
-    let state = try? JSONDecoder().decode(Self.self, from: Data(Files.bytes(of: path(in: directory))))
+  package static func load(from directory: String) -> BackupState? { load(file: path(in: directory)) }
+
+  /// Reads a copy of the file; blocks.
+  package static func load(file: String) -> BackupState? {
+    let state = try? JSONDecoder().decode(Self.self, from: Data(Files.bytes(of: file)))
     return state?.format == 1 ? state : nil
   }
   /// Updates the file; blocks.

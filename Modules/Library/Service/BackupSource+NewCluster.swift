@@ -63,9 +63,11 @@ extension BackupSource {
       }
       volume.place = shared?.place ?? volume.place
       let owner = "\(new.identifier) in \(target.path)"
-      let held = try wait {
-        try await history.readableOrigin(at: point, as: hold, for: owner, isCopied: isCopied, expires: expires, places)
+      var held = try wait {
+        try await history.readableOrigin(
+          at: point, as: hold, for: owner, isCopied: isCopied || mayLackHold, expires: expires, places)
       }
+      held.origin.isCopied = isCopied
       // An original that still exists must not be replaced with a damaged copy. A restore from the destination alone
       // does not wait for this, because it has no alternative.
       if replaced != nil, file != nil {
@@ -97,6 +99,7 @@ extension BackupSource {
     defer { volume.close() }
     try volume.inherit(origin.encoded)
     try lost?.apply(to: volume)
+    try editVolume(volume)
   }
   /// Releases the hold of a cluster that no longer exists, if the backup can be reached.
   package func release(hold: String, warnsOnFailure: Bool = true) {

@@ -41,12 +41,23 @@ package struct BackupSource: Sendable {
   var programSources: [BackupDestination] = []
   /// Throws if the creation of a cluster or of an export has been cancelled.
   package var checkCancellation: @Sendable () throws -> Void = {}
+  /// Changes the volume of a new cluster before its first start.
+  var editVolume: @Sendable (Volume) throws -> Void = { _ in }
+  /// Whether a clone is created even if the destination accepts no hold.
+  var mayLackHold: Bool = false
 
   package var places: KnownPlaces {
     KnownPlaces(([history.place] + programSources + sources + [.ofAnyKind]).map { $0.using(history.place.keys) })
   }
   /// Whether the directory of a running cluster was named.
   var isRunning: Bool { directory.map(ControlClient.isRunning) ?? false }
+  /// The LSN at which the cluster has stopped in order, unless another machine or Region can have continued.
+  var finalLSN: LSN? {
+    guard case .stopped(let lsn) = end, file?.storage == nil, file?.nodes == nil, file?.region == nil else {
+      return nil
+    }
+    return lsn
+  }
   private var retention: Duration? { directory == nil ? nil : .days(file?.backupDays ?? 1) }
 
   /// Opens a destination, or the destination of the cluster in a directory.

@@ -100,6 +100,12 @@ public final class LifecycleService: Sendable {
     (audit, store, log) = (supervisor.audit, supervisor.store, supervisor.log)
   }
 
+  /// Makes requests of a service that is already open.
+  init(over supervisor: Supervisor) {
+    (directory, options, self.supervisor) = (supervisor.layout.path, supervisor.options, supervisor)
+    (audit, store, log) = (supervisor.audit, supervisor.store, supervisor.log)
+  }
+
   /// The state of all machines, and a list of the clusters that lack a copy of their volume; nil on one machine.
   package var status: ServiceStatus? { supervisor.driver?.status(of: catalog) }
   package var check: ServiceCheck { ServiceCheck(supervisor) }

@@ -122,6 +122,11 @@ extension ServiceCheck {
       if let id = request.arguments["keys"].flatMap({ UInt64($0) }) {
         return [StoredJSON.encode(ControlReply.done(StoredJSON.encode(try supervisor.answer(keyReport: id))))]
       }
+      if let transfer = request.arguments["transfer"] {
+        return [
+          StoredJSON.encode(ControlReply.done(StoredJSON.encode(supervisor.answer(transfer: try decode(transfer)))))
+        ]
+      }
       let check = ServiceCheck(supervisor, limits: try decode(request.arguments["limits"] ?? ""))
       return [StoredJSON.encode(ControlReply.done(StoredJSON.encode(blocking { await check.report() })))]
     }

@@ -466,6 +466,31 @@ def restore_snapshot(d: API, number: int) -> None:
     check_or_move(d, start_restore(d, point), point, number)
 
 
+@operation("history", weight=2, when=snapshots)
+def import_snapshot(d: API, number: int) -> None:
+    """Copies a snapshot out of the service, imports the copy, and destroys it before the cluster is checked."""
+    point = pick(reversed(snapshots(d)), number // 3)
+    region, name = point.name.split(":")[3], point.name.split(":")[-1]
+    cluster = Cluster(f"copy{next(d.writers.numbers)}", region)
+    archive, password, key = (d.work / f"{cluster.name}.{kind}" for kind in ("archive", "password", "key"))
+    password.write_text("imported-Password-1")
+    d.tool("key", "create", f"file:{key}")
+    copy = ["--to", archive, "--region", region, "--key", f"file:{key}"]
+    d.tool("snapshot", "copy", d.service.directory, name, *copy)
+    options = ["--source-key", f"file:{key}", "--key", "orders" if d.is_encrypted else "none", "--region", region]
+    options += ["--master-username", d.master_user, "--password-file", password]
+    d.tool("import", d.service.directory, archive, cluster.name, *options)
+    shutil.rmtree(archive)
+    key.unlink()
+    cluster.instances[f"{cluster.name}-1"] = SMALL_CLASS
+    d.on(cluster, "modify_db_cluster", ApplyImmediately=True, **copy_options(d, point.version))
+    if number % 2:
+        d.kill_clusters()
+        d.keep_clients_writing()
+        d.settle()
+    check_or_move(d, cluster, point, number)
+
+
 @operation("history")
 def restore_or_clone(d: API, number: int) -> None:
     cluster = Cluster(f"copy{next(d.writers.numbers)}", d.production.region)

@@ -1,4 +1,5 @@
 import BorealisClusterDirectory
+import BorealisService
 import Foundation
 import Testing
 
@@ -17,6 +18,14 @@ struct FormatTests {
     #expect(catalog.snapshots.map(\.status) == [.available])
     #expect(catalog.globalClusters.first?.members.count == 2)
     #expect(catalog.retainedBackups.count == 1)
+  }
+
+  @Test func anImportKeepsEveryValue() throws {
+    let path: String = try #require(Bundle.module.resourcePath) + "/Fixtures/import-1/catalog.json"
+    let text: String = try String(contentsOfFile: path, encoding: .utf8)
+    let catalog: Catalog = try StoredJSON.decode(text, at: "catalog.json")
+    #expect(StoredJSON.encode(catalog) + "\n" == text)
+    #expect(catalog.importHolds?.map(\.source) == [try #require(catalog.clusters.first?.pendingImport).source])
   }
 
   @Test func theBackupOfTheCatalogKeepsEveryValue() throws {

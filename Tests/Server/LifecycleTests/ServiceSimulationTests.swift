@@ -54,6 +54,8 @@
         try await find(bug, during: .newNamedKey, as: "lost data")
       case .trustAbsentMachine: try await find(bug, during: .newDefaultKey, as: "lost data")
       case .ignoreKeyVersions: try await find(bug, during: .newVersion, as: "lost data")
+      case .skipAdmission: try await findInImport(bug, as: "unchecked roles")
+      case .releaseSourceEarly: try await findInImport(bug, as: "lost source")
       case .needAllKeys: try await find(bug, during: .denial, as: "no ")
       case .ignoreRevocation: try await find(bug, during: .denial, as: "no commit: single")
       }

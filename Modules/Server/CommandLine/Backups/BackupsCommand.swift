@@ -3,6 +3,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisLifecycle
 import BorealisService
 import Foundation
 
@@ -219,15 +220,29 @@ struct SnapshotCommand: ParsableCommand {
   /// `borealis snapshot copy`.
   struct Copy: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "copy", abstract: "Copy a snapshot to another destination as a self-contained backup.")
+      commandName: "copy", abstract: "Copy a snapshot to another destination as a self-contained backup.",
+      discussion: """
+        For a snapshot of a service, specify the directory of the running service or of one of its machines as the \
+        source. `borealis import` restores the copy in any service.
+        """)
     @OptionGroup var source: SourceOptions
     @Argument(help: "The name of the snapshot.") var name: String
     @Option(help: ArgumentHelp("The destination: a directory or s3://bucket/prefix.", valueName: "destination")) var to:
       String
     @Option(help: KeyName.helpForCopies) var key: String?
+    @Option(help: "The Region of a service's snapshot, if several Regions have one of that name.") var region: String?
 
     func run() throws {
-      let (plain, opened, name) = (try BackupDestination(written: to), try source.trying(key).open(), name)
+      let plain: BackupDestination = try BackupDestination(written: to)
+      let stored: SnapshotLocation? =
+        try ServiceCheck.isService(source.source)
+        ? TransferClient(directory: source.source).locate(snapshot: name, in: region) : nil
+      var options: SourceOptions = source
+      if let stored {
+        (options.source, options.backup) = (stored.location, stored.history)
+        options.keys.sourceKey += stored.keys
+      }
+      let (opened, name): (BackupSource, String) = (try options.trying(key).open(), name)
       let key = try KeyName.ofCopy(key, of: opened)
       if let key { try KeyName.check(key, isOutside: [plain.address]) }
       let keyring = try key.map { try KeyName.keyring($0, others: []) }
@@ -235,10 +250,20 @@ struct SnapshotCommand: ParsableCommand {
       let target = plain.using(keyring)
       let progress = ByteProgress("copied")
       let copy = try wait {
-        let copy = try await opened.history.copySnapshot(name, to: target, sources: opened.places.places) {
+        let copy = try await opened.history.copySnapshot(
+          stored?.name ?? name, to: target, sources: opened.places.places
+        ) {
           progress.show($0)
         }
-        try await BackupDefinition.copy(from: opened.history, to: copy)
+        guard let stored else {
+          try await BackupDefinition.copy(from: opened.history, to: copy)
+          return copy
+        }
+        try await BackupDefinition.copyWithoutSecrets(from: opened.history, to: copy)
+        // In the service's backup, a snapshot is named by its resource ID, which stays if the identifier is too long.
+        guard IdentifierRules.problem(of: name.lowercased()) == nil else { return copy }
+        try await copy.makeSnapshot(name, at: copy.resolve(.snapshot(stored.name)), KnownPlaces([copy.place]))
+        try await copy.deleteSnapshot(stored.name)
         return copy
       }
       progress.end()

@@ -44,6 +44,8 @@ public struct Catalog: Codable, Equatable, Sendable {
   var nameTemplate: String?
   /// The backups of deleted clusters that still exist.
   var retainedBackups: [RetainedBackup] = []
+  /// The imports that may have holds in their sources.
+  var importHolds: [ImportHold]?
   /// The resources that only the API module interprets, such as subnet groups, as JSON by kind and key.
   package var documents: [String: [String: String]] = [:]
 

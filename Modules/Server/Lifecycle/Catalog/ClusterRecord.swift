@@ -124,6 +124,8 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// Whether transactions are read-only by default, as on the side of a blue/green deployment that is not production.
   var isReadOnly: Bool?
   var origin: Origin?
+  /// The import from a backup outside the service, which takes the place of the backup that `origin` names.
+  var imported: ImportRecord?
   /// Whether the cluster is meant to replace the one that it was copied from.
   ///
   /// Any other restored or cloned cluster must not act on behalf of its source. It therefore starts without the

@@ -217,6 +217,8 @@ enum MachineRequest: Codable, Sendable {
   case fetch(version: String)
   /// Is refused unless the machine finds an object in the backup destination of the catalog.
   case findProbe(location: String, name: String)
+  /// Is refused unless the machine can read the source of an import.
+  case checkSource(ForeignBackup)
   case events([String])
   case control(host: String, line: String)
   case describe(host: String)

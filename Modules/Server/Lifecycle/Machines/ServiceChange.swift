@@ -11,6 +11,8 @@ enum ServiceChange: Codable, Sendable {
   case moveVolume(cluster: String, from: String, to: String?)
   /// Asks for the progress of such a move, without beginning another one.
   case awaitMove(cluster: String, from: String)
+  /// Is answered with one line, which is a `TransferReply`.
+  case transfer(TransferRequest)
 }
 
 extension FleetDriver {
@@ -23,6 +25,7 @@ extension FleetDriver {
   private func perform(_ change: ServiceChange) throws -> [String] {
     switch change {
     case .finishUpgrade: return try finishUpgrade()
+    case .transfer(let request): return [StoredJSON.encode(supervisor.answer(transfer: request))]
     case .moveVolume(let cluster, let source, let target):
       var begun: (cluster: ClusterRecord, target: String)?
       try supervisor.change { begun = try $0.moveVolume(of: cluster, from: source, to: target, view(of: $0)) }

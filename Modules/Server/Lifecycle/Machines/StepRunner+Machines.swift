@@ -13,7 +13,7 @@ extension StepRunner {
       try createVolume(
         from: record.startingPoint.map { try platform.commit(of: $0, for: self) },
         isCopied: record.startingPoint?.isCopied == true, driver)
-      if let origin = record.startingPoint { post("DB cluster \(origin.isCopied ? "restored" : "cloned")", "creation") }
+      if let origin = record.startingPoint { postCreation(from: origin) }
       try update { current in
         current.phase = .prepared
         if target.deployment != nil { current.placement?.isInDeployment = true }

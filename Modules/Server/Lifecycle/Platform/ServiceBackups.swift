@@ -17,6 +17,10 @@ protocol ServiceBackups {
   func lastCommitTime(in backup: ClusterBackup) throws -> UInt64?
   /// Waits until the cluster of a directory has archived its commits.
   func awaitArchive(of directory: String) throws
+  /// Returns whether a backup has a restorable commit, and needs no backup in another destination.
+  func isSelfContained(_ backup: ClusterBackup) throws -> Bool
+  /// Releases the holds of an import in its source.
+  func release(_ hold: ImportHold) throws
 }
 
 /// A commit in a backup, from which the volume of a cluster on several machines can be created.
@@ -63,4 +67,12 @@ extension SystemPlatform {
   }
   func lastCommitTime(in backup: ClusterBackup) throws -> UInt64? { try backup.lastCommit()?.point.described.time }
   func awaitArchive(of directory: String) throws { _ = try BackupSource(directory, named: nil, for: .latest) }
+
+  func isSelfContained(_ backup: ClusterBackup) throws -> Bool {
+    let summaries: [BackupSummary] = try backup.histories().map { try $0.summary() }.filter { !$0.windows.isEmpty }
+    return summaries.max { $0.windows.last?.to.time ?? 0 < $1.windows.last?.to.time ?? 0 }
+      .map { $0.source?.isNeeded != true } ?? false
+  }
+
+  func release(_ hold: ImportHold) throws { try hold.source.releaseHolds(of: hold.hasOwner) }
 }

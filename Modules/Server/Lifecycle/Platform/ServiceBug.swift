@@ -58,4 +58,8 @@ enum ServiceBug: CaseIterable, Sendable {
   case needAllKeys
   /// Storage nodes that have stopped because their key was denied stay stopped when it returns.
   case ignoreRevocation
+  /// An imported cluster gets clients although its roles have not been checked.
+  case skipAdmission
+  /// The hold on the source of an import is released as soon as the cluster is available.
+  case releaseSourceEarly
 }

@@ -7,7 +7,7 @@ import BorealisClusterDirectory
 enum ClusterStep: Equatable, Sendable {
   /// The part of a cluster that a step changes; failures and retry delays are tracked for each subject.
   enum Subject: Hashable, Sendable {
-    case directory, start, stop, masterUser, parameters, settings, proxy, command, deployment, regions
+    case directory, start, stop, masterUser, parameters, settings, proxy, command, deployment, regions, source
     case instance(String)
     case endpoint(String)
     case snapshot(String)
@@ -38,6 +38,8 @@ enum ClusterStep: Equatable, Sendable {
   case removeEndpoint(String)
   case forgetEndpoint(String)
   case snapshot(String)
+  /// Makes an imported cluster independent of its source.
+  case finishImport
   /// Takes a blue/green deployment to its next phase.
   case advance(BlueGreenRecord)
   /// Ends the cluster's part in a blue/green deployment that no longer replicates or no longer exists.
@@ -61,6 +63,7 @@ enum ClusterStep: Equatable, Sendable {
     case .setUpDatabase, .setPassword: .masterUser
     case .set(let subject, _): subject
     case .forgetRegion: .regions
+    case .finishImport: .source
     case .setNames, .recordVersion: .settings
     case .addInstance(let instance), .modifyInstance(let instance, _): .instance(instance.id)
     case .removeInstance(let id), .confirmInstance(let id), .forgetInstance(let id): .instance(id)
@@ -154,7 +157,7 @@ struct ClusterPlan {
     guard record.phase == .created else {
       // A secondary cluster is ready only when it has copied the primary's database, including the user accounts.
       let isReady = status.instances.contains(where: \.acceptsClients) && seen.localRegion?.knownState != .copying
-      return (isReady ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
+      return (isReady && record.failure == nil ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
     }
     let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
     let changes: [ClusterStep.Subject: [String: String]] = settingChanges
@@ -191,7 +194,7 @@ struct ClusterPlan {
     }
     let (additions, removals) = instanceSteps(status)
     steps += additions + endpointSteps(status) + removals
-    return steps + record.commands.prefix(1).filter(isPossible).map(ClusterStep.perform)
+    return steps + record.commands.prefix(1).filter(isPossible).map(ClusterStep.perform) + importSteps(status)
   }
 
   private var deploymentSteps: [ClusterStep] {

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisService
 import BorealisSystem
 
 /// The state that the catalog requests for one cluster, translated into the settings of a cluster directory.
@@ -43,7 +44,9 @@ struct ClusterTarget: Equatable, Sendable {
     service = catalog.service(for: record)
     // On several machines, the gateways enforce the security groups, so `allow` is empty. A host then admits only the
     // service's machines, which need no entry.
-    allow = service == nil ? catalog.allowedNetworks(of: record).map { $0 + standby } : []
+    // An imported database admits no other machine until its roles have been checked.
+    let isUnchecked: Bool = record.imported != nil && record.phase != .created
+    allow = service == nil ? catalog.allowedNetworks(of: record).map { isUnchecked ? [] : $0 + standby } : []
     isPaused = catalog.isPaused(record)
     storageLimit = record.storageLimit ?? catalog.storageLimit
     let hasInstances = record.instances.contains { !$0.isDeleting }
@@ -61,7 +64,8 @@ struct ClusterTarget: Equatable, Sendable {
     }
     let addresses: [String] = proxies.flatMap { [$0.address, $0.readerAddress] }
     dnsNames = service == nil ? names : (names ?? []) + addresses + (inherited ?? [])
-    sourceKeys = record.keyName != nil && (record.origin != nil || service != nil) ? catalog.allKeys : []
+    let ownKeys: [String] = record.keyName != nil && (record.origin != nil || service != nil) ? catalog.allKeys : []
+    sourceKeys = ownKeys + (record.pendingImport?.source.keys ?? [])
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
     isReplicating = global?.members.count ?? 0 > 1 && record.failure == nil
     // A restore or a clone must not act on behalf of its source, for example by consuming the changes of the source's
@@ -167,6 +171,10 @@ struct ClusterTarget: Equatable, Sendable {
         || !Set(file.instances.map(\.identifier)).isSuperset(of: known.only ?? known.allExcept ?? [])
     }
     (file.backupTo, file.region) = (record.backupLocation, old.region ?? region)
+    if let imported = record.imported {
+      file.backupSources = imported.isComplete || imported.source.sources.isEmpty ? nil : imported.source.sources
+      file.otherKeys?.removeAll(where: imported.source.keys.contains)
+    }
     file.setKey(key ?? old.key, reading: sourceKeys)
     return settingsApplied(to: file)
   }

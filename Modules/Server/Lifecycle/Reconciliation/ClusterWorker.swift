@@ -234,6 +234,7 @@ extension ClusterStep.Subject {
     case .settings: "The modification of the cluster"
     case .deployment: "A step of the blue/green deployment"
     case .regions: "The removal of a former member of the global cluster"
+    case .source: "The completion of the import"
     case .command: "An operation"
     case .instance(let id): "The change of instance \(id)"
     case .endpoint(let id): "The change of endpoint \(id)"

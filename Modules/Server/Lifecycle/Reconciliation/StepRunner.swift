@@ -24,7 +24,8 @@ struct StepRunner {
     case .stop: if process.stop(seconds: 10), record.isStopped { post("DB cluster stopped", "notification") }
     case .kill: try process.kill()
     case .destroy: try destroy()
-    case .setUpDatabase, .setPassword: try setUpMasterUser()
+    case .setUpDatabase, .setPassword: if try admit() { try setUpMasterUser() }
+    case .finishImport: try finishImport()
     case .set(_, let values): try set(values)
     case .forgetRegion(let name): try process.send(.global(.detach(name)))
     case .setNames:
@@ -105,6 +106,10 @@ struct StepRunner {
     supervisor.log.add(message, category, of: record, instance: instance)
   }
 
+  func postCreation(from origin: ClusterRecord.Origin) {
+    post("DB cluster \(origin.isCopied || record.imported != nil ? "restored" : "cloned")", "creation")
+  }
+
   // MARK: The directory and the process
 
   private func prepare() throws {
@@ -113,7 +118,7 @@ struct StepRunner {
       if let origin = record.startingPoint {
         let (source, point) = try resolve(origin)
         _ = try source.makeCluster(file, in: directory, at: point, isCopied: origin.isCopied)
-        post("DB cluster \(origin.isCopied ? "restored" : "cloned")", "creation")
+        postCreation(from: origin)
       } else {
         try ClusterDirectory.prepare(directory)
         try file.save(in: directory)
@@ -124,6 +129,7 @@ struct StepRunner {
     try update { $0.phase = .prepared }
   }
   func resolve(_ origin: ClusterRecord.Origin) throws -> (source: BackupSource, point: ArchivedPoint) {
+    if let imported = record.imported { return try imported.source.open() }
     let reference = BackupReference(cluster: origin.cluster, location: origin.backupLocation)
     let backup = ClusterBackup(reference, keys: target.sourceKeys, supervisor)
     // An earlier attempt may have restored this cluster into a directory that was lost before the first start. The hold
@@ -209,7 +215,10 @@ struct StepRunner {
     // backup must not prevent the deletion. `borealis restore` does not need the recorded commit.
     var last: UInt64?
     do {
-      if record.firstAvailable != nil { last = try platform.lastCommitTime(in: ClusterBackup(of: record, supervisor)) }
+      // The backup of an unfinished import needs the source, whose hold is released now.
+      if record.firstAvailable != nil, record.pendingImport == nil {
+        last = try platform.lastCommitTime(in: ClusterBackup(of: record, supervisor))
+      }
     } catch {
       post("The backup cannot be read now, so only `borealis restore` will be able to restore it: \(error)", "backup")
     }

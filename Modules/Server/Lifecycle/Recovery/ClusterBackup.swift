@@ -16,10 +16,14 @@ struct ClusterBackup: Sendable {
     (self.reference, self.keys, self.supervisor) = (reference, keys, supervisor)
   }
   init(of record: ClusterRecord, _ supervisor: Supervisor) {
-    self.init(record.backup, keys: record.keyName == nil ? [] : supervisor.store.current.allKeys, supervisor)
+    let keys: [String] = record.keyName == nil ? [] : supervisor.store.current.allKeys
+    self.init(record.backup, keys: (record.pendingImport?.source.keys ?? []) + keys, supervisor)
   }
 
-  fileprivate func histories() throws -> [BackupSource] {
+  /// The resource ID of the cluster.
+  var cluster: String { reference.cluster }
+
+  func histories() throws -> [BackupSource] {
     try BackupSource.existing(at: reference.location, keys: keys)
   }
   /// Whether the cluster exists, and has lost neither its directory nor its volume.

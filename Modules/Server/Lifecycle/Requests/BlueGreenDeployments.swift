@@ -130,6 +130,7 @@ extension LifecycleService {
         "A blue/green deployment needs an aurora-postgresql cluster that has never been in a global cluster.")
     }
     try catalog.checkIsInNoDeployment(cluster, toDo: "begin another one")
+    try cluster.checkIsNotImporting()
     try catalog.checkReplicatesLogically(cluster)
     try checkIsIdle(cluster)
   }

@@ -97,6 +97,7 @@ extension Catalog {
   fileprivate func backtrackable(_ cluster: ClusterRecord) throws(LifecycleError) -> ClusterRecord {
     let cluster = try started(cluster)
     try checkIsInNoDeployment(cluster, toDo: "backtrack")
+    try cluster.checkIsNotImporting()
     guard cluster.backtrackWindowSeconds > 0 else {
       throw cluster.stateError("has no backtrack window. Set one, or restore the cluster to a point in time.")
     }

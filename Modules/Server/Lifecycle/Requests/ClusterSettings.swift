@@ -120,6 +120,7 @@ public struct ClusterSettings: Sendable {
       return
     }
     try catalog.checkIsAlone(cluster, toDo: "be upgraded to another major version")
+    try cluster.checkIsNotImporting()
     guard isRunning, cluster.commands.isEmpty else {
       throw cluster.stateError("must be available and have an instance to be upgraded.")
     }

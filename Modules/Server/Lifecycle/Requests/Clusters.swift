@@ -262,7 +262,7 @@ extension Catalog {
     return self.cluster(id: cluster.id) ?? cluster
   }
 
-  fileprivate func unusedClusterIdentifier(_ identifier: String, in region: String) throws(LifecycleError) -> String {
+  func unusedClusterIdentifier(_ identifier: String, in region: String) throws(LifecycleError) -> String {
     let identifier = try Self.check(identifier: identifier, of: .cluster)
     guard (try? cluster(identifier, in: region)) == nil else {
       throw LifecycleError(.alreadyExists, .cluster, "Cluster \(identifier) already exists. Choose another identifier.")

@@ -66,6 +66,7 @@ extension Catalog {
       guard primary.serverless?.minimum != 0, primary.backtrackWindowSeconds == 0 else {
         throw refusal("its primary can pause or backtrack; give that at least 0.5 ACU and a backtrack window of 0")
       }
+      try primary.checkIsNotImporting()
       guard primary.origin?.isCopied != false else {
         throw refusal("its primary is a clone, which cannot be replicated; restore a full copy and use that")
       }

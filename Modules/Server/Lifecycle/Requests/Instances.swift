@@ -175,7 +175,7 @@ extension LifecycleService {
     return result
   }
 
-  private func unusedInstanceIdentifier(_ identifier: String, in region: String) throws(LifecycleError) -> String {
+  func unusedInstanceIdentifier(_ identifier: String, in region: String) throws(LifecycleError) -> String {
     let identifier = try Catalog.check(identifier: identifier, of: .instance)
     guard (try? instance(identifier, in: region)) == nil else {
       throw LifecycleError(

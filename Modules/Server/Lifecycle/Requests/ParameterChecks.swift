@@ -69,6 +69,13 @@ extension InstalledEngine {
     }
   }
 
+  /// Returns whether a parameter group may have a value with which a server has already run; blocks.
+  func allows(_ name: String, _ value: String) -> Bool {
+    AuroraParameters.translated([name: value], for: engine).allSatisfy { name, value in
+      (try? checkRules(name, value)) != nil && (try? checkAccess(name, value, parameters()[name])) != nil
+    }
+  }
+
   /// Applies the engine's own validation, which also holds for clusters outside the API service.
   private func checkRules(_ name: String, _ value: String) throws(ServerError) {
     switch installation {

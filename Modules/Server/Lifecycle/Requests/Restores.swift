@@ -165,6 +165,7 @@ extension Catalog {
   fileprivate func restorable(_ cluster: ClusterRecord) throws(LifecycleError) -> ClusterRecord {
     let cluster = try changeable(cluster)
     try cluster.checkHasNotFailed()
+    try cluster.checkIsNotImporting()
     guard cluster.pendingOrigin == nil else {
       throw cluster.stateError("does not have its data yet. Try again when it has an available instance.")
     }

@@ -90,6 +90,7 @@ extension LifecycleService {
   /// That is the cluster itself, unless it is a secondary cluster. A secondary may lag, so its primary is returned.
   func ownerOfLatestBackup(of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) -> ClusterRecord {
     try cluster.checkHasNotFailed()
+    try cluster.checkIsNotImporting()
     if let global = catalog.globalCluster(of: cluster), catalog.promotion(in: global) != nil {
       throw cluster.stateError("is a part of a global cluster that is changing its primary. Try again after that.")
     }

@@ -60,13 +60,19 @@
   }
 
   extension MySQLEngine {
-    /// Runs `ALTER USER` statements for the master user on the writer of this process; blocks.
-    package func alterMasterUser(_ statements: [String]) throws(SQLError) {
+    /// Opens a session of the cluster's account on the writer of this process; blocks.
+    func writerSession() throws(SQLError) -> MySQLSession {
       guard let writer = servers.first(where: { !$0.configuration.settings.isReader && $0.isRunning }) else {
         throw SQLError(.unavailable, "the writer is not running in this directory")
       }
       let session: MySQLSession = try MySQLSession(writer.target())
       try session.execute(KeptConnection.preamble)
+      return session
+    }
+
+    /// Runs `ALTER USER` statements for the master user on the writer of this process; blocks.
+    package func alterMasterUser(_ statements: [String]) throws(SQLError) {
+      let session: MySQLSession = try writerSession()
       try AccountChange(flavor: options.flavor, statements: statements, accounts: [(options.superuser, "%")])
         .apply { sql throws(SQLError) in try session.query(sql) }
     }

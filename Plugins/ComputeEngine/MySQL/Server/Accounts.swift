@@ -53,10 +53,13 @@
           + "ACCOUNT UNLOCK PASSWORD EXPIRE NEVER\(policy)",
       ]
     }
-    private func grants(to account: String) -> [String] {
-      let changes =
-        "INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE VIEW, CREATE ROUTINE, "
-        + "ALTER ROUTINE, EVENT, TRIGGER"
+    /// The privileges that change a database.
+    static let changes: String =
+      "INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE VIEW, CREATE ROUTINE, "
+      + "ALTER ROUTINE, EVENT, TRIGGER"
+
+    /// Returns the global privileges of the master user, separated by commas.
+    static func masterPrivileges(_ flavor: MySQLFlavor) -> String {
       let others =
         "SELECT, RELOAD, PROCESS, SHOW DATABASES, CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, "
         + "REPLICATION SLAVE, REPLICATION CLIENT, SHOW VIEW, CREATE USER"
@@ -64,11 +67,15 @@
         flavor == .mysql
         ? "CREATE ROLE, DROP ROLE, ROLE_ADMIN, SHOW_ROUTINE, XA_RECOVER_ADMIN, APPLICATION_PASSWORD_ADMIN"
         : "DELETE HISTORY, SLAVE MONITOR"
-      let grant = "GRANT \(changes), \(others), \(own) ON *.* TO \(account) WITH GRANT OPTION"
+      return "\(changes), \(others), \(own)"
+    }
+
+    private func grants(to account: String) -> [String] {
+      let grant = "GRANT \(Self.masterPrivileges(flavor)) ON *.* TO \(account) WITH GRANT OPTION"
       // Write access to the grant tables would let the user gain every privilege, so it is revoked on MySQL. MariaDB
       // cannot exclude a database from a global grant, so the user keeps that access there.
       guard flavor == .mysql else { return [grant] }
-      return [grant] + ["mysql", "query_rewrite"].map { "REVOKE \(changes) ON \($0).* FROM \(account)" }
+      return [grant] + ["mysql", "query_rewrite"].map { "REVOKE \(Self.changes) ON \($0).* FROM \(account)" }
     }
   }
 #endif

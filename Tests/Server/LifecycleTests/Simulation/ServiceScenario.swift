@@ -93,7 +93,7 @@
       world.hosts.first { $0.network.prefix == cluster && $0.commits }
     }
 
-    private func endure(_ fault: Fault) throws {
+    func endure(_ fault: Fault) throws {
       let leading = users.leader?.machine ?? world.machines[0]
       let drawn = any(world.machines + [leading])
       let victim = fault == .overload ? writer(of: "single")?.machine ?? drawn : drawn

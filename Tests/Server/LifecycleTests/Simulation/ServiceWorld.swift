@@ -32,6 +32,8 @@
     var hosts: [SimulatedHost] = []
     var volumes: [String: Volume] = [:]
     var etcd: [String: String] = [:]
+    /// The sources of the imported clusters, by the names of those clusters.
+    var imports: [String: SimulatedImport] = [:]
 
     var destination = Health.working
     var isEtcdSilent = false

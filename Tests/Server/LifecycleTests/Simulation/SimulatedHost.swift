@@ -150,6 +150,7 @@
       guard machine.sees(SharedDestinations(ofHostIn: directory).marks) else { return }
       if machine.equipment.hasShare {
         volume.hasBackup = true
+        if world.destination == .working { world.imports[network.prefix]?.archive(at: world.now) }
       } else if volume.hasBackup {
         world.fail("misplaced backup: \(network.prefix) continues it on the disk of \(machine.name)")
       }
@@ -237,7 +238,8 @@
       }
       return """
         {"identifier": "", "engine": "", "replication": "", "epoch": 1, "vdl": 1, "groups": 1, "nodes": [],
-        "endpoints": [], "failovers": [], "instances": [\(instances.joined(separator: ","))],
+        "endpoints": [], "failovers": [], \(world.imports[network.prefix]?.status(at: world.now) ?? "")
+         "instances": [\(instances.joined(separator: ","))],
         "redundancy": {"requiredCopies": 6, "availableCopies": \(2 * world.machines.count(where: reachesNodes)),
         "hasWriteQuorum": \(hasQuorum)}}
         """

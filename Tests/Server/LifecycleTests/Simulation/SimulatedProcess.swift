@@ -3,6 +3,7 @@
   import BorealisClusterDirectory
   import BorealisEncryption
   import BorealisMachines
+  import BorealisService
   import BorealisSystem
   import Foundation
 
@@ -182,8 +183,8 @@
     }
     func perform(_ operation: ManagementOperation, in directory: String) throws -> [String: String] {
       let keys: [String] = ["key", "keys"].compactMap { operation.arguments[$0] }
-      _ = try forward(([operation.name] + keys).joined(separator: "\n"), to: directory)
-      return [:]
+      let lines: [String] = try forward(([operation.name] + keys).joined(separator: "\n"), to: directory)
+      return try lines.first.map { try JSONDecoder().decode([String: String].self, from: Data($0.utf8)) } ?? [:]
     }
     private func forward(_ line: String, to directory: String) throws -> [String] {
       guard let tunnel = tunnels[directory] else {
@@ -200,6 +201,9 @@
     func deliver(_ line: String, to directory: String) throws -> [String] {
       guard let host = host(in: directory), host.takesRequests else { throw ControlError("the host is not running") }
       try changeKeys(line, of: host)
+      if let results = try world.imports[host.network.prefix]?.perform(line, on: host, at: world.now) {
+        return [StoredJSON.encode(results)]
+      }
       return line == "status" ? [host.status] : []
     }
 
@@ -219,7 +223,7 @@
     }
     func commit(of origin: ClusterRecord.Origin, for runner: StepRunner) throws -> any RestorableCommit {
       try useDestination(for: 50...600)
-      return Commit(leader: self)
+      return Commit(leader: self, source: world.imports[runner.record.id])
     }
     func lastCommit(for runner: StepRunner) throws -> (commit: any RestorableCommit, time: UInt64)? {
       try useDestination(for: 50...600)
@@ -231,13 +235,25 @@
     }
     func awaitArchive(of directory: String) throws { try useDestination() }
 
+    func isSelfContained(_ backup: ClusterBackup) throws -> Bool {
+      try useDestination()
+      return world.imports[backup.cluster]?.isInBackup(at: world.now) == true
+    }
+
+    func release(_ hold: ImportHold) throws {
+      try useDestination()
+      world.imports[hold.cluster]?.isHeld = false
+    }
+
     /// Takes the steps of `BackupSource.makeCluster` that can fail.
     private struct Commit: RestorableCommit {
       let leader: SimulatedProcess
+      var source: SimulatedImport?
 
       func createVolume(_ file: ClusterFile, in directory: String, isCopied: Bool, isRecovery: Bool) throws {
         try leader.useDestination(for: 200...3000)
         try leader.writing { try RestoreTarget.checkIsEmpty(directory) }
+        if leader.isAlive { source?.isHeld = true }
         let isOpen = waitUntil(seconds: 10) {
           leader.world.machines.count { leader.serves(file.identifier, $0, at: file.nodes ?? []) } == 3
         }

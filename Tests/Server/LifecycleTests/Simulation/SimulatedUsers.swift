@@ -69,6 +69,11 @@
     }
 
     func create(_ name: String, zones: [String], pauses: Bool = false, from source: String? = nil) -> Bool {
+      let cluster: ClusterRecord = record(name, zones: zones, pauses: pauses, from: source)
+      return request { if $0.cluster(id: name) == nil { $0.clusters.append(cluster) } }
+    }
+
+    func record(_ name: String, zones: [String], pauses: Bool = false, from source: String? = nil) -> ClusterRecord {
       var cluster = ClusterRecord(
         id: name, region: "eu-west-1", identifier: name, created: platform.wallClock, engine: "postgresql",
         engineVersion: "15", network: name, port: 5432, backupLocation: "\(world.root)/backups/\(name)",
@@ -84,7 +89,7 @@
           id: "\(name)-\(index)", identifier: "\(name)-\(index)", created: 0, host: 10 + index,
           instanceClass: InstanceRecord.serverlessClass, zone: zone)
       }
-      return request { [cluster] in if $0.cluster(id: name) == nil { $0.clusters.append(cluster) } }
+      return cluster
     }
     func delete(_ name: String) -> Bool {
       needed[name] = nil
@@ -98,7 +103,9 @@
         lastCommits[name] = world.now
       }
       for cluster in catalog.clusters where cluster.deletion == nil {
-        if let failure = cluster.failure { world.fail("failed request: \(cluster.id): \(failure)") }
+        if let failure = cluster.failure, world.imports[cluster.id]?.hasSuperuser != true {
+          world.fail("failed request: \(cluster.id): \(failure)")
+        }
         guard let volume = needed[cluster.id] ?? cluster.placement?.volume, cluster.phase == .created else { continue }
         let copies = world.machines.count { Files.exists("\($0.directory)/volumes/\(volume)/node.json") }
         if copies == 3, countsCopies { needed[cluster.id] = volume }

@@ -3,6 +3,7 @@
   import BorealisClusterDirectory
   import BorealisMachines
   import BorealisPostgreSQL
+  import BorealisService
   import BorealisSystem
   import Foundation
 
@@ -227,6 +228,7 @@
       case .fetch(let version): return .replica(try files.replica(version))
       case .findProbe(let location, let name):
         try CatalogArchive(place: BackupDestination(saved: location)).checkHasProbe(name)
+      case .checkSource(let source): try source.check()
       case .events(let lines): EventLog.append(lines, in: directory)
       case .control(let host, let line): return .lines(try hosts.deliver(line, to: host))
       case .describe(let host): return try hosts.describe(host)
