@@ -520,6 +520,8 @@ PARTS = [
          scripts("Replication", postgresql_guide="") + f'; PATH="$(realpath {servers("17.10")}):$PATH"; '
          + scripts("Replication", postgresql_guide="replication"),
          needs=WITH_PROXY, reads_manual=True),
+    Part("round-trip", LONG, 150, 2400, scripts("Replication", round_trip=""), alone=True, needs=("aws", "etcd"),
+         needs_root=True, reads_manual=True),
     Part("postgresql-rewinds", LONG, 330, 3000,
          scripts("Replication", postgresql_rewinds="undo keeps_data interrupted copies regions versions major_upgrade "
                  "blue_green"), needs=(*WITH_PROXY, "postgresql-versions")),
