@@ -23,7 +23,7 @@
     /// Returns the last sequence number of `source` in a set of GTIDs, or 0 if the set has no entry for `source`.
     ///
     /// The result is 42 for MySQL's `UUID:1-42` and for MariaDB's `DOMAIN-SERVER-42`.
-    private static func lastSequenceNumber(of source: String, in position: String) -> UInt64 {
+    static func lastSequenceNumber(of source: String, in position: String) -> UInt64 {
       let entry = position.utf8.split { $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "\n") }
         .first { $0.starts(with: source.utf8) }
       let number = entry?.split { $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: ":") }.last

@@ -21,8 +21,7 @@
       var lastDelay: UInt64 = 0
       /// The error with which replication has stopped, and when that was noticed.
       var stop: (error: String, since: Instant)?
-      /// The writer's count of `RESET` statements, and when that was seen to change.
-      var resets: SQLValue?
+      /// When `resets` noticed that the writer's binary log may have been reset.
       var resetAt: Instant?
       /// Whether a MariaDB reader has applied all events that it has received.
       ///
@@ -39,6 +38,8 @@
     private let writer: KeptConnection
     private let own: KeptConnection
     private let state = Guarded(State())
+    /// It stays locked while the writer is asked, so that it gets the answers in their order.
+    private let resets: Guarded<ResetWatch> = Guarded(ResetWatch())
     private let signal = ThreadSignal()
 
     /// Makes a server that has just started follow the writer; blocks.
@@ -100,15 +101,23 @@
 
     /// Returns the position of everything that the writer has committed; blocks.
     func writerPosition() throws(SQLError) -> SQLValue {
-      let rows = try writer.query(server.flavor.writtenPosition + "; SHOW GLOBAL STATUS LIKE 'Com_reset'")
-      guard rows.count == 2 else { throw SQLError(.engine, "the writer has not reported its position") }
-      // After a `RESET` of its binary log, the writer reuses GTIDs that the reader has already applied. Replication may
-      // then stall without an error, so a change in the count of `RESET` statements is treated as a failure.
-      state.withLock { state in
-        if let known = state.resets, known != rows[1][1], state.resetAt == nil { state.resetAt = SystemClock.now }
-        state.resets = rows[1][1]
+      let result: Result<SQLValue, SQLError>? = resets.withLock(within: 10_000) { watch in
+        Result { () throws(SQLError) in try askWriter(&watch) }
       }
-      return rows[0][0]
+      guard let result else { throw SQLError(.unavailable, "the writer does not respond") }
+      return try result.get()
+    }
+    private func askWriter(_ watch: inout ResetWatch) throws(SQLError) -> SQLValue {
+      let rows: [SQLRow] = try writer.query(
+        "SELECT \(server.flavor.commitColumns); SHOW GLOBAL STATUS LIKE 'Com_reset'; \(SourceStatus.query)")
+      guard rows.count >= 2, let count = Int("\(rows[1][1])") else {
+        throw SQLError(.engine, "the writer has not reported its position")
+      }
+      let transactions: UInt64 = MySQLEngineInstance.lastSequenceNumber(of: "\(rows[0][0])", in: "\(rows[0][1])")
+      watch.observe(
+        ResetWatch.Sample(transactions: transactions, resets: count, hasSource: rows.count > 2), at: SystemClock.now)
+      if let resetAt = watch.resetAt { state.withLock { $0.resetAt = resetAt } }
+      return rows[0][1]
     }
     /// Blocks until the reader has applied a position, and returns false if the timeout expires first.
     func wait(for position: SQLValue, milliseconds: UInt64) -> Bool {
