@@ -32,9 +32,12 @@ class OutsideMySQL:
     """A running server with a binary log, and the account `mover` with the password `secret`.
 
     Register `kill` in `Fleet.endings`. MySQL has GTIDs only with `has_gtids`, which its replicas of a cluster need.
+    With `options`, the server has those instead of any settings for replication.
     """
 
-    def __init__(self, engine: str, directory: str, *, has_gtids: bool = True) -> None:
+    def __init__(
+        self, engine: str, directory: str, *, has_gtids: bool = True, options: list[str] | None = None
+    ) -> None:
         self.engine, self.directory, self.port = engine, directory, free_port()
         self.process: subprocess.Popen | None = None
         os.makedirs(directory)
@@ -44,7 +47,7 @@ class OutsideMySQL:
         if engine == "mysql":
             shared += ["--innodb-redo-log-capacity=16M", "--performance-schema=OFF"]
             self.command = [program(engine, "mysqld"), *shared, "--mysqlx=OFF", "--sync-binlog=0"]
-            self.command += ["--gtid-mode=ON", "--enforce-gtid-consistency=ON"] if has_gtids else []
+            self.command += ["--gtid-mode=ON", "--enforce-gtid-consistency=ON"] if has_gtids and options is None else []
             run(self.command[0], *shared, "--initialize-insecure")
         else:
             shared += ["--innodb-log-file-size=16M"]
@@ -56,7 +59,8 @@ class OutsideMySQL:
                 "--auth-root-authentication-method=normal",
             )
         self.command += [f"--port={self.port}", "--bind-address=127.0.0.1", "--socket=socket", "--skip-name-resolve"]
-        self.command += [f"--server-id={self.port}", "--log-bin=binlog", "--relay-log=relay", "--binlog-format=ROW"]
+        replication = [f"--server-id={self.port}", "--log-bin=binlog", "--relay-log=relay", "--binlog-format=ROW"]
+        self.command += replication if options is None else options
         self.start()
         grant = "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO mover"
         self.sql("SET sql_log_bin = 0", "CREATE USER mover IDENTIFIED BY 'secret'", grant)
