@@ -568,7 +568,11 @@ let package = Package(
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["API"])),
       ], path: "Tests/Plugins/AWSProtocolTests", resources: [.copy("Fixtures")]),
     .testTarget(
-      name: "APITests", dependencies: ["Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisDatabaseServer"],
+      name: "APITests",
+      dependencies: [
+        "Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisDatabaseServer", "BorealisLifecycle",
+        "BorealisService",
+      ],
       path: "Tests/Server/APITests"),
     .testTarget(
       name: "AllocationTests", dependencies: ["Borealis", "BorealisStorageNode", "CBorealisAllocationCounter"],

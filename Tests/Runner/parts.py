@@ -550,6 +550,7 @@ PARTS = [
     Part("logins", LONG, 70, 1500,
          security(logins="postgresql_tokens postgresql_rotations postgresql_allow_list postgresql_rewinds"),
          needs=("aws",), needs_root=True),
+    Part("limited-keys", LONG, 150, 1500, security(limited_keys=""), needs=("aws", "etcd"), needs_root=True),
     Part("key-providers", LONG, 15, 900, aws("key_services.py", folder="Security").removesuffix(' "$BOREALIS" '),
          tests=KEY_SERVICES, needs=("aws", "key-services")),
     Part("encryption-long", LONG, 300, 2400, security(encryption="sqlite mariadb mysql copies services machines"),

@@ -31,6 +31,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var isClosed: Bool?
   /// The identifiers that users have given the instances, keyed by the last byte of each instance's address.
   package var identifiers: [String: String]?
+  /// The cluster's name in the API if it accepts login tokens, which decides which limited keys may sign them.
+  package var clusterIdentifier: String?
   /// The DNS names of the endpoints, including those of the proxy.
   package var dnsNames: [String]?
   /// The size in bytes at which the cluster's tables stop growing, or nil for no limit.

@@ -3,7 +3,7 @@
   import BorealisService
   import BorealisSystem
 
-  /// Records authentication failures, and the API requests that can change something, except those of the Data API.
+  /// Records authentication failures, denied requests, and the requests outside the Data API that can change something.
   final class APIAudit: AWSAuditor {
     /// The limit on recorded authentication failures per second, without which any client could flood the audit trail.
     private static let refusalsMax = 20
@@ -29,8 +29,12 @@
     }
 
     private func add(_ kind: String, _ call: AWSCall, _ error: AWSError? = nil) async {
-      guard call.service != .dataAPI, !AWSOperation.onlyReads(call.name) else { return }
-      let text = "\(call.service.rawValue) \(call.name) in \(call.region) \(Self.describe(call.input))"
+      guard error?.isDenial == true || call.service != .dataAPI && !AWSOperation.onlyReads(call.name) else { return }
+      // Statements and their parameters can contain data.
+      let input: AWSValue =
+        call.service == .dataAPI
+        ? ["resourceArn": call.input["resourceArn"], "secretArn": call.input["secretArn"]] : call.input
+      let text = "\(call.service.rawValue) \(call.name) in \(call.region) \(Self.describe(input))"
       // Only the error code is recorded, because the message may quote a secret value.
       let record = AuditRecord(kind, caller: call.caller, text, error: error?.code)
       await onThread { [trail] in trail.add(record) }

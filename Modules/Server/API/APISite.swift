@@ -25,6 +25,12 @@
         secret: { key in await onThread { credentials.secret(for: key) } },
         translate: { ($0 as? LifecycleError).map { AWSError($0) } }, report: report)
       audited.auditor = APIAudit(service.audit)
+      audited.gate = { (id: String) async -> (any AWSGate)? in
+        guard id.hasPrefix(LimitedKey.idPrefix) else { return nil }
+        // A file that cannot be read admits no key.
+        let keys: [LimitedKey]? = await onThread { try? LimitedKeyFile.load(from: service.directory).keys }
+        return keys?.first { $0.id == id }.map { KeyGate(key: $0, service: service) }
+      }
       dispatcher = audited
       console = ConsoleSite(service, dispatcher: audited, isSecure: isSecure)
       metrics = try await onThread(throwing: { try MetricsEndpoint(service) })
@@ -83,7 +89,7 @@
   }
 
   extension APIContext {
-    fileprivate var allOperations: [AWSOperation] {
+    var allOperations: [AWSOperation] {
       [
         stsOperations, clusterOperations, instanceOperations, snapshotOperations, parameterGroupOperations,
         subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,

@@ -12,16 +12,12 @@
       path = directory + "/credentials"
       keys = AccessKeys(path: path)
       guard !Files.exists(path) else { return }
-      func random(_ count: Int, of alphabet: String) -> String {
-        String((0..<count).compactMap { _ in alphabet.randomElement() })
-      }
-      let letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
       let text = """
         # Every profile in this file is a valid key with full access. Changes apply immediately.
         # A profile with a line such as "database_users = app, reports" can only log in as those database users.
         [default]
-        aws_access_key_id = BRLS\(random(16, of: letters + "234567"))
-        aws_secret_access_key = \(random(40, of: letters + letters.lowercased() + "0123456789"))
+        aws_access_key_id = \(AccessKeyText.id(beginningWith: "BRLS"))
+        aws_secret_access_key = \(AccessKeyText.secret())
 
         """
       try Files.writeOnce(text, to: path, mode: 0o600)

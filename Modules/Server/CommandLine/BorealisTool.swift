@@ -33,7 +33,10 @@ struct BorealisTool: AsyncParsableCommand {
       CommandGroup(name: "Cluster", subcommands: clusters),
       CommandGroup(name: "Monitoring", subcommands: [ConsoleCommand.self, TopCommand.self, LogsCommand.self]),
       CommandGroup(
-        name: "Security", subcommands: [KeyCommand.self, SecretsCommand.self, AllowCommand.self, AuditCommand.self]),
+        name: "Security",
+        subcommands: [
+          KeyCommand.self, AccessKeyCommand.self, SecretsCommand.self, AllowCommand.self, AuditCommand.self,
+        ]),
       CommandGroup(name: "Backup and restore", subcommands: backups),
       CommandGroup(name: "High availability", subcommands: machines),
       CommandGroup(name: "Volume", subcommands: volumes),

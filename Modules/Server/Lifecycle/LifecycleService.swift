@@ -162,6 +162,10 @@ public final class LifecycleService: Sendable {
   /// Returns the events of the last 14 days that are not older than `time`, the oldest first.
   public func events(since time: UInt64 = 0) -> [LifecycleEvent] { log.events(since: time) }
 
+  package typealias Review = @Sendable (_ before: Catalog, _ after: inout Catalog) throws -> Void
+  /// Can refuse or amend each change that the current task makes, atomically with that change.
+  @TaskLocal package static var review: Review?
+
   /// Changes the catalog atomically and durably; if `body` throws, nothing is changed.
   ///
   /// Changes run one at a time on a thread of their own, so `body` may block briefly. It may also call `state(of:)`.
@@ -169,7 +173,15 @@ public final class LifecycleService: Sendable {
   package func change<Value: Sendable>(_ body: @escaping @Sendable (inout Catalog) throws -> Value) async throws
     -> Value
   {
-    let value = try await onThread(throwing: { [store] in try store.change(isLimited: true, body) })
+    let review: Review? = Self.review
+    let value: Value = try await onThread(throwing: { [store] in
+      try store.change(isLimited: true) { (catalog: inout Catalog) -> Value in
+        let before: Catalog = catalog
+        let value: Value = try body(&catalog)
+        try review?(before, &catalog)
+        return value
+      }
+    })
     supervisor.catalogChanged()
     return value
   }

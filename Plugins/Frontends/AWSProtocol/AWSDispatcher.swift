@@ -14,6 +14,8 @@
     /// delayed response lets it see the end of the change sooner.
     var waiterTimeout = Duration.seconds(25)
     package var auditor: (any AWSAuditor)?
+    /// Returns the gate for the ID of a limited access key, or nil for any other ID.
+    package var gate: @Sendable (String) async -> (any AWSGate)? = { _ in nil }
 
     /// Creates a dispatcher.
     ///
@@ -58,7 +60,9 @@
         let signature = try SignatureV4(request.head.headers, now: now)
         service = AWSService(rawValue: signature.service)
         caller = "access key \(signature.accessKey.prefix(128)) \(caller)"
-        guard let key = await secret(signature.accessKey) else {
+        let gate: (any AWSGate)? = await gate(signature.accessKey)
+        let key: String? = if let gate { gate.secret } else { await secret(signature.accessKey) }
+        guard let key else {
           throw AWSError(
             "InvalidClientTokenId",
             "The access key ID is unknown. Use a key from the service's credentials file, and note that "
@@ -67,7 +71,7 @@
         try signature.verify(request, secret: key)
         isAuthenticated = true
         guard let service else { throw Self.unknown("the service \(InputError.excerpt(signature.service))", wire) }
-        return try await call(request, wire, service, region: signature.region, caller: caller)
+        return try await call(request, wire, service, region: signature.region, caller: caller, gate: gate)
       } catch {
         if !isAuthenticated { await auditor?.refuse(caller, error: error) }
         return wire.response(error, of: service)
@@ -102,7 +106,8 @@
     }
 
     private func call(
-      _ request: HTTPRequest, _ wire: WireProtocol, _ service: AWSService, region: String, caller: String
+      _ request: HTTPRequest, _ wire: WireProtocol, _ service: AWSService, region: String, caller: String,
+      gate: (any AWSGate)?
     )
       async throws(AWSError) -> HTTPResponse
     {
@@ -118,8 +123,9 @@
           AWSCall(caller: caller, service: service, name: name, region: region, input: [:]), error: error)
         throw error
       }
+      let gated: AWSOperation = gate.map(operation.behind) ?? operation
       let output = try await run(
-        operation, AWSRequest(region: region, input: input), waits: request.isFromWaiter, caller: caller)
+        gated, AWSRequest(region: region, input: input), waits: request.isFromWaiter, caller: caller)
       do {
         let checked = try service.model.output(output == .null ? [:] : output, as: shapes.output)
         return wire.response(checked, of: name, as: shapes.output, of: service)

@@ -27,6 +27,8 @@
     /// The Region in the signature's scope.
     package let region: String
     package let input: AWSValue
+    /// What an `AWSGate` tells the handler about the caller's limits, or nil if the caller has none.
+    package var limits: (any Sendable)?
 
     package init(region: String, input: AWSValue) { (self.region, self.input) = (region, input) }
     /// A member of the input, or `.null`.

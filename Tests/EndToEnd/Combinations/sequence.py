@@ -10,6 +10,7 @@ import traceback
 from collections.abc import Iterator
 
 from deployment import Deployment, Operation  # isort: skip
+import api_access  # noqa: F401
 import api_deployments  # noqa: F401
 import api_keys  # noqa: F401
 import api_operations  # noqa: F401

@@ -71,6 +71,8 @@ package final class AccessKeys: Sendable {
         guard let users else { continue }
         throw mistake(users.line, "a profile with \(usersName) also needs \(idName) and \(secretName)")
       }
+      // A limited key that was copied into this file must not get full access, even after its removal.
+      guard !id.value.hasPrefix(LimitedKey.idPrefix) else { continue }
       let names = users?.value.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
       let key = Key(secret: secret, databaseUsers: names)
       guard keys.updateValue(key, forKey: id.value) ?? key == key else {
@@ -106,6 +108,17 @@ package final class AccessKeys: Sendable {
   }
   private static func mistake(_ line: Int, _ advice: String) -> ControlError {
     ControlError("is invalid in line \(line): \(advice)")
+  }
+}
+
+/// Generates the two parts of an access key.
+package enum AccessKeyText {
+  private static let letters: String = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+
+  package static func id(beginningWith prefix: String) -> String { prefix + random(16, of: letters + "234567") }
+  package static func secret() -> String { random(40, of: letters + letters.lowercased() + "0123456789") }
+  private static func random(_ count: Int, of alphabet: String) -> String {
+    String((0..<count).compactMap { _ in alphabet.randomElement() })
   }
 }
 

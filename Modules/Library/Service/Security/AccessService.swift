@@ -133,12 +133,21 @@ final class AccessService: Sendable {
   }
   private static func digest(_ token: String) -> String { Crypto.sha256(Array(token.utf8)).hexDigits }
 
+  /// The limited keys of the service that cover this cluster under its current name; blocks.
+  private var limitedKeys: [String: AccessKeys.Key] {
+    guard let identifier = (try? ManagedNetwork.load(from: directory))?.clusterIdentifier else { return [:] }
+    let file: LimitedKeyFile? = try? LimitedKeyFile.load(
+      from: directory + "/../..", isCopy: engine.network?.service != nil)
+    return file?.loginKeys(ofCluster: identifier) ?? [:]
+  }
+
   private func check(_ text: String, for user: String, isStillInUse: () -> Bool) throws(LoginToken.Refusal) {
     let known = state.withLock { $0 }
     guard let keys = known.keys else { throw .init(reason: "IAM database authentication is not enabled") }
     let token = try LoginToken(text)
+    let signers: [String: AccessKeys.Key] = keys.all.merging(limitedKeys) { $1 }
     try token.verify(
-      for: user, keys: keys.all, now: Int(SystemClock.wallClock / 1_000_000_000), isStillInUse: isStillInUse)
+      for: user, keys: signers, now: Int(SystemClock.wallClock / 1_000_000_000), isStillInUse: isStillInUse)
     let current = currentDefinition.current?()
     let endpoints = TokenEndpoints(
       current?.accepted ?? known.file, current?.definition, engine, machines: known.machines,

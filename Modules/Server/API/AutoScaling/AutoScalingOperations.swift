@@ -97,7 +97,7 @@
       let listing = AWSRequest(
         region: request.region, input: ["MaxRecords": AWSValue(count), "Marker": request["NextToken"]])
       let page = try listing.page(
-        targets.filter { $0.settings != .null }.compactMap(describe), as: member,
+        targets.filter { $0.settings != .null && request.lists($0.cluster) }.compactMap(describe), as: member,
         key: { $0["ResourceId"].string ?? "" }, describe: { $0 })
       return [member: page[member], "NextToken": page["Marker"]]
     }
@@ -112,7 +112,7 @@
 
   extension ScalableTarget {
     /// Finds the target that a request names by `ResourceARN` or `ResourceId`.
-    fileprivate init(_ request: AWSRequest, in catalog: Catalog, mayBeNew: Bool) throws {
+    init(_ request: AWSRequest, in catalog: Catalog, mayBeNew: Bool) throws {
       let all = Self.all(in: catalog, region: request.region).filter { mayBeNew || $0.settings != .null }
       if let arn = request["ResourceARN"].string {
         guard let found = all.first(where: { $0.arn == arn }) else {

@@ -23,7 +23,7 @@
             "MetricDataQueries", "StartTime", "EndTime", "NextToken", "ScanBy", "MaxDatapoints", "LabelOptions",
           ]
         ) { request in
-          let data = try MetricDataRequest(request, among: metricSelections(in: request.region))
+          let data = try MetricDataRequest(request, among: metricSelections(for: request))
           return await onThread { data.page() }
         },
         AWSOperation(
@@ -42,7 +42,7 @@
         throw AWSError("InvalidParameterCombination", "At least one of the Statistics must be specified.")
       }
       let times = try MetricQuery.times(of: request)
-      let query = try MetricQuery(request.input, options: request.input, among: metricSelections(in: request.region))
+      let query = try MetricQuery(request.input, options: request.input, among: metricSelections(for: request))
       let count = times.count / query.period
       guard count <= Self.statisticsPointsMax else {
         throw AWSError(
@@ -70,7 +70,7 @@
       guard request["Namespace"].string ?? MetricSelection.namespace == MetricSelection.namespace else {
         return ["Metrics": []]
       }
-      let selections = metricSelections(in: request.region).filter { selection in
+      let selections = metricSelections(for: request).filter { selection in
         (request["Dimensions"].list ?? []).allSatisfy { filter in
           selection.dimensions[filter["Name"].string ?? ""].map { $0 == filter["Value"].string ?? $0 } ?? false
         }

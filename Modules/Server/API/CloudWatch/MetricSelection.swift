@@ -23,9 +23,9 @@
   }
 
   extension APIContext {
-    /// Returns a selection for each set of dimensions that the clusters of a Region have.
-    func metricSelections(in region: String) -> [MetricSelection] {
-      service.catalog.clusters.filter { $0.region == region }.flatMap { cluster in
+    /// Returns a selection for each set of dimensions that the clusters have which a request can list.
+    func metricSelections(for request: AWSRequest) -> [MetricSelection] {
+      service.catalog.clusters.filter { request.lists($0) }.flatMap { cluster in
         let (directory, own) = (service.directory(of: cluster), ["DBClusterIdentifier": cluster.identifier])
         let roles = ["WRITER", "READER"].map { role in
           MetricSelection(dimensions: own.merging(["Role": role]) { $1 }, directory: directory) { source in

@@ -68,7 +68,7 @@
       var streams: [String: () throws -> [(time: Int, message: [UInt8])]] = [:]
       if name == Self.monitoringLogGroup {
         let monitoring = EnhancedMonitoring(service: service)
-        for cluster in service.catalog.clusters where cluster.region == request.region {
+        for cluster in service.catalog.clusters where request.lists(cluster) {
           for instance in service.state(of: cluster).instances.map(\.record)
           where Files.exists(monitoring.path(of: instance, in: cluster)) {
             streams[instance.id] = { monitoring.events(of: instance, in: cluster).map { ($0.time, Array($0.message)) } }

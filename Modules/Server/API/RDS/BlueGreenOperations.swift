@@ -85,7 +85,9 @@
       let filters = try ResourceFilters(request, allowing: members.keys.sorted())
       let deployments =
         try request.given(Self.deploymentMember).map { _ in [try namedDeployment(request)] }
-        ?? service.catalog.blueGreenDeployments.filter { $0.region == request.region }
+        ?? service.catalog.blueGreenDeployments.filter { deployment in
+          deployment.region == request.region && request.sees { $0.reach(of: deployment) }
+        }
       let found = deployments.map(describe).filter { value in
         members.allSatisfy { name, member in
           let text = value[member].string ?? ""

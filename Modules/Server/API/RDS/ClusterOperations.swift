@@ -103,7 +103,7 @@
         request, allowing: ["db-cluster-id", "db-cluster-resource-id", "engine", "domain"])
       let clusters =
         try request.given("DBClusterIdentifier").map { _ in [try namedCluster(request)] }
-        ?? catalog.clusters.filter { $0.region == request.region }
+        ?? catalog.clusters.filter { request.lists($0) }
       return try request.page(clusters.filter { filters.admit($0) }, as: "DBClusters", key: \.identifier) {
         dbCluster($0, in: catalog)
       }

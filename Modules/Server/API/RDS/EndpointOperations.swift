@@ -40,7 +40,7 @@
         "db-cluster-endpoint-id": "DBClusterEndpointIdentifier", "db-cluster-endpoint-status": "Status",
       ]
       let (filters, catalog) = (try request.filters(allowing: members.keys.sorted()), service.catalog)
-      var clusters = catalog.clusters.filter { $0.region == request.region }
+      var clusters = catalog.clusters.filter { request.lists($0) }
       if let text = request["DBClusterIdentifier"].string {
         let named = Self.resource(text, type: "cluster", region: request.region)
         clusters = [try catalog.cluster(named.name, in: named.region)]

@@ -32,7 +32,8 @@
       let end = request["EndTime"].nanoseconds ?? SystemClock.wallClock
       let start = request["StartTime"].nanoseconds ?? end - min(end, UInt64(minutes) * 60_000_000_000)
       let categories = request["EventCategories"].strings ?? []
-      let events = service.events(since: start).filter { event in
+      let all: [LifecycleEvent] = service.events(since: start)
+      let events = (request.scope?.visible(all, in: request.region) ?? all).filter { event in
         event.time <= end && [request.region, ""].contains(event.region) && source ?? event.source == event.source
           && type ?? event.sourceType == event.sourceType && (categories.isEmpty || categories.contains(event.category))
       }

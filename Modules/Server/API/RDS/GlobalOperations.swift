@@ -83,7 +83,7 @@
       let isNamed = request["GlobalClusterIdentifier"] != .null
       let all = isNamed ? [try catalog.globalCluster(request.globalName)] : catalog.globalClusters
       let wanted = filters["db-cluster-id"]?.map { Self.resource($0, type: "cluster", region: request.region) }
-      let found = all.filter { global in
+      let found = all.filter { global in request.sees { $0.reach(of: global) } }.filter { global in
         filters.isEmpty
           || global.members.compactMap(catalog.member(id:)).contains { member in
             wanted?.contains { $0.region == member.region && $0.name == member.identifier } != false

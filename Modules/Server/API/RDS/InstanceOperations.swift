@@ -92,7 +92,7 @@
       let filters = try ResourceFilters(
         request, allowing: ["db-cluster-id", "db-instance-id", "dbi-resource-id", "engine", "domain"])
       let named = try request.given("DBInstanceIdentifier").map { _ in try namedInstance(request) }
-      let clusters = named.map { [$0.cluster] } ?? service.catalog.clusters.filter { $0.region == request.region }
+      let clusters = named.map { [$0.cluster] } ?? service.catalog.clusters.filter { request.lists($0) }
       var found: [(instance: ClusterState.Instance, cluster: ClusterRecord, state: ClusterState)] = []
       for cluster in clusters where filters.admit(cluster) {
         let state = service.state(of: cluster)

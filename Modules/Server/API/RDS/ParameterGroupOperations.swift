@@ -89,7 +89,10 @@
       _ = try request.filters(allowing: [])
       let isNamed = request[noun + "Name"] != .null
       let groups = isNamed ? [try group(request)] : service.catalog.parameterGroups(kind, in: request.region)
-      return try request.page(groups, as: noun + "s", key: \.name, describe: describe)
+      let visible: [ParameterGroupRecord] = groups.filter { group in
+        request.sees { $0.reach(ofGroup: group.name, kind: kind, in: request.region) }
+      }
+      return try request.page(visible, as: noun + "s", key: \.name, describe: describe)
     }
 
     private func describeParameters(_ request: AWSRequest, family: String, group: ParameterGroupRecord?) throws

@@ -79,7 +79,7 @@
       _ = try request.filters(allowing: [])
       let catalog = service.catalog
       return try request.given("DBProxyName").map { _ in [try Self.namedProxy(request, in: catalog)] }
-        ?? catalog.proxies.filter { $0.region == request.region }
+        ?? catalog.proxies.filter { proxy in proxy.region == request.region && request.sees { $0.reach(of: proxy) } }
     }
     private static func noProxyEndpoint(_ name: String) -> AWSError {
       AWSError("DBProxyEndpointNotFoundFault", "The proxy endpoint \(name.prefix(64)) was not found.")

@@ -21,10 +21,12 @@
     /// ARN.
     func namedSnapshot(_ request: AWSRequest, _ member: String = "DBClusterSnapshotIdentifier") throws -> SnapshotRecord
     {
-      let text = request.requiredText(member)
-      let type = text.split(separator: ":").contains("snapshot") ? "snapshot" : "cluster-snapshot"
-      let (region, name) = Self.resource(text, type: type, region: request.region)
+      let (region, name) = Self.snapshotName(request.requiredText(member), region: request.region)
       return try service.catalog.snapshot(name, in: region)
+    }
+    static func snapshotName(_ text: String, region: String) -> (region: String, name: String) {
+      resource(
+        text, type: text.split(separator: ":").contains("snapshot") ? "snapshot" : "cluster-snapshot", region: region)
     }
   }
 

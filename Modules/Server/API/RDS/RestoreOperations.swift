@@ -53,7 +53,9 @@
     }
 
     private func deletedClusters(in request: AWSRequest) -> [DeletedCluster] {
-      service.catalog.deletedClusters.filter { $0.record.region == request.region }
+      service.catalog.deletedClusters.filter { deleted in
+        deleted.record.region == request.region && request.sees { $0.reach(ofClusterID: deleted.record.id) }
+      }
     }
     private func automatedBackup(_ deleted: DeletedCluster, _ status: AWSValue) -> AWSValue {
       let (cluster, times) = (deleted.record, service.restorableTimes(of: deleted))

@@ -76,7 +76,7 @@
         ])
       let candidates =
         try request.given("DBClusterSnapshotIdentifier").map { _ in [try namedSnapshot(request)] }
-        ?? service.catalog.snapshots.filter { $0.region == request.region }
+        ?? service.catalog.snapshots.filter { request.lists($0) }
       let snapshots = candidates.filter {
         filters.admit(source(of: $0)) && filters.admit("snapshot-type", ["manual"])
           && filters.admit("db-cluster-snapshot-id", [$0.identifier, $0.rdsARN("cluster-snapshot")])
@@ -129,7 +129,7 @@
         ])
       let candidates =
         try request.given("DBSnapshotIdentifier").map { _ in [try namedInstanceSnapshot(request)] }
-        ?? service.catalog.snapshots.filter { $0.region == request.region && $0.isOfInstance }
+        ?? service.catalog.snapshots.filter { request.lists($0) && $0.isOfInstance }
       let snapshots = candidates.filter { snapshot in
         var instance: String { snapshot.annotations[attribute: "DBInstanceIdentifier"].string ?? "" }
         return filters.admit(snapshot.source) && filters.admit("snapshot-type", ["manual"])

@@ -47,6 +47,9 @@
             .filter { name in !stored.contains { $0["logGroupName"].string == name } }
           var found = (stored + implied.map { Self.newLogGroup($0, region: request.region) })
             .filter { $0["logGroupName"].string?.hasPrefix(request.requiredText("logGroupNamePrefix")) == true }
+          found.removeAll { group in
+            !request.sees { $0.reach(ofLogGroup: group["logGroupName"].string ?? "", in: request.region) }
+          }
           for index in found.indices { found[index]["tags"] = .null }
           return ["logGroups": .list(found)]
         },

@@ -5,6 +5,7 @@
   extension APIContext {
     func listSecrets(_ request: AWSRequest) throws -> AWSValue {
       var secrets = service.catalog.secrets(in: request.region).sorted { ($0.created, $0.name) < ($1.created, $1.name) }
+      secrets.removeAll { secret in !request.sees { $0.reach(of: secret) } }
       if request["IncludePlannedDeletion"] != true { secrets.removeAll { $0.deleted != nil } }
       if request["SortOrder"] == "desc" { secrets.reverse() }
       for filter in request["Filters"].list ?? [] {

@@ -93,9 +93,15 @@ struct RetainedBackup: Codable, Equatable, Sendable {
   var source: ClusterRecord?
   /// The time of the last restorable commit, or nil if the API knows none.
   var lastCommit: UInt64?
+  /// The time of the cluster's deletion, or nil before release 0.6.0.
+  var deleted: UInt64?
 }
 
 extension Catalog {
+  /// Returns the last record of a deleted cluster and the time of its deletion, if its backup still exists.
+  package func deletion(ofCluster id: String) -> (record: ClusterRecord, time: UInt64?)? {
+    retainedBackups.first { $0.cluster == id }.flatMap { backup in backup.source.map { ($0, backup.deleted) } }
+  }
   /// Requests that a master password is set in the database again, unless another password is pending.
   ///
   /// This is needed after a backtrack, which can revert the database's password along with the data.

@@ -204,6 +204,7 @@ struct FleetDriver: Sendable {
         authority[name] = try? SecretFolder(fleet.directory).text(of: "\(fleet.directory)/authority/\(name)")
       }
       var files = replica.files.filter { ["credentials", "ca.crt", "metrics-token"].contains($0.key) }
+      files["limited-keys.copy"] = replica.files["limited-keys"]
       // All members of a global cluster use the authority of its primary, so clients must trust those of the peers.
       if let own = authority["ca.crt"], let peers = catalog.peers {
         files["ca.crt"] = own + peers.sortedValues.compactMap(\.authority).joined()

@@ -158,8 +158,7 @@ struct MachineReport: Codable, Equatable, Sendable {
 struct ServiceReplica: Codable, Sendable {
   static let fileNames = [
     "secrets/data-key", "authority/ca.key", "authority/ca.crt", "ca.crt", "credentials", "metrics-token",
-    "service.json",
-    "catalog.json",
+    "limited-keys", "service.json", "catalog.json",
   ]
 
   private var format = 1

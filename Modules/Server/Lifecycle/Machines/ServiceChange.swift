@@ -1,10 +1,14 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisService
 
 /// An operator's change of a service that takes time; releases before 0.6.0 know none of them.
 ///
 /// The leader replies `.done` when the change is complete, and otherwise `.lines` with what it waits for.
 enum ServiceChange: Codable, Sendable {
+  case changeLimitedKeys(LimitedKeyFile.Change, caller: String)
+  /// Asks whether the machines have received the files that the leader distributes.
+  case awaitFiles
   /// Raises all volumes to the leader's format level; it can be repeated.
   case finishUpgrade
   /// Begins to move a volume off a machine, unless that has begun already.
@@ -24,6 +28,8 @@ extension FleetDriver {
   }
   private func perform(_ change: ServiceChange) throws -> [String] {
     switch change {
+    case .changeLimitedKeys(let change, let caller): return try changeLimitedKeys(change, caller: caller)
+    case .awaitFiles: return areFilesInEffect ? [] : ["the machines"]
     case .finishUpgrade: return try finishUpgrade()
     case .transfer(let request): return [StoredJSON.encode(supervisor.answer(transfer: request))]
     case .moveVolume(let cluster, let source, let target):

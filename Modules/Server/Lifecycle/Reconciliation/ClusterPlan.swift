@@ -253,6 +253,7 @@ struct ClusterPlan {
     return seen.network.map {
       $0.identifiers != wanted.identifiers || $0.dnsNames != wanted.dnsNames || $0.storageLimit != wanted.storageLimit
         || $0.proxyIdlePercent != wanted.proxyIdlePercent || $0.forwardsWrites != wanted.forwardsWrites
+        || $0.clusterIdentifier != wanted.clusterIdentifier
     } ?? false
   }
   /// The JSON of the settings that differ from the target, in groups of which one can fail without blocking another.

@@ -102,6 +102,7 @@ struct ClusterTarget: Equatable, Sendable {
     network.service = service
     network.identifiers = Dictionary(record.instanceIdentifiers.map { ("\($0.host)", $0.identifier) }) { one, _ in one }
     network.dnsNames = dnsNames
+    network.clusterIdentifier = iamCredentials == nil ? nil : record.identifier
     return network
   }
   /// The Region settings of `cluster.json`; on one machine, the Regions connect through the loopback interface.

@@ -232,7 +232,8 @@ struct StepRunner {
       catalog.retainedBackups.append(
         RetainedBackup(
           cluster: record.id, location: record.backupLocation, sourceLocation: record.origin?.backupLocation,
-          expires: record.deletion?.backupExpires ?? 0, source: source, lastCommit: last))
+          expires: record.deletion?.backupExpires ?? 0, source: source, lastCommit: last,
+          deleted: platform.wallClock))
     }
     post("DB cluster deleted", "deletion")
     guard record.deletion?.backupExpires == .max else { return }

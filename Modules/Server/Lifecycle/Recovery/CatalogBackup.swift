@@ -86,7 +86,8 @@ final class CatalogBackup: Sendable {
   }
   private func store(_ catalog: Catalog, withHeartbeat: Bool, _ progress: inout Progress) throws {
     let revision = catalog.revision ?? 0
-    let credentials = keyring == nil ? nil : Files.text(of: directory + "/credentials")
+    let credentials: String? =
+      keyring == nil ? nil : ["/credentials", "/limited-keys"].compactMap { Files.text(of: directory + $0) }.joined()
     let isStored = progress.stored.map { $0.revision == revision && $0.credentials == credentials } ?? false
     guard revision >= progress.revision, !isStored || withHeartbeat else { return }
     let old = try archive.copies(of: identity.id)

@@ -39,7 +39,7 @@ struct CatalogCopy: Codable, Sendable {
     var omittedSecrets: [String]?
   }
   /// The files of the service's directory that an encrypted copy includes.
-  static let fileNames = ["credentials", "authority/ca.key", "authority/ca.crt", "metrics-token"]
+  static let fileNames = ["credentials", "limited-keys", "authority/ca.key", "authority/ca.crt", "metrics-token"]
 
   private var format = 1
   let service: ServiceIdentity

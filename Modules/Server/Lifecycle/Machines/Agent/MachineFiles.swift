@@ -75,6 +75,10 @@
           problems.append("\(error)")
         }
       }
+      // A leader of an earlier release has dropped the limited keys, so this copy could no longer be revoked.
+      if orders.files["credentials"] != nil, orders.files["limited-keys.copy"] == nil {
+        unlink(directory + "/limited-keys.copy")
+      }
       guard let hostsFile, let label = orders.nameLabel else { return problems }
       let entries = id == nil ? nil : orders.names.map { (address: $0.first ?? "", name: $0.last ?? "") }
       return problems + [hostsFile.update(label: label, entries: entries)].compactMap(\.self)
