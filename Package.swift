@@ -510,7 +510,7 @@ let package = Package(
         "Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisArchive", "BorealisClusterDirectory",
         "BorealisConsole", "BorealisControl", "BorealisDatabaseServer", "BorealisEncryption", "BorealisEtcd",
         "BorealisLifecycle", "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL", "BorealisParsing",
-        "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem",
+        "BorealisPostgreSQL", "BorealisRouter", "BorealisS3", "BorealisSQLShell", "BorealisService", "BorealisSystem",
         "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Server/CommandLine", exclude: ["C"]),

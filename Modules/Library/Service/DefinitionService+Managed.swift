@@ -20,6 +20,7 @@ extension DefinitionService {
     }
     guard let engine, let passwords, engine.network != nil else { return }
     addAdmission(to: &hooks, engine)
+    addBranchCleaning(to: &hooks, engine)
     hooks.operations[ManagedOperation.masterUserName] = { [self] arguments, _ in
       try Self.check(arguments, has: ["name"], mayHave: ["password", "database", "overlap"])
       try Self.check(password: arguments["password"])

@@ -68,7 +68,7 @@ struct BorealisTool: AsyncParsableCommand {
     SetCommand.self, ParametersCommand.self,
     ProxyCommand.self, PatchCommand.self, BlueGreenCommand.self, CutoverCommand.self, ChaosCommand.self,
     CapacityCommand.self, CostCommand.self, HealthCheckCommand.self, ScrubCommand.self,
-    ServeCommand.self, ImportCommand.self,
+    ServeCommand.self, ImportCommand.self, BranchCommand.self,
   ]
   private static let machines: [any ParsableCommand.Type] = [
     NodeCommand.self, HostCommand.self, ControlCommand.self, CertsCommand.self, JoinCommand.self, MachineCommand.self,

@@ -32,6 +32,7 @@
 
     init(_ request: ConsoleRequest, on cluster: MonitoredCluster) throws {
       (self.request, self.cluster, dialect) = (request, cluster, try EngineKind.named(cluster.engine).dialect)
+      try cluster.record?.checkIsCleaned()
       point = request.snapshot.map(PointInTime.snapshot) ?? request.time.map { .time(min($0, 1 << 43) * 1_000_000) }
       var reader = StatementReader(dialect)
       reader.add((request.sql ?? "") + "\n")

@@ -214,12 +214,15 @@ public final class LifecycleService: Sendable {
         "Cluster \(cluster.identifier) had no database at that time. Specify a time after its earliest restorable time."
       )
     }
+    let commit: CommitMark
     do {
-      return try await onThread(throwing: {
+      commit = try await onThread(throwing: {
         CommitMark(try isInPlace ? backup.resolveInCurrent(point) : backup.resolve(point))
       })
     } catch {
       throw LifecycleError(.invalidValue, .cluster, "Cluster \(cluster.identifier) cannot be restored: \(error)")
     }
+    try cluster.checkIsCleaned(at: commit)
+    return commit
   }
 }

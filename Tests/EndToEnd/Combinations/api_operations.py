@@ -1,16 +1,20 @@
 """The operations of the RDS API, and the faults of the service."""
 
+import contextlib
 import datetime
 import json
+import math
 import shutil
 import signal
 import time
+from dataclasses import replace
 
-from deployment import NEW_VERSION, OLD_VERSION, OUTSIDE_ADDRESS, pick
+from deployment import NEW_VERSION, OLD_VERSION, OUTSIDE_ADDRESS, Refused, pick
 from exports import check_export, check_program
 from history import PRECISION, Point, State, require
 from rds_api import SMALL_CLASS, API, Cluster, Description, operation
-from sessions import query, read_state
+from sessions import is_admitted, query, read_state
+from support.branches import TAG, client_environment, parse_uri
 
 GLOBAL = {"GlobalClusterIdentifier": "world"}
 STORAGE_LIMIT = "borealis:storage-limit"
@@ -509,6 +513,56 @@ def restore_or_clone(d: API, number: int) -> None:
     if number % 5 == 0:
         d.restart_service(seconds=1)
     check_or_move(d, cluster, point, number)
+
+
+@operation("history")
+def branch(d: API, number: int) -> None:
+    """A branch has the data of its parent and none of its passwords."""
+    cluster = Cluster(f"copy{next(d.writers.numbers)}", d.production.region)
+    point = Point("the latest commit", d.writers.epoch, time.time(), 0, d.version)
+    variables = [f"{name}={value}" for name, value in client_environment(d.service).items() if name.startswith("AWS_")]
+    options, prefix = ["--region", cluster.region], ["env", *variables]
+    said = d.tool("branch", "create", d.production.name, cluster.name, "--lifetime", "1d", *options, prefix=prefix)
+    login = parse_uri(said.splitlines()[0])
+    cluster.instances[f"{cluster.name}-1"] = "db.serverless"
+    if number % 3 == 0:
+        d.kill_clusters()
+        d.keep_clients_writing()
+    d.adopt(cluster)
+    point.latest = d.describe(cluster)["ClusterCreateTime"].timestamp() + PRECISION
+    target = d.target(cluster)
+    master = replace(target, user=login.user, password=login.password)
+    d.eventually(lambda: query(master, "SELECT 1"))
+    for former in target, replace(master, password=d.password):
+        require(not is_admitted(former), "a branch has no password of its parent", former.user)
+    change = f"ROLE {target.user} PASSWORD" if d.is_postgresql else f"USER {target.user} IDENTIFIED BY"
+    query(master, f"ALTER {change} '{target.password}'")
+    d.check_copy(target, point)
+    d.tool("branch", "delete", cluster.name, *options, prefix=prefix)
+
+
+@operation("history")
+def expire_branch(d: API, number: int) -> None:
+    """A branch expires at some point of its creation, and its parent stays although it has the same tag."""
+    cluster, tags = Cluster(f"copy{next(d.writers.numbers)}", d.production.region), [{"Key": TAG, "Value": "1s"}]
+    source = {"SourceDBClusterIdentifier": d.production.name, "RestoreType": "copy-on-write"}
+    lifetime = [{"Key": TAG, "Value": f"{1 + number % 8}s"}]
+    d.on(cluster, "restore_db_cluster_to_point_in_time", **source, Tags=lifetime)
+    with contextlib.suppress(Refused):
+        d.add_instance(cluster)
+    # A service counts its downtime only a day later, so after a restart the branch may have to be deleted.
+    deadline = time.monotonic() + 15 if d.service.log().count("export AWS_REGION") != 1 else math.inf
+
+    def is_gone() -> None:
+        # A change of the catalog makes the service look for expired branches at once.
+        d.rds("add_tags_to_resource", ResourceName=d.production.arn, Tags=tags)
+        found = d.rds("describe_db_clusters", Filters=[{"Name": "db-cluster-id", "Values": [cluster.name]}])
+        d.rds("remove_tags_from_resource", ResourceName=d.production.arn, TagKeys=[TAG])
+        if found["DBClusters"] and time.monotonic() > deadline:
+            return d.delete(cluster)
+        require(not found["DBClusters"], "a branch expires", cluster.name)
+
+    d.eventually(is_gone)
 
 
 @operation("history")

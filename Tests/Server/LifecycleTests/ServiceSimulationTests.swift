@@ -56,6 +56,8 @@
       case .ignoreKeyVersions: try await find(bug, during: .newVersion, as: "lost data")
       case .skipAdmission: try await findInImport(bug, as: "unchecked roles")
       case .releaseSourceEarly: try await findInImport(bug, as: "lost source")
+      case .expireByTag, .expireByOwnClock: try await findInBranches(bug, as: "lost cluster")
+      case .skipCleaning: try await findInBranches(bug, as: "uncleaned branch")
       case .needAllKeys: try await find(bug, during: .denial, as: "no ")
       case .ignoreRevocation: try await find(bug, during: .denial, as: "no commit: single")
       }

@@ -100,7 +100,14 @@
         throw AWSError.rdsCombination("Specify either RestoreToTime or UseLatestRestorableTime, but not both.")
       }
       let name = request.requiredText("DBClusterIdentifier")
-      let (point, settings) = (time.map(PointInTime.time) ?? .latest, try ClusterInput(request, context: self).settings)
+      let point: PointInTime = time.map(PointInTime.time) ?? .latest
+      var settings: ClusterSettings = try ClusterInput(request, context: self).settings
+      if let lifetime = settings.tags?[BranchRecord.tag] {
+        guard type == "copy-on-write" else {
+          throw AWSError.rdsCombination("A branch is a clone. Specify the RestoreType copy-on-write, or omit its tag.")
+        }
+        settings.branch = try BranchRequest(lifetime)
+      }
       if let id = request.given("SourceDbClusterResourceId"), request.given("SourceDBClusterIdentifier") == nil,
         deletedClusters(in: request).contains(where: { $0.record.id == id })
       {

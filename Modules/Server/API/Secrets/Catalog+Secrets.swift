@@ -62,7 +62,7 @@
 
     // MARK: Master secrets
 
-    private static func masterSecretName(of cluster: ClusterRecord) -> String { "rds!cluster-\(cluster.id)" }
+    private static func masterSecretName(of cluster: ClusterRecord) -> String { cluster.masterSecretName }
     func managedSecret(of cluster: ClusterRecord) -> Secret? {
       secret(Self.masterSecretName(of: cluster), in: cluster.region)
     }

@@ -131,6 +131,7 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// Any other restored or cloned cluster must not act on behalf of its source. It therefore starts without the
   /// features that affect other systems, such as logical replication subscriptions.
   var continuesSource: Bool?
+  var branch: BranchRecord?
   var phase = Phase.new
   /// The time at which the database first had its master user; no earlier time can be restored.
   ///
@@ -147,7 +148,7 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// Whether the cluster forwards writes while it is a secondary; nil, if no request has said so, means that it does.
   package internal(set) var forwardsWrites: Bool?
   /// Why the cluster has failed and is no longer started, for example because its restore has failed.
-  var failure: String?
+  @StoredFailure var failure: String? = nil
   /// Whether the directory was lost, and the cluster has not yet run on the data of its backup; nil for no.
   var isRecovering: Bool?
   /// Whether the last attempts to start the cluster have failed, or it was stopped for being unresponsive; nil for no.

@@ -72,7 +72,7 @@ extension Catalog {
   private func routes(of cluster: ClusterRecord) -> [MachineOrders.Route] {
     let instances = cluster.instances.filter { !$0.isDeleting }
     guard !instances.isEmpty, !cluster.isStopped || cluster.placement?.activity == .running && cluster.stopTime != nil,
-      cluster.phase == .created, cluster.deletion == nil, cluster.failure == nil
+      cluster.phase == .created, !cluster.needsCleaning, cluster.deletion == nil, cluster.failure == nil
     else { return [] }
     let allow = allowedNetworks(of: cluster)
     // A gateway makes the clients of a paused route wait. A client can resume a paused cluster while its hosts are

@@ -6,7 +6,7 @@ extension PlacementPlan {
     var wanted = cluster.instances.filter { !$0.isDeleting }.map { (id: $0.id, zone: $0.zone) }
     wanted += placement.scaledReaders.map { (id: $0.id, zone: "") }
     // Only the first instance gets a host until it has created the database, without which the others cannot start.
-    if cluster.phase != .created { wanted = Array(wanted.prefix(1)) }
+    if cluster.phase != .created || cluster.needsCleaning { wanted = Array(wanted.prefix(1)) }
     switch placement.activity {
     case .stopping: return noteEnd(&placement)
     case .stopped:

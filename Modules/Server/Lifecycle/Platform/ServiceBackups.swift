@@ -17,6 +17,8 @@ protocol ServiceBackups {
   func lastCommitTime(in backup: ClusterBackup) throws -> UInt64?
   /// Waits until the cluster of a directory has archived its commits.
   func awaitArchive(of directory: String) throws
+  /// Waits until the backup of a running cluster has its latest commit, and returns that commit.
+  func archiveLatestCommit(for runner: StepRunner) throws -> (commit: CommitMark, time: UInt64)
   /// Returns whether a backup has a restorable commit, and needs no backup in another destination.
   func isSelfContained(_ backup: ClusterBackup) throws -> Bool
   /// Releases the holds of an import in its source.

@@ -62,4 +62,10 @@ enum ServiceBug: CaseIterable, Sendable {
   case skipAdmission
   /// The hold on the source of an import is released as soon as the cluster is available.
   case releaseSourceEarly
+  /// A cluster that is no branch expires if it has the tag of one.
+  case expireByTag
+  /// Branches expire by the leader's clock alone.
+  case expireByOwnClock
+  /// A branch is opened without having been cleaned.
+  case skipCleaning
 }

@@ -15,6 +15,7 @@ struct BackupMaintenance {
     supervisor.expiryClock.time()
     // Once another API service has taken over the backup destination, only that service may change the backups.
     guard supervisor.store.backup.takeover == nil else { return failures }
+    expireBranches()
     failures = releaseImportHolds()
     let catalog = supervisor.store.current
     for snapshot in catalog.snapshots where snapshot.status == .creating || snapshot.status == .deleting {

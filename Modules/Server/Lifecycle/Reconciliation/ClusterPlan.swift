@@ -154,7 +154,7 @@ struct ClusterPlan {
   }
 
   private func steps(for status: ClusterStatus) -> [ClusterStep] {
-    guard record.phase == .created else {
+    guard record.phase == .created, !record.needsCleaning else {
       // A secondary cluster is ready only when it has copied the primary's database, including the user accounts.
       let isReady = status.instances.contains(where: \.acceptsClients) && seen.localRegion?.knownState != .copying
       return (isReady && record.failure == nil ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])

@@ -49,10 +49,10 @@ struct ClusterTarget: Equatable, Sendable {
     allow = service == nil ? catalog.allowedNetworks(of: record).map { isUnchecked ? [] : $0 + standby } : []
     isPaused = catalog.isPaused(record)
     storageLimit = record.storageLimit ?? catalog.storageLimit
-    let hasInstances = record.instances.contains { !$0.isDeleting }
+    let hasClients = !record.needsCleaning && record.instances.contains { !$0.isDeleting }
     let proxies = catalog.proxies.filter { $0.cluster == record.id }
     proxy =
-      hasInstances ? proxies.first.map { [service] in service == nil ? $0.effectiveSettings : $0.hostSettings } : nil
+      hasClients ? proxies.first.map { [service] in service == nil ? $0.effectiveSettings : $0.hostSettings } : nil
     proxyIdlePercent = proxies.first?.idlePercent
     let names = EndpointNames(in: record.region, of: catalog).map { names in
       (names.all(of: record) + proxies.flatMap(names.all)).map(\.name)
@@ -78,7 +78,7 @@ struct ClusterTarget: Equatable, Sendable {
     var chosen = AuroraParameters.translated(catalog.parameters(of: record), for: record.engine)
     if record.isRecovering == true { chosen = EngineKind.withoutLiveCopyParameter(chosen) }
     if record.isReadOnly == true { chosen["default_transaction_read_only"] = "on" }
-    parameters = isSecondary ? nil : defaults.merging(chosen) { $1 }
+    parameters = isSecondary ? nil : record.restrictingBranch(defaults.merging(chosen) { $1 })
   }
 
   /// The instances that are not being deleted.
@@ -95,7 +95,7 @@ struct ClusterTarget: Equatable, Sendable {
   var network: ManagedNetwork {
     let hosts = record.instances.map { ($0.id, $0.host) } + record.endpoints.map { ($0.id, $0.host) }
     var network = ManagedNetwork(prefix: record.network, port: record.port, hosts: Dictionary(hosts) { one, _ in one })
-    network.isClosed = shouldRun || service != nil ? nil : true
+    network.isClosed = shouldRun && !record.needsCleaning || service != nil ? nil : true
     network.storageLimit = storageLimit
     network.proxyIdlePercent = proxyIdlePercent
     network.forwardsWrites = record.forwardsWrites == false ? false : nil

@@ -24,6 +24,7 @@ struct StepRunner {
     case .stop: if process.stop(seconds: 10), record.isStopped { post("DB cluster stopped", "notification") }
     case .kill: try process.kill()
     case .destroy: try destroy()
+    case .setUpDatabase where record.needsCleaning: try cleanBranch()
     case .setUpDatabase, .setPassword: if try admit() { try setUpMasterUser() }
     case .finishImport: try finishImport()
     case .set(_, let values): try set(values)

@@ -131,6 +131,7 @@ extension LifecycleService {
     }
     try catalog.checkIsInNoDeployment(cluster, toDo: "begin another one")
     try cluster.checkIsNotImporting()
+    try cluster.checkIsCleaned()
     try catalog.checkReplicatesLogically(cluster)
     try checkIsIdle(cluster)
   }

@@ -49,6 +49,8 @@ public struct ClusterSettings: Sendable {
   /// Whether the endpoints lead to the primary's writer while the cluster is a secondary of a global cluster.
   package var forwardsWrites: Bool?
   package var timing = ChangeTiming.immediate
+  /// Makes a new clone a branch.
+  package var branch: BranchRequest?
   /// A further edit of the catalog, which the API module supplies to go with these settings.
   ///
   /// The closure receives the cluster with the settings applied. Its edit and the settings are stored atomically.
@@ -88,6 +90,7 @@ public struct ClusterSettings: Sendable {
     cluster.hasDeletionProtection = hasDeletionProtection ?? cluster.hasDeletionProtection
     cluster.forwardsWrites = forwardsWrites ?? cluster.forwardsWrites
     cluster.annotations.tags = tags ?? cluster.annotations.tags
+    cluster.endLifetimeIfKept()
     try cluster.applyTags()
     try Catalog.check(cluster.backupRetentionDays, in: 1...35, as: "The backup retention period in days")
     try Catalog.check(

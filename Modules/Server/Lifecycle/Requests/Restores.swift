@@ -114,7 +114,9 @@ extension LifecycleService {
     // The new cluster's directory is created later. `.latest` is replaced with the time of this request, so that the
     // commits made in between are not included even if the origin has no `commit`, or an earlier release ignores it.
     if origin?.point == .latest { cluster.origin?.point = .time(cluster.created) }
+    try settings.branch?.prepare(&cluster, of: source, in: catalog, supervisor)
     try settings.apply(to: &cluster, in: catalog)
+    try settings.branch?.complete(&cluster, of: source, supervisor)
     if let name = cluster.keyName, catalog.keys?[name] == nil {
       throw LifecycleError(
         .invalidValue, .cluster,
@@ -166,6 +168,7 @@ extension Catalog {
     let cluster = try changeable(cluster)
     try cluster.checkHasNotFailed()
     try cluster.checkIsNotImporting()
+    try cluster.checkIsCleaned()
     guard cluster.pendingOrigin == nil else {
       throw cluster.stateError("does not have its data yet. Try again when it has an available instance.")
     }

@@ -91,6 +91,7 @@ extension LifecycleService {
   func ownerOfLatestBackup(of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) -> ClusterRecord {
     try cluster.checkHasNotFailed()
     try cluster.checkIsNotImporting()
+    try cluster.checkIsCleaned()
     if let global = catalog.globalCluster(of: cluster), catalog.promotion(in: global) != nil {
       throw cluster.stateError("is a part of a global cluster that is changing its primary. Try again after that.")
     }

@@ -23,6 +23,20 @@
       return lease
     }
 
+    /// Returns the keys in the environment or in the profile, from the sources that need no request to another host.
+    func localKeys() throws(BackupSinkError) -> AWSCredentials {
+      let name: String = settings.profileName
+      if name != "default" { _ = try profile(name) }
+      if let lease = try fromVariables() ?? keys(in: settings.credentialsSection(of: name)) { return lease.credentials }
+      if let command = settings.profile(name)?["credential_process"] {
+        return try fromProcess(command, of: name).credentials
+      }
+      if let lease = keys(in: settings.configSection(of: name)) { return lease.credentials }
+      throw .credentials(
+        "no access key was found; set \(Self.keyVariables), or put the key into the profile '\(name)' in "
+          + settings.describedFiles)
+    }
+
     private func firstSource() throws(BackupSinkError) -> AWSLease {
       let name = settings.profileName
       // A misspelled profile name is an error even if the environment has keys. The intended profile may set the URL of

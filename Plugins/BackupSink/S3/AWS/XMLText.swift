@@ -3,12 +3,12 @@
   import Foundation
 
   /// A minimal XML reader for S3 responses, which assumes that no element contains another of the same name.
-  struct XMLText {
+  package struct XMLText {
     private let bytes: ArraySlice<UInt8>
     init(_ bytes: ArraySlice<UInt8>) { self.bytes = bytes }
 
     /// The contents of all elements of this name that are complete.
-    func all(_ name: String) -> [XMLText] {
+    package func all(_ name: String) -> [XMLText] {
       var found: [XMLText] = []
       var position = bytes.startIndex
       while let tag = find("<" + name, from: position), let end = find(">", from: tag.upperBound) {
@@ -23,7 +23,7 @@
     }
 
     /// The text of the first element of this name.
-    subscript(name: String) -> String? { all(name).first?.text }
+    package subscript(name: String) -> String? { all(name).first?.text }
 
     private var text: String {
       let pieces = String(decoding: bytes, as: UTF8.self).split(separator: "&", omittingEmptySubsequences: false)

@@ -34,6 +34,10 @@
     var etcd: [String: String] = [:]
     /// The sources of the imported clusters, by the names of those clusters.
     var imports: [String: SimulatedImport] = [:]
+    /// The branches whose writers have removed what their parents had.
+    var cleaned: Set<String> = []
+    /// The true time before which no branch may expire.
+    var earliestExpiry: UInt64 = .max
 
     var destination = Health.working
     var isEtcdSilent = false

@@ -204,6 +204,11 @@
       if let results = try world.imports[host.network.prefix]?.perform(line, on: host, at: world.now) {
         return [StoredJSON.encode(results)]
       }
+      if line == BranchCleaning.operation.name {
+        sleep(milliseconds: random(in: 100...3000))
+        guard self.host(in: directory) === host, host.commits else { throw ControlError("the cluster has no writer") }
+        world.cleaned.insert(host.network.prefix)
+      }
       return line == "status" ? [host.status] : []
     }
 
@@ -234,6 +239,11 @@
       return wallClock
     }
     func awaitArchive(of directory: String) throws { try useDestination() }
+
+    func archiveLatestCommit(for runner: StepRunner) throws -> (commit: CommitMark, time: UInt64) {
+      try useDestination()
+      return (.position(history: "1", lsn: 1), wallClock)
+    }
 
     func isSelfContained(_ backup: ClusterBackup) throws -> Bool {
       try useDestination()
