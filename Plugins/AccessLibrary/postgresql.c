@@ -130,6 +130,10 @@ static void authenticated(int *port, int status) {
   static char *extensions, *is_logical;
   if (next_authenticated) next_authenticated(port, status);
   guard_connection(*port);
+  // This precedes the client's options and the settings of its role. Context 2 admits only the configuration file.
+  DefineCustomStringVariable(
+    "borealis.allowed_extensions", "The further extensions that the operator allows.", NULL, &allowed_extensions, "", 2, 0,
+    NULL, NULL, NULL);
   DefineCustomStringVariable(
     "rds.extensions", "The extensions that rds_superuser can create besides the trusted ones.", NULL, &extensions,
     strdup(creatable_extensions()), 0, 0, NULL, NULL, NULL);

@@ -60,6 +60,7 @@ struct option *find_option(const struct list *options, const char *name);
 // These run the statement and return true, or return false if it needs no special treatment.
 bool process_object_statement(struct call *call), process_subscription_statement(struct call *call);
 bool process_role_statement(struct call *call);
+extern char *allowed_extensions;
 const char *creatable_extensions(void);
 bool is_privileged_role(uint32_t role), may_set_for_others(const char *setting);
 void install_guards(void), install_dispatcher(void), guard_connection(int socket);

@@ -36,6 +36,20 @@ static const char *giving(const char *catalog, const char *prefix, const char *n
 
 // MARK: Extensions
 
+// The operator's list, separated by commas. It is NULL in background workers, where a user could set the parameter.
+char *allowed_extensions;
+
+static bool is_built_in(const char *extension) {
+  const char *const *name = extensions;
+  while (*name && strcmp(*name, extension) != 0) name++;
+  return *name != NULL;
+}
+
+static bool is_allowed(const char *extension) {
+  return allowed_extensions && *extension && !strchr(extension, ',')
+    && strstr(psprintf(",%s,", allowed_extensions), psprintf(",%s,", extension));
+}
+
 const char *creatable_extensions(void) {
   char share[1024];
   get_share_path(my_exec_path, share);
@@ -43,13 +57,11 @@ const char *creatable_extensions(void) {
   for (const char *const *name = extensions; *name && layout->version >= 15; name++) {
     if (access(psprintf("%s/extension/%s.control", share, *name), R_OK) == 0) list = psprintf("%s%s, ", list, *name);
   }
+  char *rest = (char *)psprintf("%s", layout->version >= 15 ? allowed_extensions : "");
+  for (const char *name; (name = strsep(&rest, ",")) && *name;) {
+    if (!is_built_in(name) && access(psprintf("%s/extension/%s.control", share, name), R_OK) == 0) list = psprintf("%s%s, ", list, name);
+  }
   return psprintf("%s%s", list, aurora_extension);
-}
-
-static bool is_listed(const char *extension) {
-  const char *const *name = extensions;
-  while (*name && strcmp(*name, extension) != 0) name++;
-  return *name != NULL;
 }
 
 // Lets rds_superuser use the wrappers and the restricted functions of an extension.
@@ -102,12 +114,13 @@ static bool process_extension(struct call *call, bool is_update) {
   }
   for (size_t i = 0; i < sizeof unsafe_extensions / sizeof *unsafe_extensions; i++) {
     if (is_update || strcmp(name, unsafe_extensions[i].name) != 0 || superuser() || get_extension_oid(name, true) != 0) continue;
+    if (is_allowed(name)) break;
     raise_message(LEVEL_ERROR, psprintf("permission denied to create extension \"%s\"", name), unsafe_extensions[i].reason);
   }
   if (layout->version < 15) return false;
   bool is_cron = strcmp(name, "pg_cron") == 0, is_partman = strcmp(name, "pg_partman") == 0;
   // The update scripts of pg_partman use tables that the user owns, so they never run as the superuser.
-  if (!is_listed(name) || !is_master(call->user) || (is_partman && is_update)) return false;
+  if (!(is_built_in(name) || is_allowed(name)) || !is_master(call->user) || (is_partman && is_update)) return false;
   if (is_cron && !is_update && find_option(statement->options, "new_version")) {
     raise_message(LEVEL_ERROR, "only the default version of pg_cron can be created", "Omit the VERSION clause.");
   }

@@ -54,6 +54,7 @@ public final class LifecycleService: Sendable {
     public var endpointNames: String?
     /// The size at which the tables of each cluster stop growing; the tag `borealis:storage-limit` overrides it.
     public var storageLimit: ByteCount?
+    package var allowedExtensions: AllowedExtensions?
     /// The configuration folder that `borealis join` has written, for a service on several machines.
     ///
     /// The machine's agent (`borealis serve`) must be running. The process that opens the `LifecycleService` is the

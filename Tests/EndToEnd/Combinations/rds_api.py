@@ -78,6 +78,7 @@ class API(Deployment):
             options += [f"--plugin={one}" for one in (*choices, f"backup-to=mine://{self.work}/mine")]
         else:
             options += self.replication_options() + ["--plugin", "balancing=least-connections"] * self.has_features
+        options += ["--allow-extension=insert_username", "--allow-parameter=auth_delay.*"] * self.has_features
         self.service = Service(self.binary, *options)
         if self.is_encrypted:
             self.set_keys(["default", "orders"])

@@ -256,6 +256,40 @@ def extensions(service: Service) -> None:
     Deployment(service).reaches("INVALID_CONFIGURATION", "jobs of pg_cron")
 
 
+def allowed_extensions(service: Service) -> None:
+    """The operator allows an untrusted extension and a module's parameter, which the master user cannot do."""
+    shop, setting = create(service, "15", BASIC), "borealis.allowed_extensions"
+
+    def modify(**values: str) -> None:
+        listed = [{"ParameterName": k, "ParameterValue": v, "ApplyMethod": "immediate"} for k, v in values.items()]
+        service.rds.modify_db_cluster_parameter_group(DBClusterParameterGroupName="tuned", Parameters=listed)
+
+    def restart(*options: str) -> None:
+        service.options = (*SMALL, *options)
+        service.restart()
+
+    raster = {"postgis.gdal_enabled_drivers": "PNG"}
+    shop.denied("CREATE EXTENSION insert_username", "permission denied")
+    expect("--allow-parameter" in refused("InvalidParameterValue", modify, **raster), "no remedy is named")
+    restart("--allow-extension=insert_username", "--allow-parameter=postgis.gdal_enabled_drivers")
+    wait_until("the service warns", lambda: "can make them superusers" in service.log())
+    shop.sees("SELECT current_setting('rds.extensions') LIKE '%insert_username%'", "t")
+    shop.sql("CREATE EXTENSION insert_username; CREATE TABLE t (who text)")
+    shop.sql("CREATE TRIGGER who BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION insert_username(who)")
+    equal(shop.sql("INSERT INTO t VALUES (''); SELECT who FROM t"), USER)
+    modify(**raster)
+    shop.sees("SELECT current_setting('postgis.gdal_enabled_drivers', true)", "PNG")
+    for name in ("postgis.enable_outdb_rasters", setting):
+        refused("InvalidParameterValue", modify, **{name: "on"})
+    shop.denied("CREATE EXTENSION autoinc", "permission denied")
+    shop.denied(f"SET {setting} = autoinc", "cannot be changed")
+    shop.denied(f"ALTER DATABASE shop SET {setting} = autoinc", "cannot be changed")
+    restart()
+    shop.sees(f"SHOW {setting}", "")
+    shop.sql("DROP EXTENSION insert_username CASCADE")
+    shop.denied("CREATE EXTENSION insert_username", "permission denied")
+
+
 def earlier_release(service: Service) -> None:
     """The catalogs are put into the state that earlier releases left, which the next start corrects."""
     home = dataclasses.replace(service.create("shop", EngineVersion="15"), database="postgres")
@@ -314,4 +348,4 @@ def service_with_versions(binary: str) -> Iterator[Service]:
 
 if __name__ == "__main__":
     scenarios = privileges, newer_privileges, version_13, version_14, extensions, earlier_release, upgrade
-    run_scenarios(*scenarios, setup=service_with_versions)
+    run_scenarios(*scenarios, allowed_extensions, setup=service_with_versions)

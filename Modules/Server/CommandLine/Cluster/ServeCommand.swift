@@ -113,6 +113,16 @@ struct ServeCommand: AsyncParsableCommand {
   var storageLimit: String?
   @Option(
     help: ArgumentHelp(
+      "A further PostgreSQL extension that master users may create. An untrusted one can make them superusers.",
+      valueName: "name"))
+  var allowExtension: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "A further parameter of an extension that parameter groups may set, as MODULE.NAME or MODULE.*.",
+      valueName: "name"))
+  var allowParameter: [String] = []
+  @Option(
+    help: ArgumentHelp(
       "Run one machine of a service of several, which `borealis join` has configured in this folder.",
       valueName: "folder"))
   var machine: String?
@@ -141,6 +151,7 @@ struct ServeCommand: AsyncParsableCommand {
     func run() async throws {
       let (options, certificate) = (try serviceOptions(), try await certificate())
       if probe { return try await onThread(throwing: { try options.probe() }) }
+      if !lead, let allowed = options.allowedExtensions { LineWriter.errors.add("warning: \(allowed.warning)") }
       // The leader of several machines starts no cluster.
       if enforceSizes, !lead { try await onThread(throwing: { try ClusterScopes.enable() }) }
       let caches: LocalCacheOptions = try LocalCacheOptions(parsing: localCache)
@@ -272,6 +283,7 @@ struct ServeCommand: AsyncParsableCommand {
         }
         options.replaceAfter = delay
       }
+      options.allowedExtensions = try AllowedExtensions(names: allowExtension, parameters: allowParameter)
       options.storageLimit = try storageLimit.map { text in
         guard let bytes = SizeParser.bytes(text) else {
           throw ValidationError("--storage-limit must be a size such as 100GiB")

@@ -29,6 +29,7 @@ public struct Catalog: Codable, Equatable, Sendable {
   var discardedVolumes: [String]?
   /// The size at which the tables of a cluster stop growing, in bytes, unless the cluster has a limit of its own.
   var storageLimit: UInt64?
+  var furtherExtensions: AllowedExtensions?
   /// The references to the encryption keys, such as `file:/etc/borealis.key`, by the names that requests use.
   var keys: [String: String]?
   /// The references to replaced keys, which old backups may still need.

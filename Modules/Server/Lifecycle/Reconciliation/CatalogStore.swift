@@ -65,6 +65,7 @@ final class CatalogStore: Sendable {
         if let fleet, fleet.isEtcdNew { catalog.adoptEtcdMembers(of: fleet.reports.recent().map(\.report)) }
         catalog.nameTemplate = options.endpointNames
         catalog.storageLimit = options.storageLimit?.value
+        catalog.furtherExtensions = options.allowedExtensions
       }
     } catch {
       throw LifecycleError(.unavailable, nil, "\(error)")

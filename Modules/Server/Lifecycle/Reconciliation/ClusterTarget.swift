@@ -78,6 +78,9 @@ struct ClusterTarget: Equatable, Sendable {
     var chosen = AuroraParameters.translated(catalog.parameters(of: record), for: record.engine)
     if record.isRecovering == true { chosen = EngineKind.withoutLiveCopyParameter(chosen) }
     if record.isReadOnly == true { chosen["default_transaction_read_only"] = "on" }
+    if record.engine == "postgresql", let names = catalog.furtherExtensions?.names, !names.isEmpty {
+      chosen[AllowedExtensions.serverParameter] = names.joined(separator: ",")
+    }
     parameters = isSecondary ? nil : record.restrictingBranch(defaults.merging(chosen) { $1 })
   }
 

@@ -45,7 +45,10 @@ extension InstalledEngine {
   /// Throws `.invalidValue` unless `changes` are valid for a parameter group that has the values `current`; blocks.
   ///
   /// Values that could prevent a start are tried on a server with an empty database in `folder`, which takes seconds.
-  func check(_ changes: [String: String], over current: [String: String], in folder: String) throws(LifecycleError) {
+  func check(
+    _ changes: [String: String], over current: [String: String], in folder: String,
+    allowing allowed: AllowedExtensions? = nil
+  ) throws(LifecycleError) {
     let known = try parameters()
     let changes = AuroraParameters.translated(changes, for: engine)
     let current = AuroraParameters.translated(current, for: engine)
@@ -53,7 +56,7 @@ extension InstalledEngine {
     do throws(ServerError) {
       for (name, value) in changes.sorted(by: { $0.key < $1.key }) {
         try checkRules(name, value)
-        try checkAccess(name, value, known[name])
+        try checkAccess(name, value, known[name], allowing: allowed)
       }
       if case .postgreSQL(let found) = installation { try Self.parse(merged, with: found) }
       let needsTrial = changes.contains { name, value in
@@ -70,9 +73,10 @@ extension InstalledEngine {
   }
 
   /// Returns whether a parameter group may have a value with which a server has already run; blocks.
-  func allows(_ name: String, _ value: String) -> Bool {
+  func allows(_ name: String, _ value: String, _ further: AllowedExtensions?) -> Bool {
     AuroraParameters.translated([name: value], for: engine).allSatisfy { name, value in
-      (try? checkRules(name, value)) != nil && (try? checkAccess(name, value, parameters()[name])) != nil
+      (try? checkRules(name, value)) != nil
+        && (try? checkAccess(name, value, parameters()[name], allowing: further)) != nil
     }
   }
 
@@ -86,7 +90,9 @@ extension InstalledEngine {
     }
   }
 
-  private func checkAccess(_ name: String, _ value: String, _ definition: ParameterDefinition?) throws(ServerError) {
+  private func checkAccess(
+    _ name: String, _ value: String, _ definition: ParameterDefinition?, allowing allowed: AllowedExtensions?
+  ) throws(ServerError) {
     func refusal(_ detail: String) -> ServerError { ServerError(.refusedParameter, name, detail) }
     guard value.utf8.count <= 4096 else { throw refusal("the value is longer than 4096 bytes; shorten it") }
     guard let definition else {
@@ -98,10 +104,12 @@ extension InstalledEngine {
       if name == "pg_partman_bgw.role", ["rdsadmin", "borealisadmin"].contains(value) {
         throw refusal("the maintenance cannot run as a superuser; name the role that owns the partitioned tables")
       }
-      if engine == "postgresql", isOfModule { return }
+      if engine == "postgresql", isOfModule || allowed?.allows(parameter: name) == true { return }
       if engine == "postgresql", [Collation.localeParameter, Collation.versionParameter].contains(name) { return }
       if engine == "postgresql", name.contains("."), !name.hasPrefix("rds.") {
-        throw refusal("only the modules \(Self.modules.joined(separator: ", ")) can be configured; remove it")
+        throw refusal(
+          "only the modules \(Self.modules.joined(separator: ", ")) can be configured; remove it, "
+            + "or have the operator allow it with --allow-parameter")
       }
       throw refusal("the installed server has no parameter of this name, so it would have no effect; remove it")
     }

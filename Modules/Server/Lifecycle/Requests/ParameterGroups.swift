@@ -171,7 +171,8 @@ extension LifecycleService {
       let group = catalog.parameterGroups[try catalog.index(ofOwnGroup: name, kind, region)]
       let (kept, set) = (group.parameters.filter { changes[$0.key] != .some(nil) }, changes.compactMapValues(\.self))
       if set.isEmpty { return }
-      try InstalledEngine.find(family: group.family).check(set, over: kept, in: directory + "/parameter-checks")
+      try InstalledEngine.find(family: group.family).check(
+        set, over: kept, in: directory + "/parameter-checks", allowing: catalog.furtherExtensions)
     })
   }
 

@@ -21,7 +21,9 @@ extension LifecycleService {
       throw ControlError("'\(order.region.prefix(64))' is not a Region; specify a name such as eu-west-1")
     }
     let engine: InstalledEngine = try order.source.installedEngine()
-    let (master, parameters): (String, [String: String]) = (try order.master(), try order.parameters(for: engine))
+    let (master, parameters): (String, [String: String]) = (
+      try order.master(), try order.parameters(for: engine, allowing: catalog.furtherExtensions)
+    )
     try Catalog.check(password: order.password, engine: engine.engine)
     try Catalog.check(order.instances, in: 1...16, as: "The number of instances")
     try checkMachinesRead(order.source.backup)
@@ -139,16 +141,16 @@ extension ImportOrder {
   }
 
   /// Returns the values of the cluster's parameter group, or throws if a group could not have them.
-  func parameters(for engine: InstalledEngine) throws -> [String: String] {
-    let omitted: [String] = omittedParameters.map { $0.lowercased() }
+  func parameters(for engine: InstalledEngine, allowing further: AllowedExtensions? = nil) throws -> [String: String] {
+    let omitted: [String] = omittedParameters.map { $0.lowercased() } + [AllowedExtensions.serverParameter]
     // A copy gets these values from the service, and must not get others, with which it would act for its source.
     let ofCopies: [String: String] = try EngineKind.named(source.engine).copyParameters
     let values: [String: String] = EngineKind.withoutLiveCopyParameter(source.parameters).filter { name, value in
       guard let usual = ofCopies[name] else { return !omitted.contains(name) }
-      return !omitted.contains(name) && source.doubt == nil && (value != usual || engine.allows(name, value))
+      return !omitted.contains(name) && source.doubt == nil && (value != usual || engine.allows(name, value, further))
     }
     let refusals: [String] =
-      values.filter { !engine.allows($0.key, $0.value) }.keys.sorted()
+      values.filter { !engine.allows($0.key, $0.value, further) }.keys.sorted()
       + source.unreadableParameters.filter { !omitted.contains($0) }
     guard refusals.isEmpty else {
       throw ControlError(

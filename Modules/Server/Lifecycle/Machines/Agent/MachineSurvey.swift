@@ -141,6 +141,8 @@ extension LifecycleService.Options {
       "--hosts-file": hostsFile.map { _ in "" }, "--storage-limit": storageLimit.map { "\($0.value)" },
       "--replace-after": "\(replaceAfter.nanoseconds)", "--enforce-sizes": ClusterScopes.enabled.map { _ in "" },
     ]
+    values["--allow-extension"] = allowedExtensions?.names.joined(separator: ",")
+    values["--allow-parameter"] = allowedExtensions?.parameters.joined(separator: ",")
     for (name, key) in keys { values[name == Self.defaultKey ? "--key" : "--key \(name)"] = key }
     for (kind, name) in plugins { values["--plugin \(kind)"] = name }
     for (region, addresses) in peers { values[Self.peerOption(region)] = addresses.sorted().joined(separator: ",") }
