@@ -143,6 +143,11 @@ def check_branches(service: Service, key: Key) -> None:
     service.create(created[0], instances=0)
     key.aws(f"rds delete-db-cluster --db-cluster-identifier {created[0]} --skip-final-snapshot", "AccessDenied")
     expect(create(9), "a deleted branch still counts")
+    options = ["shop-job", "--profile", key.name, "--endpoint-url", service.endpoint, "--region", REGION]
+    branch = ["env", "-u", "AWS_ACCESS_KEY_ID", "-u", "AWS_SECRET_ACCESS_KEY"]
+    branch += [f"AWS_SHARED_CREDENTIALS_FILE={key.path}", service.binary, "branch"]
+    equal(run("psql", "-XAtc", "SELECT 1", run(*branch, "create", "shop", *options).strip()).strip(), "1")
+    run(*branch, "delete", *options)
 
 
 def roles(binary: str) -> None:
