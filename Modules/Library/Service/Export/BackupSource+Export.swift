@@ -33,10 +33,8 @@ extension BackupSource {
         .rejection
     }
     defer { if rejection == nil { release(hold: hold) } }
-    let volume: PastVolume = try wait { try await PastVolume(history, at: point.position, places) }
     var job: ExportJob = ExportJob(
-      files: try VolumeFileSystem.readOnly(on: PastPageSpace(volume)), workDirectory: target.workDirectory,
-      destination: target.path)
+      files: try files(at: point), workDirectory: target.workDirectory, destination: target.path)
     (job.parameters, job.overrides) = (definition?.original.engineParameters ?? [:], overrides)
     (job.superuser, job.onProgress) = (definition?.original.superuser, onProgress)
     job.checkCancellation = checkCancellation
@@ -64,21 +62,5 @@ extension BackupSource {
       throw ControlError(
         "this build of borealis does not include the \(kind.title) engine; rebuild it with the trait MySQL")
     #endif
-  }
-}
-
-/// The pages of a backup at one commit, on which a file system can be mounted for reading.
-private final class PastPageSpace: PageSpace {
-  private let volume: PastVolume
-  var pageSize: Int { volume.pageSize }
-
-  init(_ volume: PastVolume) { self.volume = volume }
-
-  func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
-    buffer.copyBytes(from: try volume.page(page) ?? [UInt8](repeating: 0, count: pageSize))
-    return .zero
-  }
-  func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
-    try volume.pagesInUse(of: object, from: index)
   }
 }

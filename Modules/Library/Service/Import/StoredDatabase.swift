@@ -14,8 +14,7 @@ package struct StoredDatabase: Sendable {
 
   /// Reads the files; blocks.
   init(of engine: String, in source: BackupSource, at point: ArchivedPoint) throws {
-    let volume: PastVolume = try wait { try await PastVolume(source.history, at: point.position, source.places) }
-    let files: VolumeFileSystem = try .readOnly(on: PastSpace(volume))
+    let files: VolumeFileSystem = try source.files(at: point)
     var found: String?
     if engine == "postgresql" {
       found = try Self.text(of: "/pgdata/PG_VERSION", in: files).map { String($0.prefix(while: \.isNumber)) }
@@ -60,23 +59,5 @@ package struct StoredDatabase: Sendable {
     try files.close(file)
     try files.syncAll()
     try files.unmount()
-  }
-}
-
-/// The pages of a backup, for a file system that is only read.
-private final class PastSpace: PageSpace {
-  private let volume: PastVolume
-
-  init(_ volume: PastVolume) { self.volume = volume }
-
-  var pageSize: Int { volume.pageSize }
-
-  func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
-    buffer.copyBytes(from: try volume.page(page) ?? [UInt8](repeating: 0, count: pageSize))
-    return .zero
-  }
-
-  func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
-    try volume.pagesInUse(of: object, from: index)
   }
 }
