@@ -286,7 +286,7 @@ PARTS = [
          f"{with_mysql('8.4')} {READER_CLIENTS} mysql "
          "locks own_instruments account_statement binary_log replica connections own_limit",
          needs=("mysql", "mariadb", "mysql-clients")),
-    Part("mariadb-use", LONG, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} acknowledged history serverless",
+    Part("mariadb-use", LONG, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} acknowledged migration history serverless",
          needs=("mariadb", "mysql-clients")),
     Part("reader-variables", PRODUCT, 25, 900,
          "; ".join(f"{READER_SETTINGS} {engine} classification generated_columns" for engine in ("mysql", "mariadb")),
@@ -666,7 +666,7 @@ PARTS = [
          f"{with_mysql('8.0')} {MYSQL_OUTSIDE} mysql running errors own_statements backtrack",
          needs=("mysql80", "mysql-clients")),
     Part("mysql-rare-cases", LONG, 400, 3600,
-         f"{with_mysql('8.4')} {MYSQL_USE} mysql history serverless; for engine in mysql mariadb; do "
+         f"{with_mysql('8.4')} {MYSQL_USE} mysql migration history serverless; for engine in mysql mariadb; do "
          f"{with_mysql('8.4')} {MYSQL_USE} $engine full_disk large accounts acknowledged --all-statements; done",
          needs=("mysql", "mariadb", "mysql-clients"), needs_root=True),
     Part("mysql-use-long", SOAK, 2400, 7200,

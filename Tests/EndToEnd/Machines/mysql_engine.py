@@ -177,6 +177,41 @@ def dump(place: Place) -> None:
     agree(place, "shop.t")
 
 
+def migration(place: Place) -> None:
+    """The cluster replicates from a source that is in use, through crashes, and applies each change exactly once."""
+    source = fleet.place("source").up("--engine", fleet.engine, "--readers", "0", "--replication", "single")
+    sql(source, "CREATE DATABASE old", "CREATE TABLE old.t (id INT AUTO_INCREMENT PRIMARY KEY, n INT)")
+    is_over = threading.Event()
+
+    def write() -> None:
+        line = session(source)
+        while not is_over.wait(0.005):
+            line.run("INSERT INTO old.t (n) VALUES (1)")
+
+    (writer := threading.Thread(target=write, daemon=True)).start()
+    is_mysql = fleet.engine == "mysql"
+    text = dump_of(source, f"{'--source-data=2' if is_mysql else '--master-data=2 --gtid'} --databases old")
+    subprocess.run([fleet.binary, "sql", "--cluster", place.directory], input=text, check=True)
+    pattern = rb"_LOG_FILE=('.*?'), \w+=(\d+)" if is_mysql else rb"gtid_slave_pos=('.*?')"
+    position = b", ".join(re.search(pattern, text).groups()).decode()
+    account = "'{host}', {port}, 'admin', '{password}'".format(**login(source))
+    name = "rds_set_external_source" if is_mysql else "rds_set_external_master_gtid"
+    sql(place, f"CALL mysql.{name}({account}, {position}, 1)", "CALL mysql.rds_start_replication")
+    for fault in (["chaos", "kill-writer"], ["failover"]):
+        count = int(value(source, "SELECT count(*) FROM old.t"))
+        fleet.until("it replicates", lambda least=count: int(value(place, "SELECT count(*) FROM old.t")) > least)
+        epoch = place.status()["epoch"]
+        place.ask(*fault)
+        fleet.until("there is a new writer", lambda old=epoch: place.status()["epoch"] > old)
+        settle(place)
+    is_over.set()
+    writer.join()
+    fleet.until("it has caught up", lambda: sql(place, "CHECKSUM TABLE old.t") == sql(source, "CHECKSUM TABLE old.t"))
+    sql(place, "CALL mysql.rds_reset_external_source", "INSERT INTO old.t (n) VALUES (2)")
+    agree(place, "old.t")
+    source.stop()
+
+
 def readers(place: Place) -> None:
     """A reader keeps up despite a transaction that blocks DDL, and despite a reset of the writer's binary log."""
     load(place, "items", 4)
@@ -533,7 +568,7 @@ def large(place: Place) -> None:
     print(f"  {place.said('up').count('has a new server')} replacements, failed reads: {failures[:3]}")
 
 
-SCENARIOS = [clients, privileges, parameters, dump, readers, kills, history, serverless, full_disk, large]
+SCENARIOS = [clients, privileges, parameters, dump, migration, readers, kills, history, serverless, full_disk, large]
 SCENARIOS += [repeated_ddl, hidden_ddl, parallel_ddl, xa, accounts, acknowledged]
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
