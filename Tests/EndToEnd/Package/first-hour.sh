@@ -33,6 +33,7 @@ trap end EXIT
 fail() { echo "first hour: $*" >&2; exit 1; }
 start() { # start NAME OPTION…: makes a cluster, and waits until it runs
   dir=$folder/$1
+  : >"$folder/up"
   borealis up "$dir" --name "$@" >"$folder/up" 2>&1 &
   up=$!
   for _ in $(seq 1800); do
@@ -100,6 +101,7 @@ stop
 { cat /etc/hosts; echo "127.0.1.1 first-hour"; } >"$folder/hosts"
 mount --bind "$folder/hosts" /etc/hosts
 borealis certs "$folder/keys" a=first-hour b=192.0.2.2 c=192.0.2.3 >/dev/null
+: >"$folder/up"
 borealis node "$folder/node" --listen "first-hour:$((port + 9))" --zone a --bundle "$folder/keys/a.pem" >"$folder/up" 2>&1 &
 up=$!
 for _ in $(seq 600); do grep -q "Ctrl-C stops it" "$folder/up" && break || sleep 0.1; done
