@@ -416,7 +416,8 @@ PARTS = [
          needs=("aws", "postgresql-versions")),
     Part("aws-master-data-long", LONG, 130, 1800,
          'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
-         + operations(master_data="version_13 version_14 version_16 version_17 version_18 extensions earlier_release"),
+         + operations(master_data="version_13 version_14 version_16 version_17 version_18 extensions raster_drivers "
+                      "earlier_release"),
          needs=("aws", "postgresql-versions", "postgis")),
     Part("aws-blue-green", LONG, 110, 1800, operations(api_blue_green=""), needs=WITH_PROXY),
     Part("aws-mysql", LONG, 190, 1800, aws("lifecycle.py", "commands mysql storage_limit"), needs=AWS_MYSQL),

@@ -6,7 +6,7 @@ import dataclasses
 import os
 from collections.abc import Callable, Iterator
 
-from master_user import account, client
+from master_user import account, client, create
 from support.checks import contains, equal, expect
 from support.login import USER, Login
 from support.outside_postgresql import OutsidePostgreSQL
@@ -251,6 +251,18 @@ def extensions(binary: str) -> None:
         shop.denied("CREATE EXTENSION pglogical", "as a superuser")
 
 
+def raster_drivers(binary: str) -> None:
+    """With the operator's permission, a parameter group enables one of GDAL's drivers, and no other."""
+    with serving(binary) as service:
+        service.options = (*SMALL, "--allow-extension=postgis_raster", "--allow-parameter=postgis.gdal_enabled_drivers")
+        service.restart()
+        shop = create(service, "15", {"postgis.gdal_enabled_drivers": "PNG"})
+        shop.sql("CREATE EXTENSION postgis_raster CASCADE")
+        raster = "ST_AddBand(ST_MakeEmptyRaster(4, 4, 0, 0, 1), '8BUI'::text, 7)"
+        equal(shop.sql(f"SELECT (ST_SummaryStats(ST_FromGDALRaster(ST_AsPNG({raster})))).max"), "7")
+        shop.denied(f"SELECT ST_AsJPEG({raster})", "Could not load the output GDAL driver")
+
+
 def earlier_release(binary: str) -> None:
     """A cluster of release 0.5.0 gets the privileges at its upgrade, and that release can run it again."""
     old = os.environ["BOREALIS_RELEASE_0_5"]
@@ -272,4 +284,4 @@ def earlier_release(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(*map(on_version, VERSIONS), extensions, earlier_release)
+    run_scenarios(*map(on_version, VERSIONS), extensions, raster_drivers, earlier_release)
