@@ -18,11 +18,11 @@ package struct LocalBalance: Sendable {
   }
   package static let parts: Int = 64
   /// The cost of a fetch that its measured duration omits, which is that of the file system request and of its threads.
-  private static let fetchOverhead: UInt64 = 100_000
+  private static let fetchOverhead: UInt64 = 50_000
   /// The duration of a fetch that is assumed before the first one, and at most after `reviewsPerEstimate` without any.
-  private static let (assumedFetchTime, reviewsPerEstimate): (UInt64, Int) = (800_000, 8)
+  private static let (assumedFetchTime, reviewsPerEstimate): (UInt64, Int) = (400_000, 8)
   /// The number of reviews without enough local reads after which the local disk gets one more part.
-  private static let reviewsPerProbe: Int = 8
+  private static let reviewsPerProbe: Int = 40
 
   package private(set) var share: Int = LocalBalance.parts
   var local: Samples = Samples()
@@ -49,8 +49,8 @@ package struct LocalBalance: Sendable {
     }
     (local, idleReviews) = (Samples(), 0)
     let nodeTime: UInt64 = fetch.time + Self.fetchOverhead
-    raises = 3 * localTime < 2 * nodeTime && share < Self.parts ? raises + 1 : 0
-    if localTime > nodeTime {
+    raises = 2 * localTime < 3 * nodeTime && share < Self.parts ? raises + 1 : 0
+    if localTime > 2 * nodeTime {
       share = max(0, share - (fetch.age >= Self.reviewsPerEstimate ? 1 : max(1, share / 8)))
     } else if raises > 0 {
       share = min(Self.parts, share + 1 + raises / 4)
