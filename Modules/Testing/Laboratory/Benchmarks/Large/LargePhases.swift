@@ -92,7 +92,10 @@ struct LargePhases: Sendable {
   }
 
   private mutating func readOnReader() async throws {
-    if cluster != nil { run.announce("adding a reader, which shares the writer's machine") }
+    if cluster != nil {
+      run.announce("adding a reader to the writer's machine, which gets the memory of two")
+      try await limitWritersMachine(to: 2 * comparison.options.memoryBytes)
+    }
     reader = try await deployment.reader()
     // This read waits until the reader answers.
     _ = try await deployment.read(on: reader, seconds: 1)
@@ -101,6 +104,11 @@ struct LargePhases: Sendable {
     guard let cluster, comparison.wants(.writes) else { return }
     try await cluster.removeReader()
     reader = nil
+    try await limitWritersMachine(to: comparison.options.memoryBytes)
+  }
+  private func limitWritersMachine(to bytes: UInt64) async throws {
+    let machines: LimitedMachines = run.machines
+    try await onThread(throwing: { try machines.limitMemory(of: machines.machines[0], to: bytes) })
   }
   private func readWithLimit(as phase: Phase, iops: Int, bytesPerSecond: Int) async throws {
     guard comparison.wants(phase) else { return }

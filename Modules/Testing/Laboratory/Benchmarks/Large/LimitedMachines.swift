@@ -87,11 +87,15 @@ struct LimitedMachines: Sendable {
   private func create(memoryBytes: UInt64) throws {
     for machine in machines {
       for path in machine.paths { try GroupFiles.create(path) }
-      try GroupFiles.set(machine.memory + (isVersion1 ? "/memory.limit_in_bytes" : "/memory.max"), to: "\(memoryBytes)")
+      try limitMemory(of: machine, to: memoryBytes)
       // A kernel without swap lacks this file.
       let swap: String = machine.memory + (isVersion1 ? "/memory.swappiness" : "/memory.swap.max")
       if Files.exists(swap) { try GroupFiles.set(swap, to: "0") }
     }
+  }
+  /// Sets the memory of one machine; blocks.
+  func limitMemory(of machine: Groups, to bytes: UInt64) throws {
+    try GroupFiles.set(machine.memory + (isVersion1 ? "/memory.limit_in_bytes" : "/memory.max"), to: "\(bytes)")
   }
 
   /// Runs `body` while this process is on a machine, so that the processes that it starts are there from the start.
