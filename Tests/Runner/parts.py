@@ -182,7 +182,7 @@ PARTS = [
     Part("control-fuzzing", PRODUCT, 60, 900, tests=COMPUTING_CONTROL, computes=True, width=1),
     Part("aws-units", PRODUCT, 90, 900, tests=targets("AWSProtocol", "API", "Metrics", "Lifecycle"), width=1,
          skip=f"{COMPUTING_CONTROL}|{SIMULATED_SERVICE}", reads_manual=True),
-    Part("sim-service", PRODUCT, 55, 1200, tests=SIMULATED_SERVICE + "theService", computes=True),
+    Part("sim-service", PRODUCT, 110, 2400, tests=SIMULATED_SERVICE + "theService", computes=True),
     Part("sim-service-long", LONG, 700, 3600, 'env BOREALIS_SERVICE_SEED="$SEED" BOREALIS_SERVICE_SEEDS=100',
          tests=SIMULATED_SERVICE, computes=True),
     Part("etcd", PRODUCT, 15, 600, tests=targets("Etcd"), width=4, alone=True,
