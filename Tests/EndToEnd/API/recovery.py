@@ -6,7 +6,9 @@ import os
 import shutil
 import signal
 import subprocess
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +20,7 @@ from support.scenarios import run_scenarios
 from support.service import SMALL, Service, open_copy, refused, restore_snapshot, take_snapshot
 from support.system import free_port
 from support.waiting import TIMEOUT, wait_until
+from support.workload import connect_as
 
 ROWS = "SELECT count(*) FROM t"
 SHOP = {"DBClusterIdentifier": "shop"}
@@ -126,6 +129,39 @@ def times(service: Service) -> None:
     equal(earliest.microsecond, 0)
     to_time(DBClusterIdentifier="earliest", RestoreToTime=earliest, **source)
     service.wait("earliest")
+
+
+def times_under_load(service: Service) -> None:
+    """A snapshot and a clone have every commit that was acknowledged before the time that the API reports for them."""
+    shop = service.create("shop")
+    shop.sql("CREATE TABLE t (n int)")
+    acknowledged, is_over = [], threading.Event()
+
+    def write() -> None:
+        with connect_as(shop) as connection:
+            while not is_over.is_set():
+                connection.execute("INSERT INTO t VALUES (1)")
+                acknowledged.append(now())
+
+    clone = {"SourceDBClusterIdentifier": "shop", "RestoreType": "copy-on-write", "Port": service.database_port}
+    snapshots, clones = {}, {}
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write)
+        try:
+            wait_until("the client commits", lambda: len(acknowledged) > 100)
+            for name in ("a", "b", "c"):
+                answer = service.rds.create_db_cluster_snapshot(DBClusterSnapshotIdentifier=name, **SHOP)
+                snapshots[name] = answer["DBClusterSnapshot"]["SnapshotCreateTime"]
+                snapshot(service, name)
+                answer = service.rds.restore_db_cluster_to_point_in_time(DBClusterIdentifier=f"clone-{name}", **clone)
+                clones[f"clone-{name}"] = answer["DBCluster"]["ClusterCreateTime"]
+        finally:
+            is_over.set()
+        writing.result()
+    for name, reported in (snapshots | clones).items():
+        copy = restore_snapshot(service, name, f"from-{name}") if name in snapshots else open_copy(service, name)
+        missing = sum(time < reported for time in acknowledged) - int(copy.sql(ROWS))
+        expect(missing <= 0, f"{name} lacks {missing} commits from before its time")
 
 
 def synchronization(service: Service) -> list[str]:
@@ -348,5 +384,15 @@ def in_ceph(service: Service) -> None:
 
 
 if __name__ == "__main__":
-    scenarios = (times, headless, lost_disk, lost_files, lost_regions, lost_mysql, lost_with_s3, in_ceph)
+    scenarios = (
+        times,
+        times_under_load,
+        headless,
+        lost_disk,
+        lost_files,
+        lost_regions,
+        lost_mysql,
+        lost_with_s3,
+        in_ceph,
+    )
     run_scenarios(*scenarios, setup=backed_up)

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from deployment import NEW_VERSION, OLD_VERSION, OUTSIDE_ADDRESS, Refused, pick
 from exports import check_export, check_program
-from history import PRECISION, Point, State, require
+from history import Point, State, require
 from rds_api import SMALL_CLASS, API, Cluster, Description, operation
 from sessions import is_admitted, query, read_state
 from support.branches import TAG, client_environment, parse_uri
@@ -379,7 +379,7 @@ def await_snapshot(d: API, name: str, began: float, answered: float) -> Point:
     found = d.eventually(describe)
     reported = found["SnapshotCreateTime"].timestamp()
     require(reported <= answered, "a copy's time is not later than the answer", f"{name}: {reported - answered:.3f} s")
-    return Point(found["DBClusterSnapshotArn"], d.writers.epoch, max(began, reported), reported + PRECISION, d.version)
+    return Point(found["DBClusterSnapshotArn"], d.writers.epoch, max(began, reported), answered, d.version)
 
 
 @operation("history", weight=2)
@@ -507,9 +507,10 @@ def restore_or_clone(d: API, number: int) -> None:
         request |= {"UseLatestRestorableTime": True, "RestoreType": pick(("copy-on-write", "full-copy"), number // 6)}
     d.on(cluster, "restore_db_cluster_to_point_in_time", **request, **copy_options(d, point.version))
     if not point.latest:
+        point.latest = time.time()
         reported = d.describe(cluster)["ClusterCreateTime"].timestamp()
-        require(reported <= time.time(), "a copy's time is not later than the answer", cluster.name)
-        point.earliest, point.latest = max(point.earliest, reported), reported + PRECISION
+        require(reported <= point.latest, "a copy's time is not later than the answer", cluster.name)
+        point.earliest = max(point.earliest, reported)
     if number % 5 == 0:
         d.restart_service(seconds=1)
     check_or_move(d, cluster, point, number)
@@ -523,13 +524,13 @@ def branch(d: API, number: int) -> None:
     variables = [f"{name}={value}" for name, value in client_environment(d.service).items() if name.startswith("AWS_")]
     options, prefix = ["--region", cluster.region], ["env", *variables]
     said = d.tool("branch", "create", d.production.name, cluster.name, "--lifetime", "1d", *options, prefix=prefix)
-    login = parse_uri(said.splitlines()[0])
+    login, point.latest = parse_uri(said.splitlines()[0]), time.time()
     cluster.instances[f"{cluster.name}-1"] = "db.serverless"
     if number % 3 == 0:
         d.kill_clusters()
         d.keep_clients_writing()
     d.adopt(cluster)
-    point.latest = d.describe(cluster)["ClusterCreateTime"].timestamp() + PRECISION
+    point.earliest = max(point.earliest, d.describe(cluster)["ClusterCreateTime"].timestamp())
     target = d.target(cluster)
     master = replace(target, user=login.user, password=login.password)
     d.eventually(lambda: query(master, "SELECT 1"))

@@ -45,7 +45,7 @@ extension StepRunner {
       let digest: String = try steps(of: deployment).publish(
         upgradingTo: deployment.upgrade.flatMap { Self.major(of: $0.version) })
       // Green must begin with a commit at which the publications and their slots exist.
-      let commit: CommitMark? = try LatestCommit(cluster: record.id, supervisor: supervisor).mark()
+      let commit: CommitMark? = try LatestCommit(cluster: record.id, supervisor: supervisor).find().mark
       try supervisor.change { catalog in
         catalog.update(cluster: deployment.green) { green in
           green.origin?.point = .time(SystemClock.wallClock)

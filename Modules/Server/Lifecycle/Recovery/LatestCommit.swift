@@ -6,35 +6,43 @@ import BorealisSystem
 ///
 /// The result includes every commit that was acknowledged before the call, and none that begins after it.
 struct LatestCommit {
+  struct Found: Sendable {
+    /// The mark of the commit, or nil if `time` has to name it.
+    let mark: CommitMark?
+    /// The time that is reported for the data. It is read before the mark, so no earlier commit can be missing.
+    let time: UInt64
+  }
   let cluster: String
   let supervisor: Supervisor
 
-  /// Returns the mark of the latest commit, or nil if the time of the request has to name it.
+  /// Finds the latest commit.
   ///
-  /// The result is nil only on one machine, where the service and the writer read the same clock, and only if the
+  /// Its mark is nil only on one machine, where the service and the writer read the same clock, and only if the
   /// cluster does not report its position.
   ///
   /// - Parameter isFinal: Whether the cluster is about to be deleted, so that no new writer will take clients.
-  func mark(isFinal: Bool = false) throws(LifecycleError) -> CommitMark? {
+  func find(isFinal: Bool = false) throws(LifecycleError) -> Found {
     // AWS clients give up after 60 seconds.
     let deadline: ContinuousClock.Instant = platform.now + .seconds(supervisor.views == nil ? 15 : 45)
     while let record = supervisor.store.current.cluster(id: cluster) {
-      guard record.phase == .created else { return .first(orLSN: reportedStatus(of: record)?.vdl ?? 0) }
+      let time: UInt64 = Catalog.requestTime
+      func found(_ mark: CommitMark?) -> Found { Found(mark: mark, time: time) }
+      guard record.phase == .created else { return found(.first(orLSN: reportedStatus(of: record)?.vdl ?? 0)) }
       var reason: String = "has no writer that could tell its last commit. Try again when it is available."
       let isStopped: Bool = self.isStopped
       if isStopped {
-        do { return CommitMark(try ClusterBackup(of: record, supervisor).resolveInCurrent(.latest)) } catch {
+        do { return found(CommitMark(try ClusterBackup(of: record, supervisor).resolveInCurrent(.latest))) } catch {
           reason = "is not running, and its last commit was not found in its backup: \(error)"
         }
       } else if let status = reportedStatus(of: record) {
-        if let history = status.backup?.history { return .position(history: history, lsn: status.vdl) }
+        if let history = status.backup?.history { return found(.position(history: history, lsn: status.vdl)) }
         reason = "has not reached its backup since its writer started. Check the backup destination, and try again."
       }
-      if isFinal { return .last }
+      if isFinal { return found(.last) }
       let isLost: Bool = record.placement.map { $0.lacksQuorum == true || $0.isLost } ?? false
       if isLost || isStopped && self.isStopped || platform.now >= deadline || supervisor.isStopped {
         guard supervisor.views == nil else { throw record.stateError(reason) }
-        return nil
+        return found(nil)
       }
       platform.sleep(milliseconds: 100)
     }
@@ -77,14 +85,14 @@ extension LifecycleService {
   /// The mark is stored together with the request, so that any later leader can carry the request out.
   func submit<Value: Sendable>(
     atLatestCommitOf cluster: ClusterRecord, isFinal: Bool = false,
-    _ body: @escaping @Sendable (inout Catalog, CommitMark?) throws -> Value
+    _ body: @escaping @Sendable (inout Catalog, LatestCommit.Found) throws -> Value
   ) async throws(LifecycleError) -> Value {
     while true {
-      let (owner, mark) = try await onThread(throwing: {
-        [self] () throws(LifecycleError) -> (ClusterRecord, CommitMark?) in
+      let (owner, latest) = try await onThread(throwing: {
+        [self] () throws(LifecycleError) -> (ClusterRecord, LatestCommit.Found) in
         let current: Catalog = catalog
         let owner: ClusterRecord = try ownerOfLatestBackup(of: current.changeable(cluster), in: current)
-        return (owner, try LatestCommit(cluster: owner.id, supervisor: supervisor).mark(isFinal: isFinal))
+        return (owner, try LatestCommit(cluster: owner.id, supervisor: supervisor).find(isFinal: isFinal))
       })
       let value: Value? = try await submit { [self] (catalog: inout Catalog) -> Value? in
         // The record that the request copies must describe the marked commit.
@@ -92,7 +100,7 @@ extension LifecycleService {
         guard current.id == owner.id, current.phase == owner.phase, current.engineVersion == owner.engineVersion,
           current.pendingPassword == owner.pendingPassword
         else { return nil }
-        return try body(&catalog, mark)
+        return try body(&catalog, latest)
       }
       if let value { return value }
     }

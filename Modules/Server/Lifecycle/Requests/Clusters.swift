@@ -122,7 +122,7 @@ extension LifecycleService {
         "cannot get a final snapshot, because \(keyProblem). Restore the key, or skip the final snapshot, in which "
           + "case the backup and the snapshots are kept.")
     }
-    let request: @Sendable (inout Catalog, CommitMark?) throws -> ClusterRecord = { [self] catalog, commit in
+    let request: @Sendable (inout Catalog, LatestCommit.Found?) throws -> ClusterRecord = { [self] catalog, commit in
       var cluster = try catalog.changeable(cluster)
       guard !cluster.hasDeletionProtection else {
         throw LifecycleError(
@@ -133,7 +133,7 @@ extension LifecycleService {
       if let instance = cluster.instances.first(where: { !$0.isDeleting }) {
         throw cluster.stateError("still has the instance \(instance.identifier). Delete its instances first.")
       }
-      if let finalSnapshot {
+      if let finalSnapshot, let commit {
         _ = try addSnapshot(finalSnapshot, of: cluster, at: commit, Annotations(tags: snapshotTags), to: &catalog)
       }
       for index in catalog.globalClusters.indices {
@@ -184,7 +184,7 @@ extension LifecycleService {
   /// Returns the record of a cluster that has no master user and is not in the catalog yet; blocks.
   func newCluster(
     _ identifier: String, in region: String, engine: String, version: String, port: UInt16,
-    like model: ClusterRecord? = nil, catalog: Catalog
+    like model: ClusterRecord? = nil, created: UInt64 = Catalog.requestTime, catalog: Catalog
   ) throws(LifecycleError) -> ClusterRecord {
     let identifier = try catalog.unusedClusterIdentifier(identifier, in: region)
     guard options.peers[region] == nil else {
@@ -199,7 +199,7 @@ extension LifecycleService {
     let plugins: PluginChoice? = if let model { model.plugins } else { .of(identifier, in: options.plugins) }
     if plugins != nil { try require(.plugins, engine: engine) }
     return ClusterRecord(
-      id: id, region: region, identifier: identifier, created: Catalog.requestTime, engine: engine,
+      id: id, region: region, identifier: identifier, created: created, engine: engine,
       engineVersion: version, network: try allocateNetwork(port: port, in: catalog), port: port,
       backupLocation: supervisor.layout.backupLocation(of: id, in: plugins?.backupDestination),
       storage: options.storage.map { "\($0)/\(id)" }, plugins: plugins,

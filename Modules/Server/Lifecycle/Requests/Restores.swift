@@ -73,18 +73,22 @@ extension LifecycleService {
     let isEnd: Bool = point == .latest && current.placement?.lacksQuorum == true
     let end: (point: PointInTime, commit: CommitMark)? = isEnd ? try await endOfBackup(of: current) : nil
     let point: PointInTime = end?.point ?? (isEmpty ? .latest : point.absolute)
-    let request: @Sendable (inout Catalog, CommitMark?) throws -> ClusterRecord = { [self] catalog, commit in
+    let request: @Sendable (inout Catalog, CommitMark?, UInt64) throws -> ClusterRecord = {
+      [self] catalog, commit, time in
       var source = try catalog.restorable(source)
       let backupOwner = try point == .latest ? ownerOfLatestBackup(of: source, in: catalog) : source
       source.pendingPassword = backupOwner.pendingPassword
       let origin: ClusterRecord.Origin? =
         point == .latest && backupOwner.hasNoData
         ? nil : backupOwner.backup.origin(at: point, commit: commit, isCopied: isCopied)
-      return try addCluster(identifier, in: source.region, like: source, origin: origin, settings, to: &catalog)
+      return try addCluster(
+        identifier, in: source.region, like: source, origin: origin, created: time, settings, to: &catalog)
     }
-    guard point != .latest else { return try await submit(atLatestCommitOf: source, request) }
+    guard point != .latest else {
+      return try await submit(atLatestCommitOf: source) { try request(&$0, $1.mark, $1.time) }
+    }
     let commit: CommitMark = if let end { end.commit } else { try await checkRestorable(point, of: current) }
-    return try await submit { try request(&$0, commit) }
+    return try await submit { try request(&$0, commit, Catalog.requestTime) }
   }
 
   /// Returns the last archived commit of a cluster that can archive no more.
@@ -103,11 +107,11 @@ extension LifecycleService {
   /// Adds a cluster that begins with the data at `origin`, or with an empty database if that is nil.
   private func addCluster(
     _ identifier: String, in region: String, like source: ClusterRecord, origin: ClusterRecord.Origin?,
-    _ settings: ClusterSettings, to catalog: inout Catalog
+    created: UInt64 = Catalog.requestTime, _ settings: ClusterSettings, to catalog: inout Catalog
   ) throws -> ClusterRecord {
     var cluster = try newCluster(
       identifier, in: region, engine: source.engine, version: source.engineVersion,
-      port: settings.checkedPort() ?? source.port, catalog: catalog)
+      port: settings.checkedPort() ?? source.port, created: created, catalog: catalog)
     (cluster.masterUsername, cluster.pendingPassword) = (source.masterUsername, source.pendingPassword)
     (cluster.databaseName, cluster.backupRetentionDays) = (source.databaseName, source.backupRetentionDays)
     (cluster.origin, cluster.keyName) = (origin, source.keyName)

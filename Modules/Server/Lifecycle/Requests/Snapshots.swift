@@ -72,12 +72,12 @@ extension LifecycleService {
 
   /// Adds the request for a snapshot of a cluster; blocks.
   func addSnapshot(
-    _ identifier: String, of cluster: ClusterRecord, at commit: CommitMark?, _ annotations: Annotations,
+    _ identifier: String, of cluster: ClusterRecord, at commit: LatestCommit.Found, _ annotations: Annotations,
     to catalog: inout Catalog
   ) throws(LifecycleError) -> SnapshotRecord {
     let backupOwner = try ownerOfLatestBackup(of: cluster, in: catalog)
-    var snapshot = try catalog.newSnapshot(identifier, in: cluster.region, source: cluster, time: Catalog.requestTime)
-    (snapshot.annotations, snapshot.isEmpty, snapshot.commit) = (annotations, backupOwner.hasNoData, commit)
+    var snapshot = try catalog.newSnapshot(identifier, in: cluster.region, source: cluster, time: commit.time)
+    (snapshot.annotations, snapshot.isEmpty, snapshot.commit) = (annotations, backupOwner.hasNoData, commit.mark)
     try snapshot.scrubDays()
     snapshot.primaryBackup = backupOwner.id == cluster.id ? nil : backupOwner.backup
     snapshot.source.pendingPassword = backupOwner.pendingPassword
