@@ -229,6 +229,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var redundancy: Redundancy?
   /// The storage nodes without which a new writer cannot recover the volume; nil unless a recovery waits for them.
   public var awaitedNodes: [String]?
+  /// The addresses of the source that a standby cluster follows; nil for any other cluster.
+  package var standbyOf: String?
   /// True from the start of a pause until the writer has resumed; otherwise nil.
   public var isPaused: Bool?
   /// Endpoints.

@@ -107,6 +107,20 @@ package enum Feature: String, CaseIterable, Sendable {
       throw refusal(frontEnd.rawValue, "use the command line")
     }
   }
+  /// Throws unless the feature works in a standby cluster, which has one instance and cannot change its database.
+  package func checkInStandby() throws(Refusal) {
+    let remedy: String
+    switch self {
+    case .backtrack: remedy = "clone it at that point instead"
+    case .patches: remedy = "restart its instance with `borealis reboot` instead"
+    case .pause: remedy = "it would miss its source's WAL, so it keeps running"
+    case .readers, .failover, .readerScaling, .globalDatabase, .iamTokens, .passwords, .majorUpgrade, .blueGreen,
+      .proxy:
+      remedy = "use a clone, or promote it first with `borealis promote`"
+    default: return
+    }
+    throw Refusal(reason: "a standby cluster does not support \(rawValue)", remedy: remedy)
+  }
   private func remedy(ifLackedBy engine: String) -> String? {
     switch (support.engines, engine) {
     case (.servers, "sqlite"), (.postgresql, "sqlite"): "it runs inside Borealis, so use a server engine"

@@ -62,7 +62,16 @@ extension HealthCheck {
     },
     Rule("external-replication-unknown", .unknown) { _, seen in
       seen.status.externalReplication.filter { $0.state == .unknown }.map {
-        ($0.name, "the state of \($0.title) is unknown, because the writer has not answered the query for a minute")
+        ($0.name, "the state of \($0.title) is unknown, because the writer has not answered the query")
+      }
+    },
+    Rule("standby-behind", .warning) { check, seen in
+      seen.status.externalReplication.compactMap { source -> Problem? in
+        guard let lag = source.lagMilliseconds.map({ Duration.milliseconds($0) }), lag > check.maxLag else {
+          return nil
+        }
+        let advice: String = "look for a query that blocks replay, or for more WAL than this machine can store"
+        return (source.name, "the standby cluster is \(text(lag)) behind its source; \(advice)")
       }
     },
     Rule("proxy-unavailable", .critical) { _, seen in seen.status.proxy?.problem.map { [(nil, $0)] } ?? [] },

@@ -9,7 +9,7 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
   case volumeBytes, volumeReads, volumeWrites, backupBytes, globalLag
   case load, loadCPU, loadNonCPU
   case pagesPruned, bytesSaved
-  case externalReplicationFailures
+  case externalReplicationFailures, standbyLag
 
   /// The units, whose raw values are those of CloudWatch.
   package enum Unit: String, Sendable {
@@ -72,6 +72,7 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
     case .pagesPruned: ("borealis_parallel_query_pruned_pages_total", .counter)
     case .bytesSaved: ("borealis_parallel_query_saved_bytes_total", .counter)
     case .externalReplicationFailures: ("borealis_external_replication_failures", .gauge)
+    case .standbyLag: ("borealis_standby_lag_seconds", .gauge)
     }
   }
 
@@ -114,6 +115,7 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
       ("ParallelQueryBytesSaved", .bytesPerSecond, .cluster, "The bytes of filtered pages that were not transferred.")
     case .externalReplicationFailures:
       ("ExternalReplicationFailures", .count, .cluster, "The slots, subscriptions and sources that have failed.")
+    case .standbyLag: ("ReplicaLag", .seconds, .cluster, "The replication lag of a standby cluster.")
     }
   }
 }

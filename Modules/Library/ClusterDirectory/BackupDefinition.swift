@@ -129,6 +129,7 @@ package struct BackupDefinition: Sendable {
       if !setting.isRequired { setting.take(from: .blank, into: &file) }
     }
     file.parameters = file.parameters.map(EngineKind.withoutLiveCopyParameter)
+    file.disableActions(ofStandby: original)
     // Endpoints without members are removed, because only a managed cluster may have them.
     file.endpoints.removeAll { $0.only == [] }
     // A cluster on shared storage may have a replication policy that relies on Ceph's redundancy, which is unsafe on
@@ -213,6 +214,7 @@ extension ClusterFile {
     for setting in ClusterSetting.all where setting.copy == .clone {
       setting.take(from: definition.original, into: &self)
     }
+    disableActions(ofStandby: definition.original)
   }
 }
 

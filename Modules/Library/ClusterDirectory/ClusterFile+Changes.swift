@@ -95,7 +95,10 @@ extension ClusterFile {
   }
   /// Throws unless the cluster supports a feature.
   package func require(_ feature: Feature) throws(ControlError) {
-    do { try feature.check(engine: engine, layout) } catch { throw ControlError("\(error)") }
+    do {
+      try feature.check(engine: engine, layout)
+      if standbyOf != nil { try feature.checkInStandby() }
+    } catch { throw ControlError("\(error)") }
   }
 
   /// Refuses a change from `old` that cannot be made, or with which the cluster could not start; blocks.
@@ -117,6 +120,7 @@ extension ClusterFile {
         }
       if let obstacle { throw ControlError("the setting \"\(setting.name)\" \(obstacle)") }
     }
+    try checkStandby()
     var configuration = ClusterConfiguration(identifier)
     try apply(changed, to: &configuration)
     do { try configuration.validate() } catch {

@@ -9,7 +9,7 @@ extension ClusterFile {
   func differences(from original: ClusterFile) -> [String] {
     let changed = zip(summary, original.summary).filter { $0.value != $1.value }
     var sentences = changed.map { new, old in "\(new.subject) \(new.value); the original had \(old.value)." }
-    let described = changed.map(\.0.key) + ["host", "region"]
+    let described = changed.map(\.0.key) + ["host", "region", "standbyOf"]
     let (newValues, oldValues) = (encodedSettings, original.encodedSettings)
     for key in Set(newValues.keys).union(oldValues.keys).subtracting(described).sorted()
     where newValues[key] != oldValues[key] {
@@ -40,6 +40,7 @@ extension ClusterFile {
     if let region = original.region, self.region == nil {
       sentences.append("The cluster stands alone; the original was the Region \(region.name) of a global database.")
     }
+    if original.standbyOf != nil { sentences.append("The cluster accepts writes; the original was a standby cluster.") }
     return sentences
   }
 

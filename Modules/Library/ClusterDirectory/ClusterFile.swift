@@ -194,6 +194,7 @@ public struct ClusterFile: Sendable, Hashable {
       throw ControlError("cannot read \(path); check its owner and permissions")
     }
     var file = try lastRead.value(for: data) { () throws(ControlError) in try read(data, path: path) }
+    if file.format == standbyFormat, file.standbyOf != nil { file.format = 1 }
     guard file.format == 1 else {
       throw ControlError(
         "\(path) has format \(file.format), but this version supports only format 1; use the version that wrote it")
@@ -218,9 +219,11 @@ public struct ClusterFile: Sendable, Hashable {
     let path = ClusterFile.path(in: directory)
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+    var stored: ClusterFile = self
+    if standbyOf != nil { stored.format = Self.standbyFormat }
     do {
       try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-      try Files.write(String(decoding: try encoder.encode(self), as: UTF8.self) + "\n", to: path, mode: 0o600)
+      try Files.write(String(decoding: try encoder.encode(stored), as: UTF8.self) + "\n", to: path, mode: 0o600)
     } catch { throw ControlError("cannot write \(path): \((error as? SystemError)?.detail ?? "\(error)")") }
   }
 

@@ -201,6 +201,10 @@ extension ClusterSetting {
       "region", \.region, .file, .command("borealis up --region"), copy: .never, since: "0.2.0",
       "This Region of a global database.",
       values: .members(["name", "listen", "follow", "bundle", "waitsForSecondary"])),
+    Self(
+      "standbyOf", \.standbyOf, .file, .command("borealis up --standby-of"), copy: .never, since: "0.6.0",
+      "The PostgreSQL server that a standby cluster follows, and its replication slot.",
+      values: .members(["connection", "slot"])),
   ]
 
   private static func days(_ text: String, atMost limit: Int) throws(ControlError) -> Int {

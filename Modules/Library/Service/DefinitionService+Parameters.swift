@@ -113,7 +113,7 @@ extension DefinitionService {
     }
     // Only a managed cluster has a `network`. Its password file is not checked, because the master user may change the
     // password in SQL at any time and has no access to that file.
-    if engine.network == nil { await reviewPassword(engine) }
+    if engine.network == nil, engine.standbySource == nil { await reviewPassword(engine) }
     await reviewCertificates(engine)
   }
   /// Makes a revision of the edits of parameters in `cluster.json`, if a server starts with them.

@@ -117,7 +117,9 @@ final class DefinitionService: ClusterFeature {
   }
   /// Throws unless the cluster supports a feature.
   func require(_ feature: Feature) throws(ManagementError) {
-    do { try store.started.require(feature) } catch { throw ManagementError(.refused, "\(error)") }
+    var file: ClusterFile = store.started
+    if engine?.standbySource == nil { file.standbyOf = nil }
+    do { try file.require(feature) } catch { throw ManagementError(.refused, "\(error)") }
   }
   /// Throws if a multi-host cluster is below the format level that a feature needs.
   ///

@@ -30,6 +30,8 @@ package struct DirectoryService: Sendable {
   package var slowQueryTime = Duration.seconds(1)
   /// True if this process relays the endpoints' connections, false if the kernel forwards them, and nil for automatic.
   package var isRelayed: Bool?
+  /// The source of a standby cluster, which `borealis up` has resolved and checked.
+  package var standby: StandbySetup = StandbySetup()
 
   /// Creates the service without starting it; in the foreground, it prints what happens and stops on a signal.
   package init(_ directory: String, isInForeground: Bool) {
@@ -113,6 +115,7 @@ package struct DirectoryService: Sendable {
     let audit = try AuditTrail(file, in: directory)
     let engine = try ServerEngine(
       file, in: directory, showsLog: showsServerLog, audit: audit, externalFreeSpace: freeSpace)
+    try standby.configure(engine, file)
     let access = try engine.map { try AccessService($0, file, in: directory) }
     var configuration = try configuration(of: file, engine, audit)
     try PortCheck.check(file, in: directory)
@@ -210,6 +213,7 @@ package struct DirectoryService: Sendable {
     let all: [(any ClusterFeature)?] = [
       listeners, AvailabilityRecorder(cluster, deployment, directory: directory), definition, security,
       EngineService(definition), BlueGreenWatch(definition), managed, aurora, DatabaseSampler(definition), proxy,
+      StandbyService(definition: definition),
       SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners),
     ]
     let features: [any ClusterFeature] = all.compactMap(\.self)

@@ -25,7 +25,12 @@ struct PostgreSQLAdapter: ServerAdapter {
     options.onLog = settings.onLog
     options.isInDeployment = { [directory = Files.parent(of: settings.folder)] in BlueGreen.Record.exists(in: directory)
     }
-    return try PostgreSQLEngine(at: settings.folder, mounter: FUSEMounter(), options: options)
+    let engine: PostgreSQLEngine = try PostgreSQLEngine(at: settings.folder, mounter: FUSEMounter(), options: options)
+    if let standby = settings.file.standbyOf {
+      let source: StandbySource = try StandbySource(standby.connection, slot: standby.slot, isFromUser: false)
+      engine.standby.withLock { $0 = StandbyMode(source) }
+    }
+    return engine
   }
   func makeLogFilter() -> @Sendable (InstanceIdentifier, String) -> Bool {
     let lastTries = Guarded<[String: Substring]>([:])
@@ -109,6 +114,8 @@ extension ServerEngine {
   }
   /// Returns the shell command that runs psql with `connectionString`, or on `address` if that is nil.
   package func psql(_ address: EngineAddress, connectionString: String? = nil) -> String {
-    "PGPASSWORD=\(passwordExpression) psql \(ShellWord.quoted(connectionString ?? libpqTarget([address]), in: "\""))"
+    let command: String = "psql \(ShellWord.quoted(connectionString ?? libpqTarget([address]), in: "\""))"
+    // A standby cluster has the passwords of its source.
+    return standbySource == nil ? "PGPASSWORD=\(passwordExpression) \(command)" : command
   }
 }

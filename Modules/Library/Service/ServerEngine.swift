@@ -89,6 +89,9 @@ package struct ServerEngine: Sendable {
 
   /// The superuser's password.
   package func password() throws -> String {
+    guard standbySource == nil else {
+      throw ControlError("a standby cluster has the passwords of its source; use those")
+    }
     let path = engine.passwordFile(of: cluster)
     guard let password = try engine.storedPassword(of: cluster) else {
       if Files.exists(Files.parent(of: path) + "/" + ServerSecrets.unknownMark) {

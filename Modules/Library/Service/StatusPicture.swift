@@ -23,7 +23,8 @@ extension ClusterStatus {
         + (isServed ? ["address"] : []) + (hasVersions ? ["version"] : []),
       instances.map { instance in
         [
-          instance.identifier, instance.role, instance.state, instance.host ?? instance.zone, instance.size,
+          instance.identifier, standbyOf == nil ? instance.role : "standby", instance.state,
+          instance.host ?? instance.zone, instance.size,
           "\(instance.tier)",
           "\(instance.connections) of \(instance.connectionsMax)", "\(instance.commits)", "\(instance.queries)",
           instance.lagMilliseconds.map { String(format: "%.1f ms", $0) } ?? "", instance.readPointText,
@@ -34,9 +35,7 @@ extension ClusterStatus {
       lines += [instance.databaseRestrictions, instance.indexProblems].flatMap { $0 ?? [] }.map { "  \($0)" }
       lines += (instance.differences ?? []).map { "  " + printable($0) }
     }
-    lines += externalReplication.map {
-      "  " + printable($0.state == .failed ? $0.failureMessage : "\($0.title): \($0.state.rawValue)")
-    }
+    lines += externalReplication.map { "  " + printable($0.statusLine) }
     lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + (resources?.lines ?? [])
     lines += localCacheLines() + [""]
     let areRemote = nodes.contains { $0.address != nil }
@@ -88,7 +87,8 @@ extension ClusterStatus {
       return changes.isEmpty
         ? nil : "  \(instance.identifier) waits for a restart to apply \(changes.joined(separator: ", "))"
     }
-    return lines + (lines.isEmpty ? [] : ["  `borealis patch` applies these changes"])
+    return lines
+      + (lines.isEmpty ? [] : ["  `borealis \(standbyOf == nil ? "patch" : "reboot")` applies these changes"])
   }
   /// The numbers of copies, the requested scrubs, and the damage that stays unrepaired.
   private var copyLines: [String] {
@@ -200,5 +200,14 @@ extension BackupStatus {
       lines.append("  copied \(bar) \(ByteCount(copiedBytes)) of \(ByteCount(bytesToCopy))")
     }
     return lines
+  }
+}
+
+extension ExternalReplication {
+  fileprivate var statusLine: String {
+    guard state != .failed else { return failureMessage }
+    guard let lagBytes, let lagMilliseconds else { return "\(title): \(state.rawValue)" }
+    return
+      "\(title): \(state.rawValue), \(String(format: "%.1f s", lagMilliseconds / 1000)) and \(ByteCount(lagBytes)) behind"
   }
 }

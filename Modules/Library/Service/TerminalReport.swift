@@ -45,6 +45,7 @@ final class TerminalReport: Sendable {
   private func isPrinted(_ event: ClusterEvent) -> Bool {
     if event.level != .info { return true }
     if case .volume = event.kind { return false }
+    if event.name.rawValue == "standbyCopied" { return true }
     return runningSince.withLock { since in since.map { event.time >= $0 } ?? false }
   }
   func startWasCanceled() {
@@ -57,7 +58,7 @@ final class TerminalReport: Sendable {
     steps?.cancel()
     await steps?.value
     let help = engine.map { connections(status, $0, nameServer) } ?? ""
-    LineWriter.output.add(status.picture + "\n" + advice(file) + greeting(help, isRegion: file.region != nil))
+    LineWriter.output.add(status.picture + "\n" + advice(file) + greeting(help, file))
     runningSince.withLock { $0 = SystemClock.wallClock }
   }
   /// Waits until the last event has been printed.
@@ -116,9 +117,9 @@ final class TerminalReport: Sendable {
     return "All \(copies) copies are on one disk, which receives each write \(copies) times; "
       + "consider `--replication single` for a single disk."
   }
-  private func greeting(_ help: String, isRegion: Bool) -> String {
-    let word = ShellWord.quoted(directory)
-    let lines = [
+  private func greeting(_ help: String, _ file: ClusterFile) -> String {
+    let (word, isRegion) = (ShellWord.quoted(directory), file.region != nil)
+    var lines = [
       ("sql --cluster \(word)", "run SQL on the writer"),
       ("sql --cluster \(word) --endpoint reader", "run SQL on a reader"),
       ("status \(word)", "show the status"), ("add-reader \(word)", "add a reader"),
@@ -126,6 +127,12 @@ final class TerminalReport: Sendable {
         ? ("global status \(word)", "show the status of the Regions")
         : ("chaos \(word) kill-writer", "test a failover"),
     ]
+    if file.standbyOf != nil {
+      lines = [
+        ("sql --cluster \(word)", "run a query"), ("status \(word)", "show the status and the lag"),
+        ("clone \(word) DIRECTORY", "create a writable copy"), ("promote \(word)", "take over from the stopped source"),
+      ]
+    }
     let width = lines.map(\.0.count).max() ?? 0
     let shown = lines.map { "  borealis \($0.padding(toLength: width, withPad: " ", startingAt: 0))    \($1)" }
     return "\nThe cluster runs. \(help)In another terminal:\n\(shown.joined(separator: "\n"))\nCtrl-C stops it.\n"

@@ -8,7 +8,7 @@ package struct ExternalReplication: Hashable, Sendable, Codable {
     package static let slot: Kind = Kind(rawValue: "slot")
     /// A subscription of PostgreSQL.
     package static let subscription: Kind = Kind(rawValue: "subscription")
-    /// The server from which a MySQL or MariaDB writer replicates.
+    /// The server from which a MySQL or MariaDB writer, or a standby cluster, replicates.
     package static let source: Kind = Kind(rawValue: "source")
     /// A connected client that reads the WAL without a slot, or that reads the binary log.
     package static let replica: Kind = Kind(rawValue: "replica")
@@ -41,6 +41,10 @@ package struct ExternalReplication: Hashable, Sendable, Codable {
   package var state: State
   /// Why the replication is retrying or has failed, and what to do.
   package var problem: String?
+  /// The bytes of the source's WAL that a standby cluster has not replayed; nil if that is not known.
+  package var lagBytes: UInt64?
+  /// For how long a standby cluster has been behind its source; nil if that is not known.
+  package var lagMilliseconds: Double?
 
   package init(_ kind: Kind, name: String, database: String? = nil, state: State, problem: String? = nil) {
     (self.kind, self.name, self.database, self.state, self.problem) = (kind, name, database, state, problem)

@@ -65,7 +65,7 @@ struct BorealisTool: AsyncParsableCommand {
   private static let clusters: [any ParsableCommand.Type] = [
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
     RemoveInstanceCommand.self, ModifyCommand.self, RebootCommand.self, FailoverCommand.self, EndpointCommand.self,
-    SetCommand.self, ParametersCommand.self,
+    PromoteCommand.self, SetCommand.self, ParametersCommand.self,
     ProxyCommand.self, PatchCommand.self, BlueGreenCommand.self, CutoverCommand.self, ChaosCommand.self,
     CapacityCommand.self, CostCommand.self, HealthCheckCommand.self, ScrubCommand.self,
     ServeCommand.self, ImportCommand.self, BranchCommand.self,

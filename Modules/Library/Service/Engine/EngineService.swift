@@ -46,6 +46,7 @@ final class EngineService: ClusterFeature {
   func start(with hooks: inout ManagementService.Hooks) async {
     hooks.operations[EngineOperation.patchName] = { [self] arguments, _ in
       try DefinitionService.check(arguments, has: ["force", "patience"])
+      try definition.require(.patches)
       let step = Step(
         kind: .trial, isForced: arguments["force"] == "true", number: Int(arguments["patience"] ?? "") ?? 0)
       return ["done": try await exclusively("a patch") { try await patch(step) }.joined(separator: "\n")]

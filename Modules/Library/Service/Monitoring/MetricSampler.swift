@@ -108,6 +108,7 @@ package struct MetricSampler: Sendable {
       if instance.isWriter, !instance.isPaused { sampleWriter(reading, source) }
       if let replication = instance.externalReplication, !replication.contains(where: { $0.state == .unknown }) {
         add(Double(replication.count { $0.state == .failed }), to: .externalReplicationFailures, of: .cluster)
+        if let lag = replication.first?.lagMilliseconds { add(lag / 1000, to: .standbyLag, of: .cluster) }
       }
       guard let load = loads[instance.name] else { continue }
       add(Double(load.all), to: .load, of: source)

@@ -29,6 +29,7 @@ struct BacktrackCommand: ParsableCommand {
   var replacing: String?
 
   func run() throws {
+    if let file = try ClusterFile.load(from: directory), file.standbyOf != nil { try file.require(.backtrack) }
     if let replacing { return try replace(replacing) }
     let (moment, client) = (try PointInTime.echoing(to), try ControlClient(directory: directory))
     let (source, last): (BackupSource, RestorePoint)

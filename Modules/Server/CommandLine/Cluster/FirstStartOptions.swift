@@ -78,8 +78,9 @@ struct FirstStartOptions: ParsableArguments {
   func cluster(in directory: String, defaultReaders: Int = 1) throws(ControlError) -> ClusterFile {
     let known = try ClusterFile.load(from: directory)
     // An existing `cluster.json` takes precedence over the options if the cluster's first start has completed
-    // (`isBegun` is no longer true), or if the API service has written the file.
-    if let known, known.isBegun != true || ManagedNetwork.exists(in: directory) {
+    // (`isBegun` is no longer true), if the API service has written the file, or if a standby cluster has begun
+    // its copy.
+    if let known, known.isBegun != true || known.standbyOf != nil || ManagedNetwork.exists(in: directory) {
       try compare(with: known, in: directory)
       return known
     }

@@ -36,15 +36,19 @@ struct UpCommand: AsyncParsableCommand {
       With --region, the cluster is the primary Region of a global database. With --follow, it is a secondary \
       Region. See `borealis global`.
 
+      With --standby-of, the cluster follows an existing PostgreSQL server until `borealis promote`.
+
       Examples:
         borealis up /tmp/orders
         borealis up /srv/shop --engine postgresql --readers 2 --listen 10.0.0.1 --port 5432
         borealis up /srv/shop --backup-to s3://bucket/shop --backup-window 7d
+        borealis up /srv/trial --standby-of postgresql://replicator@db1,db2/postgres
       """)
 
   @Argument(help: "The cluster directory.") var directory: String
   @OptionGroup var options: ServiceOptions
   @OptionGroup(title: "Global database options") var regions: RegionOptions
+  @OptionGroup(title: "Standby cluster options") var standby: StandbyOptions
   @Flag(help: "Fail instead of creating a cluster if the directory contains none. Use this option in services.")
   var existing = false
 
@@ -60,9 +64,10 @@ struct UpCommand: AsyncParsableCommand {
     options.first = try await onThread(throwing: { [first = options.first] in
       var first = first
       try regions.ask(for: &first, in: directory)
+      try standby.complete(&first, in: directory)
       return first
     })
-    try await options.run(in: directory, regions: regions)
+    try await options.run(in: directory, regions: regions, standby: standby.setup)
   }
 }
 
@@ -99,14 +104,15 @@ struct ServiceOptions: ParsableArguments {
   ///
   /// - Parameter asHost: Adds the settings of a host to the cluster file; nil for `borealis up`.
   func run(
-    in directory: String, regions: RegionOptions? = nil, asHost: (@Sendable (inout ClusterFile) throws -> Void)? = nil
+    in directory: String, regions: RegionOptions? = nil, standby: StandbySetup = StandbySetup(),
+    asHost: (@Sendable (inout ClusterFile) throws -> Void)? = nil
   ) async throws {
     let assignments =
       try backup.assignments + capacity.assignments + protection.assignments + features.assignments()
       + [Assignment("serverNames", names.serverNames, from: "--server-names")] + others.set
     var service = DirectoryService(directory, isInForeground: true)
     service.showsServerLog = verbose
-    service.tracePath = recordLoad
+    (service.tracePath, service.standby) = (recordLoad, standby)
     service.storage = try first.address()
     service.givenSettings = Set(
       try assignments.compactMap { try $0.map { try ClusterSetting.named($0.name).name } }
@@ -132,6 +138,7 @@ struct ServiceOptions: ParsableArguments {
         let listen = Assignment("listen", file.region == nil ? regions?.listen : nil, from: "--listen")
         try file.apply([listen] + assignments, in: directory)
         try protection.apply(to: &file, in: directory)
+        try standby.apply(to: &file, in: directory)
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
         if !file.engineKind.isServer { warnOfUnused(forServers, file, in: directory) }
         return file

@@ -9,7 +9,7 @@ struct LatestCommit {
   struct Found: Sendable {
     /// The mark of the commit, or nil if `time` has to name it.
     let mark: CommitMark?
-    /// The time that is reported for the data. It is read before the mark, so no earlier commit can be missing.
+    /// The time that is reported for the data, which is read before the mark so that no earlier commit is missing.
     let time: UInt64
   }
   let cluster: String

@@ -24,6 +24,7 @@ struct ConnectionString: Hashable, Sendable {
   let title: String
   var values: [String: String] = [:]
 
+  init(values: [String: String], title: String) { (self.values, self.title) = (values, title) }
   /// Parses a connection string, and refuses one with a password, which other users could see in the process list.
   init(_ text: String, title: String) throws(SQLError) {
     self.title = title

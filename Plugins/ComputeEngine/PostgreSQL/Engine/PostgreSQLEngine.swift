@@ -20,6 +20,10 @@ public struct PostgreSQLEngine: ComputeEngine {
   let collations = Guarded<[String: (record: CollationRecord?, installed: String?)]>([:])
   /// The replication with outside servers that a writer of this process has reported last, by cluster.
   let lastReplication: Guarded<[String: [ExternalReplication]]> = Guarded([:])
+  /// What the writer follows, for as long as the cluster is a standby cluster.
+  package let standby: Guarded<StandbyMode?> = Guarded(nil)
+  /// The WAL position at which a standby's replay has failed, because its source has created a tablespace there.
+  let tablespacePosition: Guarded<String?> = Guarded(nil)
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
   package let liveNames = LiveNames()

@@ -66,6 +66,7 @@ extension PostgreSQLEngineInstance {
     guard storage.role == .writer else { return }
     if let line = database.server.lastLines.last { warnOfIgnoredSettings(after: line) }
     Task { [weak self] in await self?.reserveSession(database.server) }
+    guard database.server.configuration.source == nil else { return }
     // Readers log in to the new writer with an internal database role, so that role is checked at once, and repaired if
     // a user has dropped it.
     Task { [weak self] in await self?.checkRole(database.server, 10_000) }

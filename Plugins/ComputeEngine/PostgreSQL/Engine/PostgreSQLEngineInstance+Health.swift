@@ -48,6 +48,7 @@ extension PostgreSQLEngineInstance {
       if let staleness, state.withLock({ $0.own.staleness != nil }) { throw end(attachment, staleness) }
       return
     }
+    guard attachment.database.server.configuration.source == nil else { return }
     attachment.database.limit?.recheck()
     adjustCommitDelay(of: attachment.database)
     // The writer has passed the health check. `checkRole` only uses the remaining time, and cannot fail the check.
@@ -66,8 +67,10 @@ extension PostgreSQLEngineInstance {
       return false
     }
     if respondedRecently { return true }
-    let (isReader, snapshot) = (attachment.database.storage.role == .reader, state.withLock { $0.own.commits.position })
-    let query = isReader ? Self.healthQuery : Self.healthQuery(countingSince: snapshot)
+    let isStandby: Bool =
+      attachment.database.storage.role == .reader || attachment.database.server.configuration.source != nil
+    let snapshot: String? = state.withLock { $0.own.commits.position }
+    let query = isStandby ? Self.healthQuery : Self.healthQuery(countingSince: snapshot)
     let rows: [SQLRow]
     do throws(SQLError) { rows = try await runQuery(query, timeoutMilliseconds) } catch {
       // A server that returns an error, for example for exhausted connection slots, a dropped database or a locked
@@ -88,7 +91,7 @@ extension PostgreSQLEngineInstance {
       if wasStale, (try? row.get(5, as: Bool.self)) != true { state.own.staleness = nil }
     }
     countCommits(row, since: snapshot, on: attachment)
-    return inRecovery == isReader
+    return inRecovery == isStandby
   }
   /// Checks at most once per second that the readers' database role (`ClusterRole`) has the expected attributes and
   /// password, and repairs the role otherwise.

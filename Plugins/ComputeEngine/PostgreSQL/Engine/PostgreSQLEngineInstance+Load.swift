@@ -22,6 +22,8 @@ extension PostgreSQLEngineInstance {
   /// and running background jobs always count. Autovacuum counts for at most one hour.
   public func hasOtherClients() async -> Bool {
     guard let database = attachment()?.database else { return false }
+    // A paused standby cluster would miss its source's WAL.
+    guard database.server.configuration.source == nil else { return true }
     let answer = await withTimeout(milliseconds: 5000) { [self] in
       // The listen queue, the logins and the active sessions are checked in the order in which a client passes through
       // them, so that no client is missed.

@@ -59,7 +59,9 @@ final class ServedDatabase: Sendable {
     var mounted: (any MountedFileSystem)?
     do {
       let account = try directories.account(of: starter.cluster, starter.engine.options, starter.engine.mounter)
-      let isNew = try view.prepare(account?.named)
+      let recovery: ServerConfiguration.Recovery? = try starter.prepareRecovery(
+        storage, view.files, owner: account?.named)
+      let isNew = try view.prepare(account?.named, isInRecovery: recovery != nil)
       // If the cluster's engine setting was changed, the volume holds another engine's database. An empty PostgreSQL
       // database must not be created beside it.
       if isNew { try starter.engine.checkVolume(view.files, of: starter.cluster, isFreeFor: Self.folder) }
@@ -72,18 +74,22 @@ final class ServedDatabase: Sendable {
       if isNew { try starter.initialize(view.files, in: path, account, limit) }
       // The writer's mount refuses to create symbolic links. A tablespace outside the volume is such a link, and
       // readers would follow it and overwrite the writer's files. The refusal begins only after startup, so that it
-      // cannot make WAL replay fail. Prefetching also begins only then, so that it does not slow down startup.
+      // cannot make WAL replay fail, unless the WAL is that of an outside server, whose own files the link could reach.
+      // Prefetching also begins only then, so that it does not slow down startup.
       let (hasStarted, isWriter) = (Flag(), view.overlay == nil)
       let mount = try starter.mount(
         view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit,
         sharesMemory: isWriter && starter.sharesMemory,
-        refusesLinks: { isWriter && hasStarted.isRaised }, prefetches: { hasStarted.isRaised })
+        refusesLinks: { isWriter && (hasStarted.isRaised || recovery != nil) }, prefetches: { hasStarted.isRaised })
       mounted = mount
       let mayHaveRemains = view.overlay == nil && BlueGreenServer.mayHaveRemains(on: view.files)
-      (server, certificates) = try starter.startServer(storage, view.files, on: mount, in: path, isNew: isNew, account)
-      if mayHaveRemains { starter.removeRemainsOfDeployment(from: server) }
+      (server, certificates) = try starter.startServer(
+        storage, view.files, on: mount, in: path, isNew: isNew, account, recovery: recovery)
+      let isStandby: Bool = server.configuration.source != nil
+      if mayHaveRemains, !isStandby { starter.removeRemainsOfDeployment(from: server) }
       acceptProbe = PostmasterProbe(server.configuration.address) { [server] in server.isReady }
-      limit?.begin()
+      // A standby cluster stops receiving WAL instead, because a refused write would end its replay.
+      if !isStandby { limit?.begin() }
       hasStarted.raise()
       self.mount = mount
       self.limit = limit
@@ -179,7 +185,7 @@ private struct View {
   }
 
   /// Prepares the data directory for the instance's role, and returns true if it does not exist yet.
-  func prepare(_ owner: ServiceUser?) throws -> Bool {
+  func prepare(_ owner: ServiceUser?, isInRecovery: Bool) throws -> Bool {
     let data: InodeNumber
     do throws(FileSystemError) { data = try files.lookup(ServedDatabase.folder, in: .root).inode } catch {
       guard error.code == .notFound else { throw error }
@@ -197,7 +203,7 @@ private struct View {
     // which would prevent this server from starting.
     var names: [FileName] = ["postmaster.pid"]
     // A writer must start as a primary even if its files were copied from a standby.
-    if overlay == nil { names += ["standby.signal", "recovery.signal"] }
+    if overlay == nil, !isInRecovery { names += ["standby.signal", "recovery.signal"] }
     // PostgreSQL 13 and 14 have the file `backup_label` during an exclusive backup. A reader must start from the
     // writer's current state, not from the start of that backup.
     if overlay != nil { names.append("backup_label") }

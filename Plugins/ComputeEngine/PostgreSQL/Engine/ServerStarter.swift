@@ -142,11 +142,13 @@ struct ServerStarter: Sendable {
   /// Starts the server; `isNew` says that the database has just been created.
   func startServer(
     _ storage: EngineStorage, _ files: VolumeFileSystem, on mount: any MountedFileSystem, in path: String, isNew: Bool,
-    _ account: ServerAccount?
+    _ account: ServerAccount?, recovery: ServerConfiguration.Recovery?
   ) throws -> (PostgreSQLServer, ServerCertificates?) {
     let options = engine.options
     let data = "\(mount.path)/\(ServedDatabase.folder)"
     let password = try engine.directories.password(of: cluster)
+    var recovery: ServerConfiguration.Recovery? = recovery
+    if case .following = recovery { try checkCollationOfStandby(files) }
     var (collation, newVersion) = try checkCollation(files, isWriter: storage.role == .writer)
     if let warning = account?.warning { onLog("[\(getpid())] borealis WARNING:  \(warning)") }
     var rewind: RewindHandler? = try RewindHandler(self, storage, files)
@@ -160,6 +162,13 @@ struct ServerStarter: Sendable {
       }
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
+      if case .following(let source) = recovery {
+        let server: PostgreSQLServer = try follow(source, configuration, on: storage)
+        register(server)
+        return (server, configuration.certificates)
+      }
+      if recovery != nil { try endRecovery(before: &configuration, files, on: storage) }
+      recovery = nil
       try rewind?.run(before: &configuration)
       if let version = newVersion, let old = collation {
         collation = try rebuildIndexes(for: version, after: old, configuration, files, on: storage)
@@ -170,18 +179,21 @@ struct ServerStarter: Sendable {
       // A writer whose database may still have an outdated password refuses clients until `setPasswords` has run.
       configuration.access.isClosed = password.isNew && storage.role == .writer
       let server = try launch(configuration, on: storage)
-      engine.hints.note(version: server.installation.version, of: cluster)
       if isNew || password.isNew, case .writer = storage {
         try setPasswords(server, superuser: isNew || password.text.isEmpty ? nil : password.text)
         do throws(SystemError) { try engine.directories.passwordIsSet(of: cluster) } catch { throw ServerError(error) }
         try server.apply(engine.access.current)
       }
-      engine.parameters.add(server)
-      engine.monitorClients(of: server) { try $0.endSession(ofClient: $1) }
+      register(server)
       if let collation { IndexWatch.start(self, on: server, files, collation) }
       if let rewind { ReplicationMonitor.start(self, on: server, ended: rewind.record.ended) }
       return (server, configuration.certificates)
     }
+  }
+  private func register(_ server: PostgreSQLServer) {
+    engine.hints.note(version: server.installation.version, of: cluster)
+    engine.parameters.add(server)
+    engine.monitorClients(of: server) { try $0.endSession(ofClient: $1) }
   }
   /// Starts a server, and retries with a higher `max_prepared_transactions` if a writer's WAL replay exceeds it.
   ///

@@ -14,12 +14,15 @@ package struct PostgreSQLExport {
     "listen_addresses=", "port=5432", "unix_socket_directories=../socket", "hba_file=socket/pg_hba.conf", "ssl=off",
     "max_worker_processes=0", "max_logical_replication_workers=0", "autovacuum=off", "archive_mode=off",
     "synchronous_standby_names=", "shared_buffers=128MB", "huge_pages=off", "logging_collector=off",
-    "log_destination=stderr", "lc_messages=C", "restart_after_crash=off", "fsync=on",
+    "log_destination=stderr", "lc_messages=C", "restart_after_crash=off", "fsync=on", "restore_command=exit 1",
+    "hot_standby=off",
   ]
 
   private let job: ExportJob
   private let installation: PostgreSQLInstallation
   private let owner: ServiceUser?
+  /// Whether the database is a standby cluster's, which needs archive recovery to follow the source's timelines.
+  private let isStandby: Bool
   private var data: String { job.workDirectory + "/data" }
 
   /// Checks that this machine can run the database.
@@ -29,6 +32,7 @@ package struct PostgreSQLExport {
       throw PostgreSQLError(.unusableData, "the commit", "it precedes the database's creation; choose a later one")
     }
     self.job = job
+    isStandby = try StandbyRecord.read(from: job.files) != nil
     installation = try PostgreSQLInstallation.find(version: version)
     owner = try ServiceUser.needed(PostgreSQLOptions().serviceUser)
     try SystemFiles.checkTraversal(to: data, for: owner)
@@ -48,7 +52,10 @@ package struct PostgreSQLExport {
     try write("# The database was exported.\n", to: "pg_wal/\(timeline).history")
     try SystemFiles.give(data, to: owner)
 
+    // Replay must not create a tablespace, whose link could lead into the source's own files.
+    if isStandby { chmod(data + "/pg_tblspc", 0o500) }
     let (administrator, notes) = try recover()
+    if isStandby { chmod(data + "/pg_tblspc", 0o700) }
     // `pg_resetwal` refuses a database that was not shut down cleanly.
     let arguments: [String] = ["-l", timeline + String(repeating: "0", count: 16), "-D", data]
     _ = try ChildProcess.run(
@@ -85,6 +92,11 @@ package struct PostgreSQLExport {
       slots.append(String(path.trimmingPrefix("pg_replslot/")))
       return false
     }
+    if isStandby {
+      let histories: [String] = StandbyRecord.unfollowedHistories(among: SystemFiles.names(in: data + "/pg_wal"))
+      for name in histories.map({ "pg_wal/" + $0 }) + ["standby.signal"] { unlink("\(data)/\(name)") }
+      try write("", to: "recovery.signal")
+    }
     // `pg_upgrade` renames the control file of the old version, which is still complete until `MajorUpgrade` ends.
     let control: String = data + "/global/pg_control"
     if !SystemFiles.exists(control) { try SystemFiles.move(control + ".old", to: control) }
@@ -98,7 +110,7 @@ package struct PostgreSQLExport {
     if try job.files.hasOwnTablespaces() { required["allow_in_place_tablespaces"] = "on" }
     return ExportedSettings(
       required: required, parameters: installation.supported(among: job.parameters, in: PostgreSQLInstallation.places),
-      altered: try job.text(of: Self.source + "/postgresql.auto.conf") ?? "", overrides: job.overrides,
+      altered: isStandby ? "" : try job.text(of: Self.source + "/postgresql.auto.conf") ?? "", overrides: job.overrides,
       version: installation.version)
   }
   private func collationNotes() throws -> [String] {

@@ -6,6 +6,14 @@ import BorealisSystem
 final class ReplicationReport: Sendable {
   let watch: Guarded<ExternalReplicationWatch> = Guarded(ExternalReplicationWatch())
   let log: Guarded<WorkerLog> = Guarded(WorkerLog())
+  let standbyLog: Guarded<StandbyLog> = Guarded(StandbyLog())
+  /// The last state of a standby cluster's `StandbyMonitor`.
+  let standby: Guarded<StandbyWatch?> = Guarded(nil)
+
+  /// Examines a line of the server's log.
+  func note(_ line: String, isStandby: Bool) {
+    if isStandby { standbyLog.withLock { $0.note(line) } } else { log.withLock { $0.note(line) } }
+  }
 }
 
 /// Queries a writer's replication with outside servers every few seconds, for the status and for events.

@@ -40,12 +40,18 @@ struct RewindHandler {
     (self.starter, self.storage, self.files) = (starter, storage, files)
     record = try RewindRecord.read(from: files)
     isResumed = record.pending != nil
-    let control: FileAttributes? = try? files.attributes(at: "/\(ServedDatabase.folder)/global/pg_control")
-    let witness: PageID? = control?.layout.object.map { PageID(object: $0, index: 0) }
-    guard let rewind = try volume.pendingRewind(witness: witness) else { return }
+    guard let rewind = try Self.rewind(of: volume, files) else { return }
     record.pending = rewind
     try record.write(to: files)
     try volume.clearRewind()
+  }
+  private static func rewind(of volume: Volume, _ files: VolumeFileSystem) throws -> Rewind? {
+    let control: FileAttributes? = try? files.attributes(at: "/\(ServedDatabase.folder)/global/pg_control")
+    return try volume.pendingRewind(witness: control?.layout.object.map { PageID(object: $0, index: 0) })
+  }
+  /// Returns whether the next writer has a rewind to handle.
+  static func isPending(on volume: Volume, _ files: VolumeFileSystem) throws -> Bool {
+    try RewindRecord.read(from: files).pending != nil || rewind(of: volume, files) != nil
   }
 
   /// Does the pending work, if there is any; `writer` is the configuration of the server that starts afterward.

@@ -75,15 +75,13 @@ package final class PostgreSQLServer: Sendable {
     settings.grantedBuffers = configuration.resources?.reserveBuffers(UInt64(settings.bounds.sharedMebibytes) << 20)
     // A standby exits if it finds an in-place tablespace without `allow_in_place_tablespaces`, which this turns on.
     // Versions below 15 may lack it, so their standbys, like all primaries, get it only if the data already needs it.
-    settings.mayHaveOwnTablespaces =
-      configuration.hasOwnTablespaces || configuration.role != .primary && version >= 15
+    let isStandby: Bool = configuration.role != .primary || configuration.recovery != nil
+    settings.mayHaveOwnTablespaces = configuration.hasOwnTablespaces || isStandby && version >= 15
     settings.progressMilliseconds = configuration.progressMilliseconds
     settings.hasParallelQuery = configuration.features.hasParallelQuery
     let hasModels = !configuration.features.models.isEmpty
     if hasModels { settings.extensionPath = ModelExtension.parameter(of: installation, in: files.directory) }
-    if configuration.role != .primary {
-      settings.minima = try ControlData(of: data, by: installation, owner).minima
-    }
+    if isStandby { settings.minima = try ControlData(of: data, by: installation, owner).minima }
     self.settings = settings
     let parameters = try Self.parameters(configuration, installation, settings, files)
     fixedParameters = parameters.filter { $0.place == .commandLine }
@@ -109,7 +107,7 @@ package final class PostgreSQLServer: Sendable {
       program,
       onLine: { [replication] line in
         log.add(line)
-        replication.log.withLock { $0.note(line) }
+        replication.note(line, isStandby: configuration.source != nil)
         onLog(line)
       },
       onEnd: { [onExit] _, _ in
@@ -164,6 +162,22 @@ package final class PostgreSQLServer: Sendable {
     }
     process.signal(SIGHUP)
   }
+  /// Lets the server of a standby cluster stream from a host of its source, or stops that for nil.
+  func stream(from host: StandbySource.Host?) throws(PostgreSQLError) {
+    guard let source = configuration.source else { return }
+    try settingsFile.withLock { file throws(PostgreSQLError) in
+      guard file.upstream?.host != host else { return }
+      var changed: SettingsFile = file
+      changed.upstream = nil
+      // The files are copied each time, because certificates are renewed.
+      if let host {
+        changed.upstream = (host, source.primaryConnection(to: host, files: try files.writeCredentials(for: source)))
+      }
+      try files.writeSettings(changed.all)
+      file = changed
+      process.signal(SIGHUP)
+    }
+  }
   /// Reloads the configuration if the automatic `commit_delay` must be added to it, changed or removed.
   func applyCommitDelay() {
     // This reads from the volume, which can block, so no lock is held.
@@ -212,7 +226,7 @@ package final class PostgreSQLServer: Sendable {
     // queries, because clients cannot connect yet.
     var cpuAffinity: ProcessorPin?
     var written = (bytes: UInt64(0), at: begin)
-    var (hasReportedDelay, nextCheck) = (false, begin)
+    var (hasReportedDelay, nextCheck, isLaunched) = (false, begin, false)
     var progress = StartProgress(of: pid, named: configuration.instance.name, begin)
     let standbyEnd = begin.advanced(byMilliseconds: (Self.standbyTimeoutFactor - 1) * milliseconds)
     while true {
@@ -224,6 +238,7 @@ package final class PostgreSQLServer: Sendable {
       }
       let status = PostmasterFile(configuration.dataFile("postmaster.pid"))
       // A file of an earlier server may still be there.
+      if status?.pid == pid, !exchange(&isLaunched, with: true) { configuration.onLaunch(self) }
       if let status, status.pid == pid, status.isReady {
         let found = SharedLeftovers(of: pid, segment: status.segment)
         leftovers.set(found)
@@ -240,7 +255,7 @@ package final class PostgreSQLServer: Sendable {
       let lastProgressAt =
         configuration.role == .primary ? max(written.at, log.progressAt, progress.at) : min(progress.at, standbyEnd)
       let isWanted = isWanted()
-      let consistentAt = configuration.role == .primary ? nil : log.consistentAt
+      let consistentAt = configuration.role == .primary && configuration.source == nil ? nil : log.consistentAt
       let quietUntil = (consistentAt ?? begin).advanced(byMilliseconds: Self.reportDelayMilliseconds)
       if !hasReportedDelay, SystemClock.now >= max(quietUntil, nextCheck) {
         let reason = reasonForDelay()
@@ -266,6 +281,9 @@ package final class PostgreSQLServer: Sendable {
   }
   /// Returns what a slow start is waiting for, or nil if there is no evidence of more than a slow machine.
   private func reasonForDelay() -> String? {
+    if configuration.source != nil {
+      return log.consistentAt == nil ? "the replay of the source's WAL" : "the source to log its running transactions"
+    }
     guard configuration.role != .primary else { return log.isRecovering ? "crash recovery to finish" : nil }
     guard log.consistentAt != nil, !log.isOpen else { return nil }
     do throws(SQLError) { try PQSession(ownTarget(for: .health), timeoutMilliseconds: 1000).close() } catch {

@@ -13,6 +13,12 @@ package struct ServerConfiguration: Sendable {
     /// nil.
     case standby(of: EngineAddress, authority: String?)
   }
+  /// The recovery of a writer whose database is, or has been, a standby of an outside server.
+  enum Recovery: Sendable {
+    case following(StandbySource)
+    /// The server replays the local WAL, and then becomes a primary.
+    case ending
+  }
   /// The instance's name.
   package var instance: InstanceIdentifier
   /// The data directory, which `PostgreSQLServer.initialize` has created.
@@ -28,6 +34,11 @@ package struct ServerConfiguration: Sendable {
   var features = EngineFeatures()
   /// The replication role.
   package var role = Role.primary
+  var recovery: Recovery?
+  /// The outside server that a writer follows.
+  var source: StandbySource? { if case .following(let source) = recovery { source } else { nil } }
+  /// Called as soon as the postmaster accepts signals, which is before it accepts connections.
+  var onLaunch: @Sendable (PostgreSQLServer) -> Void = { _ in }
   /// Whether the data directory is discarded when the server exits.
   package var isTransient = false
   /// The superuser's name.

@@ -103,6 +103,18 @@ struct ServerFiles: Sendable {
     } else {
       unlink(passwords)
     }
+    for key in StandbySource.fileKeys { unlink(passwords + "-" + key) }
+  }
+  /// Gives the server's user its own copies of the files with which it logs in to a source, and returns their paths.
+  func writeCredentials(for source: StandbySource) throws(PostgreSQLError) -> [String: String] {
+    var paths: [String: String] = ["passfile": passwords]
+    let password: String = (source.password ?? "").escaping(":\\", with: "\\")
+    try SystemFiles.write("*:*:*:*:\(password)\n", to: passwords, mode: 0o600, owner: owner)
+    for (key, original) in source.files.sorted(by: <) {
+      paths[key] = passwords + "-" + key
+      try SystemFiles.write(SystemFiles.bytes(of: original), to: passwords + "-" + key, mode: 0o600, owner: owner)
+    }
+    return paths
   }
   /// Prepares the `AccessLibrary` and a managed cluster's topology, and returns additional environment variables.
   ///
@@ -198,7 +210,7 @@ struct ServerFiles: Sendable {
     }
     if case .standby(let primary, let authority) = configuration.role {
       all.append(("primary_conninfo", connectionString(primary, authority)))
-    } else {
+    } else if configuration.source == nil {
       all.append(("primary_conninfo", ""))
     }
     all += parameters.filter { $0.place == .commandLine }.map { ($0.name, $0.value) }

@@ -8,11 +8,16 @@ struct SettingsFile: Sendable {
   var commitDelay: UInt64 = 0
   /// Whether `ALTER SYSTEM` has set `commit_delay`.
   var hasAlteredDelay: Bool = false
+  /// The server from which a standby cluster may stream, and its `primary_conninfo`.
+  var upstream: (host: StandbySource.Host, connection: String)?
 
   /// All parameters of the file.
   ///
   /// A user who has chosen a delay gets no automatic `commit_siblings` either, which would change what that delay does.
   var all: [ServerParameter] {
+    if let value = upstream?.connection {
+      return parameters + [ServerParameter(name: "primary_conninfo", value: value, reason: "the cluster's source")]
+    }
     let names: [String] = parameters.map(\.name)
     guard commitDelay > 0, !hasAlteredDelay, !names.contains("commit_delay") else { return parameters }
     let added: [ServerParameter] = [

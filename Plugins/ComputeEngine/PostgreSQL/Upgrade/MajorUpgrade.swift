@@ -37,14 +37,7 @@ struct MajorUpgrade {
     if try !files.all(of: global).contains(where: { $0.name == "pg_control" }) {
       try files.rename("pg_control.old", in: global, to: "pg_control", in: global)
     }
-    for entry in leftovers { try remove(entry, in: .root, files) }
-  }
-  private static func remove(_ entry: DirectoryEntry, in parent: InodeNumber, _ files: VolumeFileSystem)
-    throws(FileSystemError)
-  {
-    guard entry.type == .directory else { return try files.unlink(entry.name, in: parent) }
-    for child in try files.all(of: entry.inode) { try remove(child, in: entry.inode, files) }
-    try files.removeDirectory(entry.name, in: parent)
+    for entry in leftovers { try files.removeTree(entry, in: .root) }
   }
 
   func run(on volume: Volume) throws {

@@ -1,0 +1,221 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisFileSystem
+import BorealisSystem
+import BorealisVolumeHost
+
+/// What makes a `PostgreSQLEngine` that of a standby cluster.
+package struct StandbyMode: Sendable {
+  package let source: StandbySource
+  /// The result of the checks for a new copy, or nil if the writer keeps the database that it has.
+  var survey: SourceSurvey.Outcome?
+  /// Whether that copy also replaces a complete one.
+  var copiesAgain: Bool
+  /// The files of the latest writer.
+  var files: VolumeFileSystem?
+
+  package init(_ source: StandbySource, survey: SourceSurvey.Outcome? = nil, copiesAgain: Bool = false) {
+    (self.source, self.survey, self.copiesAgain) = (source, survey, copiesAgain)
+  }
+}
+
+// The steps with which a writer copies a source, follows it, and ends the recovery. All calls block.
+extension ServerStarter {
+  private static let data: String = "/\(ServedDatabase.folder)"
+  /// The settings that protect the source, and with which the server retries every second.
+  private static let followingOverrides: [String: String] = [
+    "hot_standby_feedback": "off", "archive_mode": "off", "wal_retrieve_retry_interval": "1s",
+    "wal_receiver_timeout": "15s",
+  ]
+  /// The settings of a server that replays the local WAL, and then becomes a primary without clients and workers.
+  static let endingOverrides: [String: String] = [
+    "restore_command": "exit 1", "hot_standby": "off", "listen_addresses": "", "max_worker_processes": "0",
+    "max_logical_replication_workers": "0", "autovacuum": "off", "archive_mode": "off", "synchronous_standby_names": "",
+  ]
+
+  /// Prepares the data directory of a writer, and returns how its server recovers, or nil for an ordinary database.
+  func prepareRecovery(_ storage: EngineStorage, _ files: VolumeFileSystem, owner user: ServiceUser?) throws
+    -> ServerConfiguration.Recovery?
+  {
+    guard case .writer(let volume) = storage else { return nil }
+    let mode: StandbyMode? = engine.standby.withLock { $0 }
+    let record: StandbyRecord? = try StandbyRecord.read(from: files)?.record
+    guard mode != nil || record != nil else { return nil }
+    let facts: StandbyRecord.Facts = try StandbyRecord.Facts(
+      record: record, hasSource: mode != nil, wantsCopy: mode?.copiesAgain == true, hasDatabase: files.has(Self.data),
+      hasSignal: files.has(Self.data + "/standby.signal"), isRewound: RewindHandler.isPending(on: volume, files))
+    let owner: FileOwner = FileOwner(mode: 0o600, uid: user?.user ?? geteuid(), gid: user?.group ?? getegid())
+    switch StandbyRecord.plan(facts) {
+    case .serve: return nil
+    case .refuse(let reason): throw PostgreSQLError(.unusableData, "the volume of \(cluster)", reason)
+    case .endRecovery(let isRewound):
+      if isRewound { try RewindRecord(pending: .detach).write(to: files) }
+      try prepareFiles(files, signal: "recovery.signal", owner)
+      return .ending
+    case .copy, .follow:
+      guard let mode else { return nil }
+      try storePassword(of: mode.source)
+      if record != .following { try StandbyRecord.following.write(superuser: engine.options.superuser, to: files) }
+      if StandbyRecord.plan(facts) == .copy { try copy(mode, to: files, on: storage, owner) }
+      engine.standby.withLock { mode in
+        mode?.files = files
+        mode?.copiesAgain = false
+      }
+      try prepareFiles(files, signal: "standby.signal", owner)
+      return .following(mode.source)
+    }
+  }
+  private func storePassword(of source: StandbySource) throws {
+    guard let password = source.password else { return }
+    try SystemFiles.makeDirectory(engine.directories.secrets(of: cluster), mode: 0o711)
+    let path: String = "\(engine.directories.secrets(of: cluster))/\(StandbySource.passwordName)"
+    try engine.directories.folder(of: cluster).write(password, to: path)
+  }
+  private func prepareFiles(_ files: VolumeFileSystem, signal: String, _ owner: FileOwner) throws(FileSystemError) {
+    try files.removeTree(at: "/\(CopiedDirectory.folder)")
+    let segments: [String] = try files.all(of: files.attributes(at: Self.data + "/pg_wal").inode).map { "\($0.name)" }
+    var names: [String] = StandbyRecord.unfollowedHistories(among: segments).map { "pg_wal/" + $0 }
+    // `ALTER SYSTEM` on a standby could redirect it, or load a scheduler in its copies.
+    if try files.has(Self.data + "/standby.signal") { names.append("postgresql.auto.conf") }
+    for name in names + ["promote", "standby.signal", "recovery.signal"] where name != signal {
+      try files.removeTree(at: "\(Self.data)/\(name)")
+    }
+    // The server does not read the empty `postgresql.conf`, but tools such as `pg_upgrade` expect both files.
+    for name in [signal, "postgresql.conf", "postgresql.auto.conf"] {
+      try files.close(files.file(at: "\(Self.data)/\(name)", .openExisting, owner: owner))
+    }
+  }
+
+  // MARK: Copying
+
+  private func copy(_ mode: StandbyMode, to files: VolumeFileSystem, on storage: EngineStorage, _ owner: FileOwner)
+    throws
+  {
+    let subject: String = "the copy of \(mode.source.title)"
+    guard let survey = mode.survey else {
+      throw PostgreSQLError(.unusableData, subject, "is missing; start the cluster with --copy-again")
+    }
+    let (target, limit): (CopiedDirectory, GrowthLimit?) = (try .init(on: files, owner: owner), .init(engine.options))
+    limit?.begin()
+    func check() throws(SQLError) {
+      if storage.hasEnded { throw SQLError(.unavailable, "the cluster was stopped") }
+      if limit?.refusesGrowth == true { throw SQLError(.full, "the disk is nearly full") }
+    }
+    var shown: (percent: UInt64, at: ContinuousClock.Instant) = (0, .now)
+    func show(_ done: UInt64, of total: UInt64) {
+      let percent: UInt64 = done * 100 / max(1, total)
+      guard .now - shown.at >= .seconds(percent == shown.percent ? 60 : 3) else { return }
+      shown = (percent, .now)
+      onWait("\(subject): \(percent) %, \(ByteCount(done)) of \(ByteCount(total))")
+    }
+    onWait("\(subject): a checkpoint on the source")
+    defer { onWait("") }
+    do { try BaseBackup(source: mode.source, target: target, check: check, onProgress: show).run() } catch let error
+      as SQLError
+    {
+      throw PostgreSQLError(
+        .notStarted, subject, "was interrupted: \(error.message); correct that, and repeat the command to continue")
+    }
+    // The version and the database cannot change at once, so no server may start on what a crash in between leaves.
+    let collation: CollationRecord? = survey.collationVersion.map { CollationRecord(version: $0) }
+    if try files.has(Self.data), try CollationRecord.read(from: files) != collation {
+      try CollationRecord.write(CollationRecord(version: Collation.incomplete), to: files)
+    }
+    let hasFormer: Bool = try files.has(Self.data)
+    if !hasFormer { try CollationRecord.write(collation, to: files) }
+    try files.close(files.file(at: "/\(CopiedDirectory.folder)/standby.signal", .openExisting, owner: owner))
+    try files.rename(
+      CopiedDirectory.folder, in: .root, to: ServedDatabase.folder, in: .root, hasFormer ? .exchange : .noReplace)
+    try CollationRecord.write(collation, to: files)
+    let reused: String = target.reusedBytes == 0 ? "" : "; \(ByteCount(target.reusedBytes)) was already stored"
+    let omitted: String = target.omitted.sorted().joined(separator: ", ")
+    onEvent("standbyCopied", .info, "\(subject) is complete\(reused); these entries were left out: \(omitted)")
+  }
+
+  // MARK: Following
+
+  /// Starts the server of a standby cluster; `configuration` is that of an ordinary writer.
+  func follow(_ source: StandbySource, _ configuration: ServerConfiguration, on storage: EngineStorage) throws
+    -> PostgreSQLServer
+  {
+    var configuration: ServerConfiguration = configuration
+    (configuration.recovery, configuration.overrides) = (.following(source), Self.followingOverrides)
+    configuration.overrides["primary_slot_name"] = source.slot
+    configuration.onLaunch = { StandbyMonitor.start(self, following: source, on: $0) }
+    return try launchRecovery(configuration, on: storage)
+  }
+  /// Starts a server that replays the source's WAL, up to any record that it is known to fail at.
+  private func launchRecovery(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(PostgreSQLError)
+    -> PostgreSQLServer
+  {
+    var (configuration, attempts): (ServerConfiguration, Int) = (configuration, 0)
+    configuration.onLog = { [onLog, known = engine.tablespacePosition] line in
+      if let position = StandbyLog.failedTablespace(in: line) { known.withLock { $0 = position } }
+      onLog(line)
+    }
+    while true {
+      let target: String? = engine.tablespacePosition.withLock { $0 }
+      if let target {
+        configuration.overrides["recovery_target_lsn"] = target
+        configuration.overrides["recovery_target_inclusive"] = "off"
+        configuration.overrides["recovery_target_action"] = configuration.source == nil ? "promote" : "pause"
+      }
+      do { return try launch(configuration, on: storage) } catch {
+        attempts += 1
+        // A server fails if it replays the raise of a limit, but it leaves the new limit in the control file.
+        let hasLowLimit: Bool = ["insufficient parameter", "is a lower setting than"].contains {
+          error.detail.contains($0)
+        }
+        guard attempts < 8, hasLowLimit || engine.tablespacePosition.withLock({ $0 }) != target else { throw error }
+      }
+    }
+  }
+  /// Throws if a standby, which cannot rebuild an index, has another C library than its copy.
+  func checkCollationOfStandby(_ files: VolumeFileSystem) throws {
+    guard let recorded = try CollationRecord.read(from: files)?.version,
+      try recorded != engine.options.collationVersion()
+    else { return }
+    throw PostgreSQLError(
+      .notInstalled, "the collation of \(cluster)",
+      "the copy needs the locale \(Collation.linguistic) of glibc \(recorded), which this machine lacks; give it the "
+        + "source's version, and if that has changed, \(StandbyWatch.copyRemedy)")
+  }
+
+  // MARK: Ending the recovery
+
+  /// Makes a standby's database a primary; `writer` is the configuration of the server that starts afterward.
+  func endRecovery(before writer: inout ServerConfiguration, _ files: VolumeFileSystem, on storage: EngineStorage)
+    throws
+  {
+    var configuration: ServerConfiguration = writer
+    (configuration.recovery, configuration.overrides, configuration.access.isClosed) = (
+      .ending, Self.endingOverrides, true
+    )
+    // A copy can have another name for its superuser, and then needs the cluster's own role to log in.
+    configuration.superuser = try StandbyRecord.read(from: files)?.superuser ?? configuration.superuser
+    let server: PostgreSQLServer = try launchRecovery(configuration, on: storage)
+    defer { server.terminate() }
+    try engine.makeRole(of: cluster, on: PQSession(server.ownTarget(for: .role), timeoutMilliseconds: 60_000))
+    if let position = engine.tablespacePosition.withLock({ $0 }) {
+      let text: String = "the database lacks the source's commits from \(position) on, where it created a tablespace"
+      onEvent("standbyRecoveryShortened", .warning, text)
+    }
+    server.beginStop()
+    let deadline: ContinuousClock.Instant = .now + .seconds(600)
+    while !server.waitForEnd(milliseconds: 200), !storage.hasEnded, .now < deadline {}
+    let owner: ServiceUser? = try configuration.account?.user ?? ServiceUser.needed(configuration.serviceUser)
+    let control: ControlData = try ControlData(of: configuration.dataDirectory, by: server.installation, owner)
+    guard !server.isRunning, control["Database cluster state"] == "shut down" else {
+      throw PostgreSQLError(.notStarted, "the recovery of \(cluster)", "has not ended\(server.logExcerpt)")
+    }
+    if control["Data page checksum version"] != "0" {
+      let arguments: [String] = ["--disable", "-D", configuration.dataDirectory]
+      _ = try ChildProcess.run(
+        Program(path: server.installation.program("pg_checksums"), arguments: arguments, user: owner),
+        milliseconds: 600_000)
+    }
+    writer.requirements = try DataRequirements(files)
+    try StandbyRecord.remove(from: files)
+  }
+}
