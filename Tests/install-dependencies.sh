@@ -13,7 +13,7 @@
 #   ceph-manager  the Ceph daemon that reports free space
 #   sysbench  the load generator of the MySQL benchmarks
 #   keepalived  the virtual router of a service's clients
-#   patroni   the baseline of the failover benchmark
+#   patroni   the baseline of the failover benchmark, and the source of a standby cluster
 #   aws       the AWS CLI, boto3, psycopg, asyncpg and PyMySQL
 #   opentofu  OpenTofu and the AWS provider, unless BOREALIS_TOFU has them
 #   chromium  a headless browser          prometheus  Prometheus and promtool

@@ -41,7 +41,7 @@ PG_RARE_CASES = PG + (
 )
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + (
-    r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|CommitDelay|PoolScheduler|Refusal|Replication)Tests"
+    r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|CommitDelay|PoolScheduler|Refusal|Replication|Standby)Tests"
 )
 MYSQL_USE = 'Tests/EndToEnd/Machines/mysql_engine.py "$BOREALIS"'
 READER_CLIENTS = 'Tests/EndToEnd/Replication/reader_clients.py "$BOREALIS"'
@@ -530,6 +530,17 @@ PARTS = [
          scripts("Replication", postgresql_guide="") + f'; PATH="$(realpath {servers("17.10")}):$PATH"; '
          + scripts("Replication", postgresql_guide="replication"),
          needs=WITH_PROXY, reads_manual=True),
+    Part("standby", PRODUCT, 40, 900, scripts("Replication", standby="follow_and_promote"), needs=("aws",)),
+    Part("standby-long", LONG, 240, 2400,
+         scripts("Replication", standby="refusals changing_source failovers partners interrupted_copy "
+                 "client_certificates full_disk imports"), needs=("aws",), needs_root=True),
+    Part("standby-versions", LONG, 200, 2400,
+         f'for server in {servers("13.23", "14.23", "16.14", "17.10", "18.6")}; do (PATH="$(realpath $server):$PATH"; '
+         + scripts("Replication", standby="follow_and_promote") + ") || exit; done; "
+         + scripts("Replication", standby="other_builds after_promotion"),
+         needs=("aws", "postgresql-versions", "postgresql17")),
+    Part("standby-patroni", LONG, 120, 2400, scripts("Replication", standby_patroni=""),
+         needs=("aws", "etcd", "patroni"), needs_root=True),
     Part("round-trip", LONG, 150, 2400, scripts("Replication", round_trip=""), alone=True, needs=("aws", "etcd"),
          needs_root=True, reads_manual=True),
     Part("postgresql-rewinds", LONG, 330, 3000,

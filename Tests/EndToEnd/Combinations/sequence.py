@@ -19,6 +19,7 @@ import cluster_commands  # noqa: F401
 import console_operations  # noqa: F401
 import damage_commands  # noqa: F401
 import history_commands  # noqa: F401
+import standby_operations  # noqa: F401
 from command_line import CommandLine
 from history import Violation
 from rds_api import API

@@ -24,11 +24,14 @@ class OutsidePostgreSQL:
 
     `login` is its superuser. With `standby_of`, it is a physical standby of that server, optionally with the new
     replication slot `slot`. `programs` is the directory of its programs, by default that of Debian's newest version.
+    `options` are further ones for `initdb`.
     """
 
-    def __init__(self, standby_of: Login | None = None, slot: str = "", programs: str = "") -> None:
+    def __init__(
+        self, standby_of: Login | None = None, slot: str = "", programs: str = "", options: tuple[str, ...] = ()
+    ) -> None:
         self.programs = Path(programs or Path(max(glob.glob("/usr/lib/postgresql/*/bin/initdb"))).parent)
-        self.standby_of, self.slot = standby_of, slot
+        self.standby_of, self.slot, self.options = standby_of, slot, options
         self.path = Path(tempfile.mkdtemp(prefix="outside."))
         account = (standby_of.user, standby_of.password) if standby_of else ("postgres", "outside-password")
         self.login = Login(POSTGRESQL, "127.0.0.1", free_port(), *account, "postgres")
@@ -45,7 +48,17 @@ class OutsidePostgreSQL:
         else:
             (self.path / "password").write_text(self.login.password)
             (self.path / "password").chmod(0o644)
-            self.run("initdb", "-D", "data", "-U", "postgres", "--pwfile=password", "--auth=scram-sha-256", "--no-sync")
+            self.run(
+                "initdb",
+                "-D",
+                "data",
+                "-U",
+                "postgres",
+                "--pwfile=password",
+                "--auth=scram-sha-256",
+                "--no-sync",
+                *self.options,
+            )
         # A standby needs at least the limits of its primary.
         limits = "max_connections=500\nmax_wal_senders=32\nmax_locks_per_transaction=256\n" if self.standby_of else ""
         with (self.path / "data/postgresql.conf").open("a") as settings:
