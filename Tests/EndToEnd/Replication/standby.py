@@ -12,7 +12,7 @@ import urllib.parse
 from dataclasses import replace
 from pathlib import Path
 
-from standby_source import PASSWORD, PROGRAMS, ROLES, Standby, as_app, configure, digest, plain_source, uri
+from standby_source import PASSWORD, PROGRAMS, Standby, as_app, configure, digest, plain_source, uri
 from support.checks import contains, equal, expect
 from support.directory import Workspace
 from support.exported import Exported
@@ -367,7 +367,7 @@ def other_builds(space: Workspace) -> None:
 
 
 def after_promotion(space: Workspace) -> None:
-    """A promoted cluster has a proxy, is backtracked into its time as a standby, is upgraded, and moves into a service."""
+    """A promoted cluster gets a proxy, a backtrack into its time as a standby, an upgrade and a move."""
     standby, programs = Standby(space), installation(UPGRADE_SOURCE) + "/bin"
     space.environment["PATH"] += f":{programs}:{installation('17.10')}/bin"
     with plain_source(programs=programs) as source:

@@ -232,9 +232,7 @@ def wal_rate(space: Workspace) -> None:
             plain.sql("CHECKPOINT")
             space.up("trial")
             ours = catch_up(source, standby.login, start)
-            say(
-                f"{name}, {size:.0f} MB of WAL: {ours:.1f} MB/s, and {theirs:.1f} MB/s for a plain standby ({ours / theirs:.2f})"
-            )
+            say(f"{name}, {size:.0f} MB of WAL: {ours:.1f} MB/s, and {theirs:.1f} MB/s for a plain standby")
         equal(digest(standby.login, "copies"), digest(source.login, "copies"))
 
 
