@@ -41,6 +41,8 @@ tiers.soak := soak
 tiers.bench-targets := bench
 tiers.docs := api-reference
 PARTS := $(or $(PART),$(strip $(foreach goal,$(MAKECMDGOALS),$(tiers.$(goal)))),$(tiers.test-release))
+# SHARD=2/3 runs the second of three shares of those parts.
+SHARD_OPTION := $(if $(SHARD),--shard '$(SHARD)')
 # $(call server_plugin,DIRECTORY) builds the library that the database servers load. It must not link Swift's runtime.
 server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fPIC -o $(1)/borealis_access.so \
   Plugins/AccessLibrary/*.c -ldl
@@ -111,10 +113,10 @@ test-release test-long: run-on-package ; @:
 soak: run-on-package ; @:
 
 run-on-test-build: test-build
-	$(RUN) run '$(PARTS)' .build-tests/debug $(if $(DEADLINE),--deadline $(DEADLINE))
+	$(RUN) run '$(PARTS)' .build-tests/debug $(if $(DEADLINE),--deadline $(DEADLINE)) $(SHARD_OPTION)
 
 run-on-package: package test-build
-	$(RUN) run '$(PARTS)' .build-tests/debug --package $(PACKAGE_FILE) $(if $(filter long,$(PARTS)),--resume)
+	$(RUN) run '$(PARTS)' .build-tests/debug --package $(PACKAGE_FILE) $(if $(filter long,$(PARTS)),--resume) $(SHARD_OPTION)
 
 test-build: setup-server $(if $(filter-out core,$(PARTS)),setup-rados)
 	@targets=$$($(RUN) targets '$(PARTS)$(if $(DEADLINE), long)') && echo "Building $${targets:-all targets}." && \
@@ -135,8 +137,8 @@ test-only: setup-server setup-rados $(if $(findstring BackupSinkTests,$(SUITES))
 test-list: ; @$(RUN) list
 # Compares the CPU time of each module's build and of each part with the baseline.
 test-times: ; @$(RUN) times
-# Copies this checkout's times and passes into the baseline, which is committed.
-test-baseline: ; @$(RUN) baseline
+# Copies this checkout's times and passes into the baseline, which is committed. FROM adds those of other machines.
+test-baseline: ; @$(RUN) baseline $(FROM)
 
 # These run one part each, and need root.
 test-package: ; $(MAKE) test PART=package

@@ -1,4 +1,4 @@
-"""Remembers when each part last passed and how long it took.
+"""Remembers when and at which commit each part last passed, and how long it took.
 
 The results of this checkout are in .build-history. The baseline is a committed copy of them, so that a fresh clone
 also knows which parts have waited longest, and which times are usual.
@@ -8,6 +8,7 @@ import datetime
 import json
 import pathlib
 import random
+from collections.abc import Sequence
 from typing import Any, TypedDict
 
 from execution import Result
@@ -19,6 +20,8 @@ MARGIN = 1.25
 
 class Pass(TypedDict, total=False):
     date: str
+    commit: str
+    build: str  # This is "release" if the part ran on the package, and otherwise "test".
     wall: int  # For a computing part, this excludes the time for which other parts had the CPUs.
     cpu: int  # This is measured only with the test build, because the release build needs less.
     fingerprint: str  # The inputs with which the part passed in the release tests. The baseline omits it.
@@ -38,14 +41,16 @@ def write(path: pathlib.Path, table: dict[str, Any]) -> None:
 
 
 class History:
-    def __init__(self, root: pathlib.Path) -> None:
+    def __init__(self, root: pathlib.Path, others: Sequence[pathlib.Path] = ()) -> None:
+        """Reads the results of the checkout in `root`, and those of other machines from the folders `others`."""
         self.folder, self.baseline_folder = root / ".build-history", root / "Tests/Runner/Baseline"
         self.local: dict[str, Pass] = read(self.folder / "parts.json")
         self.baseline: dict[str, Pass] = read(self.baseline_folder / "parts.json")
+        self.others: list[dict[str, Pass]] = [read(folder / "parts.json") for folder in others]
 
     def last_pass(self, part: Part) -> Pass:
         """The latest figures of a part, which are empty if it has never passed."""
-        known = [table[part.name] for table in (self.baseline, self.local) if part.name in table]
+        known = [table[part.name] for table in (self.baseline, self.local, *self.others) if part.name in table]
         merged: Pass = {}
         for one in sorted(known, key=lambda one: one["date"]):
             merged.update(one)
@@ -57,10 +62,11 @@ class History:
     def has_passed(self, part: Part, fingerprint: str | None) -> bool:
         return fingerprint is not None and self.local.get(part.name, {}).get("fingerprint") == fingerprint
 
-    def record_pass(self, result: Result, is_test_build: bool, fingerprint: str | None) -> None:
+    def record_pass(self, result: Result, commit: str, is_test_build: bool, fingerprint: str | None) -> None:
         self.local = read(self.folder / "parts.json")  # Another run may have added to it.
         entry = self.local.setdefault(result.part.name, {})
         entry["date"] = datetime.datetime.now(datetime.timezone.utc).date().isoformat()
+        entry["commit"], entry["build"] = commit, "test" if is_test_build else "release"
         entry["wall"] = round(min(result.wall, result.cpu) if result.part.computes else result.wall)
         if is_test_build:
             entry["cpu"] = round(result.cpu)

@@ -31,6 +31,14 @@ def git(root: pathlib.Path, *arguments: str) -> str | None:
     return done.stdout.strip() if done.returncode == 0 else None
 
 
+def checked_out_commit(root: pathlib.Path) -> str:
+    """The abbreviated commit hash, with the suffix "-modified" if the files differ from that commit."""
+    commit = git(root, "rev-parse", "--short=8", "HEAD")
+    if commit is None:
+        return "unknown"
+    return commit if git(root, "status", "--porcelain") == "" else f"{commit}-modified"
+
+
 def first_seed(root: pathlib.Path) -> int:
     """$SEED, or else the first 48 bits of the commit hash. Outside a repository the seed is random."""
     if os.environ.get("SEED"):

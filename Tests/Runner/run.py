@@ -14,9 +14,10 @@ import time
 import times
 from execution import Executor, Result
 from history import History
-from inputs import Inputs, first_seed
+from inputs import Inputs, checked_out_commit, first_seed
 from part import EVERYTHING, Part, Tier
 from parts import EXPECTED_SKIPS, PARTS
+from shards import Shard
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The exit code of install-dependencies.sh for a program that cannot be installed on this machine.
@@ -100,6 +101,7 @@ class Run:
     def __init__(self, build: pathlib.Path, package: pathlib.Path | None = None) -> None:
         self.build, self.package = build, package
         self.history, self.seed, self.began = History(ROOT), first_seed(ROOT), time.monotonic()
+        self.commit = checked_out_commit(ROOT)
         self.inputs = Inputs(ROOT) if package else None
         tool = package.parent if package else build
         (tool / "test-logs").mkdir(exist_ok=True)
@@ -163,7 +165,7 @@ class Run:
             # A pass is not reused if the part's files have changed since the run began.
             fingerprint = self.fingerprint(part)
             is_current = fingerprint is not None and fingerprint == Inputs(ROOT).fingerprint(part)
-            self.history.record_pass(result, self.package is None, fingerprint if is_current else None)
+            self.history.record_pass(result, self.commit, self.package is None, fingerprint if is_current else None)
         self.skips += [f"{part.name}: {test}" for test in skips]
         self.results.append(result)
         show(result, f"[{len(self.results):2}/{len(self.planned)}]")
@@ -193,11 +195,15 @@ class Run:
 
 def run(options: argparse.Namespace) -> bool:
     current = Run(options.build.resolve(), options.package and options.package.resolve())
-    print(f"Running {len(options.parts)} parts. New seeds start at {current.seed}; SEED={current.seed} repeats them.")
+    parts = options.parts
+    if shard := options.shard:
+        parts = shard.select(parts, current.history.baseline)
+        print(f"Shard {shard.number} of {shard.count} has {len(parts)} of the {len(options.parts)} parts.")
+    print(f"Running {len(parts)} parts. New seeds start at {current.seed}; SEED={current.seed} repeats them.")
     if options.resume:
-        current.resume(options.parts)
+        current.resume(parts)
     else:
-        current.execute(options.parts)
+        current.execute(parts)
     if options.deadline:
         current.use_spare_time(select(Tier.LONG.value), options.deadline)
     return current.summarize(is_strict=bool(os.environ.get("CI")))
@@ -206,8 +212,15 @@ def run(options: argparse.Namespace) -> bool:
 def list_parts(history: History) -> None:
     print(f"{'part':26} {'tier':7} {'usual':>7} {'timeout':>8}  last pass")
     for part in PARTS:
-        date = history.last_pass(part).get("date", "none")
-        print(f"{part.name:26} {part.tier.value:7} {history.seconds(part):5} s {part.timeout:6} s  {date}")
+        last = history.last_pass(part)
+        passed = last.get("date", "none") + (f", {last['build']} build of {last['commit']}" if "commit" in last else "")
+        print(f"{part.name:26} {part.tier.value:7} {history.seconds(part):5} s {part.timeout:6} s  {passed}")
+
+
+def history_folder(text: str) -> pathlib.Path:
+    if not pathlib.Path(text, "parts.json").is_file():
+        raise argparse.ArgumentTypeError(f"{text} has no file parts.json. Name a copy of the folder .build-history.")
+    return pathlib.Path(text)
 
 
 def main() -> None:
@@ -220,11 +233,13 @@ def main() -> None:
     runs.add_argument("--package", type=pathlib.Path, help="the result of `make package`, to test instead of the tool")
     runs.add_argument("--resume", action="store_true", help="omit the parts that have passed with the same files")
     runs.add_argument("--deadline", type=float, help="add long parts that end by this Unix time")
+    runs.add_argument("--shard", type=Shard.parse, help="run only one share of the parts, such as 2/3")
     commands.add_parser("targets", parents=[selection], help="print the targets to build, or nothing for all targets")
     commands.add_parser("install", parents=[selection], help="install the programs that the parts need")
     commands.add_parser("list", help="list the parts")
     commands.add_parser("times", help="compare the CPU times of this checkout with the baseline")
-    commands.add_parser("baseline", help="copy the results of this checkout into the baseline")
+    baseline = commands.add_parser("baseline", help="copy the results of this checkout into the baseline")
+    baseline.add_argument("others", nargs="*", type=history_folder, help="the .build-history of other machines")
     options = parser.parse_args()
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
@@ -242,7 +257,7 @@ def main() -> None:
         case "times":
             print(times.report(History(ROOT)))
         case "baseline":
-            History(ROOT).update_baseline(PARTS)
+            History(ROOT, options.others).update_baseline(PARTS)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """Tests of the runner, and of its table: no Swift test and no script may be left out of the tiers."""
 
+import argparse
 import contextlib
 import dataclasses
 import io
@@ -17,10 +18,11 @@ import history
 import run
 import times
 from execution import Executor, Result
-from inputs import MANUAL, Inputs, group_of
+from inputs import MANUAL, Inputs, git, group_of
 from part import EVERYTHING, Part, Tier
 from parts import PARTS
 from run import ROOT
+from shards import Shard
 
 TEST_TARGETS = [*ROOT.glob("Tests/*Tests"), *ROOT.glob("Tests/*/*Tests")]
 
@@ -231,6 +233,44 @@ class HistoryTests(unittest.TestCase):
         self.shell("rm -r .build-history")
         dates = {name: entry["date"] for name, entry in history.History(self.root).baseline.items()}
         self.assertEqual([name for name, date in dates.items() if date.startswith("2020")], ["too-long"])
+
+    def test_a_pass_names_its_commit_and_its_build(self) -> None:
+        commit = git(self.root, "rev-parse", "--short=8", "HEAD")
+        self.executed(a="true")
+        self.shell("echo 1 >untracked")
+        self.executed(resumes=False, b="true")
+        recorded = {name: (one["commit"], one["build"]) for name, one in history.History(self.root).local.items()}
+        self.assertEqual(recorded, {"a": (commit, "release"), "b": (f"{commit}-modified", "test")})
+
+    def test_the_baseline_takes_the_newest_pass_of_all_machines(self) -> None:
+        self.executed(a="true")
+        older = {"date": "2020-01-01", "commit": "other", "fingerprint": "private"}
+        history.write(self.build / "other/parts.json", {"a": older, "b": older})
+        parts = [Part(name, Tier.LONG, 1, 300, "true") for name in "abc"]
+        history.History(self.root, [self.build / "other"]).update_baseline(parts)
+        baseline = history.History(self.root).baseline
+        self.assertEqual(baseline["a"]["commit"], git(self.root, "rev-parse", "--short=8", "HEAD"))
+        self.assertEqual((baseline["b"], "c" in baseline), ({"date": "2020-01-01", "commit": "other"}, False))
+
+
+class ShardTests(unittest.TestCase):
+    def test_every_part_is_in_exactly_one_shard(self) -> None:
+        baseline = history.History(ROOT).baseline
+        for count in (1, 2, 7):
+            # The machines may name the tiers in different orders.
+            orders = [PARTS if number % 2 else PARTS[::-1] for number in range(count)]
+            shares = [Shard(index + 1, count).select(list(parts), baseline) for index, parts in enumerate(orders)]
+            self.assertCountEqual([part for share in shares for part in share], PARTS)
+
+    def test_the_shards_are_balanced_by_recorded_times_and_lanes(self) -> None:
+        exclusive = Part("exclusive", Tier.LONG, 1, 300, "true", alone=True)
+        parts = [exclusive, *(Part(name, Tier.LONG, 100, 300, "true") for name in "abc")]
+        self.assertEqual(Shard(1, 2).select(parts, {"exclusive": {"wall": 100}}), [exclusive])
+
+    def test_a_shard_that_does_not_exist_is_refused(self) -> None:
+        self.assertEqual(Shard.parse("2/3"), Shard(2, 3))
+        for text in ("0/3", "4/3", "1/0", "2", "a/b", "1/2/3"):
+            self.assertRaises(argparse.ArgumentTypeError, Shard.parse, text)
 
 
 class TimesTests(unittest.TestCase):
