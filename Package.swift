@@ -1,4 +1,23 @@
 // swift-tools-version: 6.1
+
+// A Borealis cluster is assembled from one implementation of each of five protocols. Each protocol has a folder in
+// Modules/Protocols with its built-in implementations, and those that use files or a network are in Plugins.
+//
+//   StorageBackend     Where a node keeps its data        Local files, Ceph, memory, fault injection
+//   ReplicationPolicy  Copies, zones and quorums          Aurora, full and tail, majority, single copy and others
+//   EndpointResolver   Which instance gets a connection   Round robin, least connections, zone-aware
+//   CapacityScaler     The size of an instance            Provisioned, serverless, predictive
+//   BackupSink         Where backups are stored           Directory, S3, memory, spooling, fault injection
+//
+// A result builder chooses among them, and Examples/ClusterBuilder shows what each choice changes:
+//
+//   ClusterConfiguration("orders") {
+//     Storage(.files(at: "/var/lib/orders"), replication: .fullAndTail)
+//     Writer(.serverless(0.5...16))
+//     Balancing(.leastConnections)
+//     Backup(to: .directory("/mnt/backups"))
+//   }
+
 import PackageDescription
 
 // Linux has the headers of libfuse, libpq and libcrypto where they are looked for. Homebrew has not, and pkg-config
@@ -28,32 +47,43 @@ let package = Package(
   // `Synchronization` needs macOS 15. Only the embedded library is meant to build there, and that is untested.
   platforms: [.macOS(.v15)],
   products: [
+    // The library: clusters, the builder and the five protocols.
     .library(name: "Borealis", targets: ["Borealis"]),
-    .library(name: "BorealisSimulation", targets: ["BorealisSimulation"]),
-    .library(name: "BorealisCommandLine", targets: ["BorealisCommandLine"]),
-    .library(name: "BorealisConsole", targets: ["BorealisConsole"]),
-    .library(name: "BorealisConformance", targets: ["BorealisConformance"] + formerModules),
-    .library(name: "BorealisEncryption", targets: ["BorealisEncryption"]),
-    .library(name: "BorealisEtcd", targets: ["BorealisEtcd"]),
     .library(name: "BorealisFoundation", targets: ["BorealisFoundation"]),
-    .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
-    .library(name: "BorealisKeyServices", targets: ["BorealisKeyServices"]),
-    .library(name: "BorealisLifecycle", targets: ["BorealisLifecycle"]),
+    .library(name: "BorealisEncryption", targets: ["BorealisEncryption"]),
     .library(name: "BorealisMachines", targets: ["BorealisMachines"]),
-    .library(name: "BorealisModelServices", targets: ["BorealisModelServices"]),
-    .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
-    .library(name: "BorealisMySQL", targets: ["BorealisMySQL"]),
-    .library(name: "BorealisObservability", targets: ["BorealisObservability"] + formerModules),
-    .library(name: "BorealisRADOS", targets: ["BorealisRADOS"]),
-    .library(name: "BorealisRouter", targets: ["BorealisRouter"] + formerModules),
+
+    // Database engines, and the file system on which the servers run.
     .library(name: "BorealisPostgreSQL", targets: ["BorealisPostgreSQL"] + formerModules),
+    .library(name: "BorealisMySQL", targets: ["BorealisMySQL"]),
+    .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
+
+    // Plugins for storage, networks and outside services.
+    .library(name: "BorealisRADOS", targets: ["BorealisRADOS"]),
     .library(name: "BorealisS3", targets: ["BorealisS3"]),
-    .library(name: "BorealisService", targets: ["BorealisService"]),
-    .library(name: "BorealisServiceLifecycle", targets: ["BorealisServiceLifecycle"]),
     .library(name: "BorealisTCP", targets: ["BorealisTCP"]),
+    .library(name: "BorealisRouter", targets: ["BorealisRouter"] + formerModules),
+    .library(name: "BorealisEtcd", targets: ["BorealisEtcd"]),
+    .library(name: "BorealisKeyServices", targets: ["BorealisKeyServices"]),
+    .library(name: "BorealisModelServices", targets: ["BorealisModelServices"]),
+
+    // Integrations with other Swift packages.
+    .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
+    .library(name: "BorealisObservability", targets: ["BorealisObservability"] + formerModules),
+    .library(name: "BorealisServiceLifecycle", targets: ["BorealisServiceLifecycle"]),
+
+    // Support for the tests of applications and plugins.
     .library(name: "BorealisTesting", targets: ["BorealisTesting"]),
+    .library(name: "BorealisConformance", targets: ["BorealisConformance"] + formerModules),
+    .library(name: "BorealisSimulation", targets: ["BorealisSimulation"]),
+
+    // The commands, and the modules from which you can build your own.
     .executable(name: "borealis", targets: ["BorealisMain"]),
     .executable(name: "borealis-lab", targets: ["BorealisLaboratory"]),
+    .library(name: "BorealisCommandLine", targets: ["BorealisCommandLine"]),
+    .library(name: "BorealisConsole", targets: ["BorealisConsole"]),
+    .library(name: "BorealisService", targets: ["BorealisService"]),
+    .library(name: "BorealisLifecycle", targets: ["BorealisLifecycle"]),
   ],
   traits: [
     // Who depends on the library alone says `traits: []`, and fetches nothing.
@@ -102,7 +132,7 @@ let package = Package(
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.8.0"),
   ],
   targets: [
-    // MARK: Base modules and protocols
+    // MARK: Base modules
 
     .target(name: "CBorealisSystem", path: "Modules/Base/System/C"),
     .target(
@@ -114,12 +144,26 @@ let package = Package(
     .target(name: "BorealisCore", dependencies: ["BorealisSystem", "CBorealisSystem"], path: "Modules/Base/Core"),
     .target(name: "BorealisParsing", dependencies: ["BorealisSystem"], path: "Modules/Base/Parsing"),
     .target(name: "BorealisWire", dependencies: ["BorealisCore"], path: "Modules/Base/Wire"),
+    .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/Base/ClusterModel"),
+
+    // MARK: The five protocols
+
     .target(
       name: "BorealisStorageBackend", dependencies: ["BorealisCore", "BorealisSystem"],
       path: "Modules/Protocols/StorageBackend"),
     .target(
       name: "BorealisReplicationPolicy", dependencies: ["BorealisCore", "BorealisWire"],
       path: "Modules/Protocols/ReplicationPolicy"),
+    .target(
+      name: "BorealisEndpointResolver", dependencies: ["BorealisClusterModel", "BorealisCore"],
+      path: "Modules/Protocols/EndpointResolver"),
+    .target(
+      name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisParsing"],
+      path: "Modules/Protocols/CapacityScaler"),
+    .target(name: "BorealisBackupSink", path: "Modules/Protocols/BackupSink"),
+
+    // MARK: Further protocols and shared rules
+
     .target(
       name: "BorealisTransport",
       dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisSystem", "BorealisWire", "CBorealisSystem"],
@@ -128,18 +172,10 @@ let package = Package(
       name: "BorealisMetadataStore", dependencies: ["BorealisCore", "BorealisWire"],
       path: "Modules/Protocols/MetadataStore"),
     .target(name: "BorealisLeadership", dependencies: ["BorealisCore"], path: "Modules/ControlPlane/Leadership"),
-    .target(name: "BorealisBackupSink", path: "Modules/Protocols/BackupSink"),
     .target(
       name: "BorealisKeyProvider", dependencies: ["BorealisBackupSink", "BorealisStorageBackend", "BorealisSystem"],
       path: "Modules/Protocols/KeyProvider"),
     .target(name: "BorealisModelEndpoint", dependencies: ["BorealisSystem"], path: "Modules/Protocols/ModelEndpoint"),
-    .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/Base/ClusterModel"),
-    .target(
-      name: "BorealisEndpointResolver", dependencies: ["BorealisClusterModel", "BorealisCore"],
-      path: "Modules/Protocols/EndpointResolver"),
-    .target(
-      name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisParsing"],
-      path: "Modules/Protocols/CapacityScaler"),
     .target(
       name: "BorealisCost",
       dependencies: ["BorealisCapacityScaler", "BorealisClusterModel", "BorealisCore", "BorealisParsing"],
