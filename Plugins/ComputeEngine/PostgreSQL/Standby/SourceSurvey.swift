@@ -74,8 +74,8 @@ package struct SourceSurvey {
     } catch let error as SQLError {
       throw PostgreSQLError(
         .notStarted, subject,
-        "\(error.message); its user needs the attribute REPLICATION, and pg_hba.conf must admit it both for "
-          + "replication and to the database of the URI")
+        "\(error.message); check the URI and the password. Its user needs the attribute REPLICATION, and pg_hba.conf "
+          + "must admit it both for replication and to the database of the URI")
     }
   }
   private static func startServer(version: Int, in work: String) throws(PostgreSQLError) -> PostgreSQLServer {
