@@ -22,11 +22,12 @@ import Testing
     "listen": #""10.0.0.1""#, "pageSize": "4096", "backend": #""mine""#, "program": #"["storage"]"#,
     "balancing": #""zone-aware""#, "healthChecks": #"{"failuresMax": 5}"#, "readerClass": #""local.medium""#,
     "backupInterval": "1", "backupScrubDays": "90", "localCache": #""off""#,
+    "standbyOf": #"{"connection": "host=a"}"#,
   ]
   /// What a replacement does not take from a backup: the machines, the keys, and the addresses that receive data.
   private static let notRestored: Set = [
     "storage", "nodes", "bundle", "insecure", "host", "region", "isBegun", "key", "otherKeys", "models", "listen",
-    "backend", "program", "localCache",
+    "backend", "program", "localCache", "standbyOf",
   ]
   /// What is not in the cluster definition, so that each host and Region has to be given it.
   private static let localToDirectory = notRestored.subtracting(["models", "listen", "localCache"]).union([
