@@ -471,9 +471,11 @@ PARTS = [
     # The proxy, patches, upgrades and instance sizes.
     Part("proxy-smoke", PRODUCT, 25, 900, operations(proxy_sessions="sessions", proxy_answers="clients"),
          needs=("aws",)),
-    Part("proxy-sessions", LONG, 600, 3600,
-         f'export BOREALIS_PROXY_SEED="$SEED" BOREALIS_PROXY_STEPS=500000; {operations(proxy_sessions="failovers")}',
-         alone=True, needs=("aws",)),
+    *(Part(name, tier, seconds, 3600,
+           f'export BOREALIS_PROXY_SEED="$SEED" BOREALIS_PROXY_STEPS={steps}; {operations(proxy_sessions="failovers")}',
+           alone=True, needs=("aws",))
+      for name, tier, seconds, steps in (("proxy-sessions", LONG, 100, 50_000),
+                                         ("proxy-sessions-soak", SOAK, 600, 500_000))),
     Part("proxy-servers", LONG, 150, 1800,
          f'export BOREALIS_PROXY_STEPS=20000; {operations(proxy_sessions="without_library")}; '
          "for version in 16.14 17.10; do export BOREALIS_PROXY_POSTGRESQL=$version; "
@@ -580,9 +582,10 @@ PARTS = [
          'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
          + security(service_keys="earlier_release"), alone=True, needs=("aws", "key-services"), needs_root=True),
     Part("encryption-ceph", LONG, 90, 1500, f"{CEPH_TOOL} {security(encryption='ceph')}", needs=("aws", "ceph")),
-    Part("logins-long", LONG, 600, 3600,
-         f"export BOREALIS_ROTATIONS=20; {security(logins='', audit='postgresql mariadb')}", alone=True,
+    Part("logins-long", LONG, 600, 3600, security(logins="", audit="postgresql mariadb"), alone=True,
          needs=(*AWS_MYSQL, "etcd", "pgaudit", "mariadb-audit"), needs_root=True),
+    Part("logins-soak", SOAK, 1500, 3600, f"export BOREALIS_ROTATIONS=20; {security(logins='')}", alone=True,
+         needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("aws-security", LONG, 180, 1800,
          f"{security(api='encryption snapshot_copies postgresql mysql')}; "
          f"unshare --net {security(api='security_groups')}",
@@ -724,10 +727,11 @@ PARTS = [
            f'Tests/EndToEnd/Package/guest.sh "$PACKAGE" Tests/EndToEnd/Package/enforced-sizes.sh {name}',
            needs=("package", "guest"), needs_root=True)
       for name, seconds in (("cluster", 600), ("service", 700), ("machines", 1200))),
-    Part("maintenance-soak", LONG, 900, 7200,
-         'old=$(Tests/EndToEnd/Upgrade/build-release.sh 335734a); '
-         'Tests/EndToEnd/Soak/soak.py "$BOREALIS" --released "$old"', alone=True,
-         needs=("hosts",), needs_root=True),
+    *(Part(name, tier, 900, 7200,
+           'old=$(Tests/EndToEnd/Upgrade/build-release.sh 335734a); '
+           f'Tests/EndToEnd/Soak/soak.py "$BOREALIS" --released "$old" --engine {engine}', alone=True,
+           needs=("hosts",), needs_root=True)
+      for name, tier, engine in (("maintenance-soak", LONG, "postgresql"), ("maintenance-sqlite", SOAK, "sqlite"))),
     Part("mount-stress", LONG, 300, 1800, 'Tests/EndToEnd/mount-stress.sh "$BOREALIS"', needs=("stress",)),
 ]
 # fmt: on
