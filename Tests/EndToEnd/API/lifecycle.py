@@ -472,7 +472,7 @@ def storage_limit(service: Service) -> None:
     rows = f"INSERT INTO t {numbers} SELECT repeat(md5(rand()), 30) FROM s a, s b"
 
     def expect_limit() -> None:
-        error = next(filter(None, (login.attempt(rows).stderr for _ in range(40))), "the limit has no effect")
+        error = login.grow_until_refused("t")
         expect("full" in error, error)
 
     expect_limit()

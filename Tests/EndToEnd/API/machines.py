@@ -256,8 +256,8 @@ def features(fleet: Fleet) -> None:
     refused("InvalidParameterValue", rds.add_tags_to_resource, ResourceName=arn, Tags=[limit])
     rds.add_tags_to_resource(ResourceName=arn, Tags=[limit | {"Value": "96MiB"}])
     limited.sql("CREATE TABLE large (t text)")
-    growth = "INSERT INTO large SELECT repeat(md5(n::text), 30) FROM generate_series(1, 10000) n"
-    expect(any("space" in limited.attempt(growth).stderr for _ in range(40)), "the limit has no effect")
+    error = limited.grow_until_refused("large")
+    expect("space" in error, error)
     writer.sql("CREATE USER app; GRANT rds_iam TO app")
     limited.sql("DROP TABLE large")
     dropped = time.monotonic()

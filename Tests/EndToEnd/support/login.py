@@ -46,6 +46,18 @@ class Login:
         done = self.attempt(statement)
         expect(done.returncode != 0 and reason in done.stderr, f"`{statement}` gave: {done.stdout}{done.stderr}")
 
+    def grow_until_refused(self, table: str) -> str:
+        """Adds text to a table of one column until a statement fails, and returns the error.
+
+        The text is random, because a storage limit applies to the compressed size.
+        """
+        if self.engine == POSTGRESQL:
+            rows = "SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 300000) n GROUP BY n / 30"
+        else:
+            numbers = "WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 100)"
+            rows = f"{numbers} SELECT hex(random_bytes(480)) FROM s a, s b"
+        return wait_until(f"{table} stops growing", lambda: self.attempt(f"INSERT INTO {table} {rows}").stderr, 1)
+
     def sees(self, statement: str, rows: str) -> None:
         """Waits for a result, as on a reader that may lag."""
         wait_until(f"`{statement}` gives {rows} at {self.host}", lambda: self.attempt(statement).stdout.strip() == rows)
