@@ -53,7 +53,9 @@ struct PromotionProof {
         "the last record is not the source's shutdown checkpoint, so commits may be missing; \(Self.remedy)")
     }
     guard checkpoint.ageSeconds <= Self.ageSecondsMax else {
-      return .refuse("the source shut down more than an hour ago by its clock, and may have run since; \(Self.remedy)")
+      return .refuse(
+        "the source's shutdown is \(checkpoint.ageSeconds / 60) minutes old, so it may have run since; if that age is "
+          + "wrong, correct the clock of the source or of this machine; then \(Self.remedy)")
     }
     return .proved
   }
