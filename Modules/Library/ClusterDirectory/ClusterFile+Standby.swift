@@ -32,11 +32,16 @@ extension ClusterFile {
   }
 
   /// Turns off what would act in place of the source, if this is the file of a copy of the standby cluster `original`.
-  ///
-  /// Any preloaded library may schedule jobs, and all of them need background workers for that.
   package mutating func disableActions(ofStandby original: ClusterFile) {
     guard original.standbyOf != nil else { return }
     disableActionsOfOriginal()
-    if parameters?["shared_preload_libraries"]?.isEmpty == false { parameters?["max_worker_processes"] = "0" }
+    parameters = parameters.map(Self.withoutScheduledJobs)
+  }
+  /// Returns the parameters of a standby cluster's copy, with which no scheduled job runs.
+  ///
+  /// Any preloaded library may schedule jobs, and all of them need background workers for that.
+  package static func withoutScheduledJobs(_ parameters: [String: String]) -> [String: String] {
+    guard parameters["shared_preload_libraries"]?.isEmpty == false else { return parameters }
+    return parameters.merging(["max_worker_processes": "0"]) { $1 }
   }
 }

@@ -56,8 +56,7 @@ package struct ImportSource: Codable, Equatable, Sendable {
       archived: try? source.lastArchivedCommit().described.lsn)
     guard let original = definition?.original, original.standbyOf != nil else { return }
     doubt = "the source is a standby cluster that has not been promoted"
-    // Its copies run no scheduled jobs.
-    if parameters["shared_preload_libraries"]?.isEmpty == false { parameters["max_worker_processes"] = "0" }
+    parameters = ClusterFile.withoutScheduledJobs(parameters)
   }
 
   /// Decides whether a commit is the last one of a cluster that has stopped in order at `stop`.
