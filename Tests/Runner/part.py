@@ -38,7 +38,7 @@ class Part:
     skip: str = ""  # A regular expression that excludes Swift tests.
     width: int = 0  # How many Swift tests run at a time; 0 means no limit.
     computes: bool = False  # The part never waits, so it gets only the CPU time that the others leave.
-    alone: bool = False  # Only computing parts run beside it, because etcd's timeouts expire on a crowded machine.
+    alone: str = ""  # The reason why only computing parts may run beside it, if there is one.
     needs: tuple[str, ...] = ()  # Groups of install-dependencies.sh.
     needs_root: bool = False
     builds: tuple[str, ...] = ()  # The targets that the part needs, although `command` and `tests` do not name them.

@@ -12,6 +12,12 @@ CORE, PRODUCT, CI, LONG, SOAK, BENCH = Tier
 # The tests with these reasons are skipped on a machine that can run everything else.
 EXPECTED_SKIPS = ("this process may forward", "writes missing fixtures")
 
+# The reasons for which a part runs alone.
+MEASURES = "it measures time"
+INSTALLS = "it installs the package on machines of its own"
+FIXED_PORTS = "it listens on fixed ports"
+ELECTIONS = "the elections of etcd time out beside the other parts of the test build"
+
 # Swift tests that are too slow for every run.
 SLOW_MODELS = (
     r"^WireTests\.FuzzTests/(?!payloads)|^FileSystemTests\.TreeModelTests"
@@ -111,7 +117,7 @@ def combinations(name: str, tier: Tier, seconds: int, options: str, *needs: str,
     )
     needs = (*WITH_PROXY, "mysql", "mariadb", "etcd", "nftables", "package", "pgaudit", "mariadb-audit", *needs)
     timeout = 1500 + 3 * seconds
-    return Part(name, tier, seconds, timeout, command, alone=True, needs=needs, needs_root=True, builds=builds)
+    return Part(name, tier, seconds, timeout, command, alone=INSTALLS, needs=needs, needs_root=True, builds=builds)
 
 
 def containers(name: str, seconds: int, *needs: str) -> Part:
@@ -119,9 +125,8 @@ def containers(name: str, seconds: int, *needs: str) -> Part:
     script = name.replace("-", "_")
     command = f'env PATH="$PWD/.build-aws/bin:$PATH" Tests/EndToEnd/Containers/{script}.py "$PACKAGE"'
     needs = ("aws", "package", "image", *needs)
-    return Part(
-        name, LONG, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True, reads_manual=True
-    )
+    timeout = 1500 + 3 * seconds
+    return Part(name, LONG, seconds, timeout, command, alone=INSTALLS, needs=needs, needs_root=True, reads_manual=True)
 
 
 def upgrade(commit: str, script: str) -> str:
@@ -185,8 +190,7 @@ PARTS = [
     Part("sim-service", PRODUCT, 110, 2400, tests=SIMULATED_SERVICE + "theService", computes=True),
     Part("sim-service-long", LONG, 700, 3600, 'env BOREALIS_SERVICE_SEED="$SEED" BOREALIS_SERVICE_SEEDS=100',
          tests=SIMULATED_SERVICE, computes=True),
-    Part("etcd", PRODUCT, 15, 600, tests=targets("Etcd"), width=4, alone=True,
-         needs=("etcd",)),
+    Part("etcd", PRODUCT, 15, 600, tests=targets("Etcd"), width=4, alone=ELECTIONS, needs=("etcd",)),
     Part("sql-oracle", PRODUCT, 90, 1800, tests=targets("Oracle"), skip=r"^OracleTests\.OracleTests/mysql",
          needs=("mariadb",)),
     Part("sql-oracle-long", LONG, 600, 3600,
@@ -197,7 +201,7 @@ PARTS = [
     Part("postgresql-stops", LONG, 50, 1500, tests=PG_STOPS),
     Part("postgresql-rare-cases", LONG, 70, 1500, tests=PG_RARE_CASES),
     Part("postgresql-isolation", LONG, 40, 900, 'Tests/EndToEnd/isolation.py "$BOREALIS"', needs_root=True),
-    Part("postgresql-suites", LONG, 300, 2400, 'Tests/EndToEnd/Features/postgresql_suites.py "$BOREALIS"', alone=True,
+    Part("postgresql-suites", LONG, 300, 2400, 'Tests/EndToEnd/Features/postgresql_suites.py "$BOREALIS"',
          needs=("postgresql-suites",)),
     Part("postgresql-engine-long", LONG, 140, 1500, tests=SLOW_PG_ENGINE),
     Part("postgresql-readers-long", LONG, 200, 1800, tests=SLOW_PG_READERS),
@@ -242,19 +246,18 @@ PARTS = [
          'Tests/EndToEnd/Damage/scrub.py "$BOREALIS" requested restarted stopped unrepaired replaced journals'),
     Part("lost-copies", LONG, 240, 1800,
          'Tests/EndToEnd/Damage/lost_copies.py "$BOREALIS" zone-and-one after-outage spares two-full-copies hosts',
-         alone=True,
          needs=("etcd",)),
     Part("lost-copies-regions", LONG, 120, 900, 'Tests/EndToEnd/Damage/lost_copies.py "$BOREALIS" regions'),
-    Part("lost-copies-service", LONG, 300, 2400, aws("service_losses.py", folder="Damage"), alone=True,
+    Part("lost-copies-service", LONG, 300, 2400, aws("service_losses.py", folder="Damage"),
          needs=("aws", "etcd"), needs_root=True),
     Part("salvage", PRODUCT, 10, 600, 'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" newer-backup clone'),
     Part("salvage-long", LONG, 300, 2400,
          'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" single-copy zone-was-down refusals separate-copies '
          'interruptions machines; '
          'Tests/EndToEnd/Damage/salvage.py "$BOREALIS" --engine postgresql single-copy zone-was-down clone',
-         alone=True, needs=("etcd",), needs_root=True),
-    Part("signals", LONG, 240, 2400, 'Tests/EndToEnd/Damage/signals.py "$BOREALIS" --seed "$SEED"', alone=True),
-    Part("guarantees", LONG, 240, 1800, 'Tests/EndToEnd/Damage/guarantees.py "$BOREALIS"', alone=True),
+         needs=("etcd",), needs_root=True),
+    Part("signals", LONG, 240, 2400, 'Tests/EndToEnd/Damage/signals.py "$BOREALIS" --seed "$SEED"'),
+    Part("guarantees", LONG, 240, 1800, 'Tests/EndToEnd/Damage/guarantees.py "$BOREALIS"'),
     Part("damaged-backups", LONG, 260, 1800,
          scripts("Damage", backups="") + "; "
          + scripts("Damage", backups="stopped_in_service period_in_service final_snapshot"),
@@ -304,12 +307,12 @@ PARTS = [
            f"{with_mysql('8.4')} {DIFFERENCES} {engine} "
            "default causes reused_ids coverage false_alarms parameters locks large",
            needs=(engine, "mysql-clients")) for engine in ("mysql", "mariadb")),
-    Part("differences-cost", LONG, 400, 3000, f"{DIFFERENCES} mariadb serverless cost hosts regions", alone=True,
+    Part("differences-cost", LONG, 400, 3000, f"{DIFFERENCES} mariadb serverless cost hosts regions", alone=MEASURES,
          needs=("mariadb", "mysql-clients", "etcd")),
-    Part("compare-service", LONG, 150, 1800, aws("service_readers.py", folder="Replication"), alone=True,
+    Part("compare-service", LONG, 150, 1800, aws("service_readers.py", folder="Replication"),
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("compare-hosts", LONG, 90, 1200,
-         'Tests/EndToEnd/Machines/compare.py "$BOREALIS" sqlite postgresql mariadb --hosts --rounds 1', alone=True,
+         'Tests/EndToEnd/Machines/compare.py "$BOREALIS" sqlite postgresql mariadb --hosts --rounds 1',
          needs=("mariadb", "mysql-clients", "etcd")),
     Part("s3-settings", LONG, 30, 900, 'Tests/EndToEnd/Destinations/run.py "$BOREALIS" credentials stores'),
     Part("late-mounts", LONG, 20, 900,
@@ -333,53 +336,50 @@ PARTS = [
     Part("large-transactions", PRODUCT, 5, 600, 'Tests/EndToEnd/Large/kills.py "$BOREALIS" 32 1'),
     Part("large-transactions-long", LONG, 90, 1500,
          'Tests/EndToEnd/Large/kills.py "$BOREALIS" 96 4; Tests/EndToEnd/Large/memory.py "$BOREALIS" 256'),
-    Part("hosts", PRODUCT, 35, 900, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" machine_lost', alone=True,
+    Part("hosts", PRODUCT, 35, 900, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" machine_lost', alone=ELECTIONS,
          needs=("etcd",)),
-    Part("check", LONG, 90, 1200, 'Tests/EndToEnd/Machines/check.py "$BOREALIS"', alone=True, needs=("etcd",)),
-    Part("status", LONG, 60, 1200, 'Tests/EndToEnd/Machines/status.py "$BOREALIS"', alone=True, needs=("etcd",)),
-    Part("firewall", LONG, 60, 900, 'Tests/EndToEnd/Machines/status.py "$BOREALIS" firewall', alone=True,
+    Part("check", LONG, 90, 1200, 'Tests/EndToEnd/Machines/check.py "$BOREALIS"', needs=("etcd",)),
+    Part("status", LONG, 60, 1200, 'Tests/EndToEnd/Machines/status.py "$BOREALIS"', needs=("etcd",)),
+    Part("firewall", LONG, 60, 900, 'Tests/EndToEnd/Machines/status.py "$BOREALIS" firewall',
          needs=("etcd", "nftables"), needs_root=True),
-    Part("rolled-back-disks", LONG, 40, 900, 'Tests/EndToEnd/Machines/copies.py "$BOREALIS" rolled_back lost_commits',
-         alone=True),
+    Part("rolled-back-disks", LONG, 40, 900, 'Tests/EndToEnd/Machines/copies.py "$BOREALIS" rolled_back lost_commits'),
     Part("access", LONG, 60, 900, 'Tests/EndToEnd/Machines/access.py "$BOREALIS"', needs=("etcd",), needs_root=True),
-    Part("changes", LONG, 60, 1200, 'Tests/EndToEnd/Machines/changes.py "$BOREALIS" setup replace grow', alone=True,
+    Part("changes", LONG, 60, 1200, 'Tests/EndToEnd/Machines/changes.py "$BOREALIS" setup replace grow',
          needs=("etcd",)),
     Part("changes-long", LONG, 120, 1800,
          'Tests/EndToEnd/Machines/changes.py "$BOREALIS" certificates postgresql own_name',
-         alone=True, needs=("etcd",), needs_root=True),
-    Part("stale-readers", LONG, 60, 900, 'Tests/EndToEnd/Machines/size.py "$BOREALIS" stale', alone=True,
-         needs=("etcd",)),
+         needs=("etcd",), needs_root=True),
+    Part("stale-readers", LONG, 60, 900, 'Tests/EndToEnd/Machines/size.py "$BOREALIS" stale', needs=("etcd",)),
     Part("large-databases", LONG, 900, 6 * 3600,
          f'{with_mysql("8.4")} Tests/EndToEnd/Machines/size.py "$BOREALIS" --gibibytes "${{GIBIBYTES:-0.3}}" '
-         "move readers operations mysql_reader", alone=True, needs=("etcd", "mysql", "mysql-clients")),
+         "move readers operations mysql_reader", alone=MEASURES, needs=("etcd", "mysql", "mysql-clients")),
     Part("regions", PRODUCT, 40, 900,
          'Tests/EndToEnd/Machines/regions.py "$BOREALIS" --engine sqlite --rounds 1 --mebibytes 2'),
     Part("regions-long", LONG, 100, 1800, 'Tests/EndToEnd/Machines/regions.py "$BOREALIS"'),
     Part("regions-of-hosts", LONG, 400, 2400,
          'for engine in sqlite postgresql; '
-         'do Tests/EndToEnd/Machines/regions_of_hosts.py "$BOREALIS" --engine $engine; done',
-         alone=True, needs=("etcd",)),
+         'do Tests/EndToEnd/Machines/regions_of_hosts.py "$BOREALIS" --engine $engine; done', needs=("etcd",)),
     Part("definition", LONG, 50, 900, 'Tests/EndToEnd/Machines/definition.py "$BOREALIS" single regions'),
-    Part("definition-hosts", LONG, 50, 900, 'Tests/EndToEnd/Machines/definition.py "$BOREALIS" hosts', alone=True,
-         needs=("etcd",)),
+    Part("definition-hosts", LONG, 50, 900, 'Tests/EndToEnd/Machines/definition.py "$BOREALIS" hosts', needs=("etcd",)),
     Part("settings", LONG, 50, 900, 'Tests/EndToEnd/Machines/settings.py "$BOREALIS" listen plugins',
          needs_root=True, builds=("CustomCommand",)),
     Part("settings-long", LONG, 90, 1200, 'Tests/EndToEnd/Machines/settings.py "$BOREALIS" listen_mariadb hosts',
-         alone=True, needs=("etcd", "mariadb", "mysql-clients"), needs_root=True),
+         needs=("etcd", "mariadb", "mysql-clients"), needs_root=True),
     Part("etcd-unit", LONG, 10, 600, "Tests/EndToEnd/Machines/etcd_unit.py", needs=("etcd",)),
-    Part("maintenance", LONG, 60, 900, 'Tests/EndToEnd/Upgrade/commands.py "$BOREALIS"', alone=True, needs=("etcd",)),
+    Part("maintenance", LONG, 60, 900, 'Tests/EndToEnd/Upgrade/commands.py "$BOREALIS"', needs=("etcd",)),
     Part("ceph-proofs", LONG, 200, 1800,
          f"""{CEPH_TOOL} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
          Tests/EndToEnd/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",)),
     Part("benchmarks", LONG, 280, 1800,
          'for kind in volume sqlite postgresql time capacity fleet global encryption; do '
          '"$BOREALIS" bench $kind --trial; done',
-         alone=True, needs=("etcd",)),
+         alone=MEASURES, needs=("etcd",)),
     Part("benchmarks-disks-zones", LONG, 180, 1200,
-         '"$BOREALIS" bench postgresql --only disks,majority-disks-limited,zones --trial', alone=True, needs_root=True),
+         '"$BOREALIS" bench postgresql --only disks,majority-disks-limited,zones --trial', alone=MEASURES,
+         needs_root=True),
     Part("benchmarks-large", LONG, 150, 1200,
          '"$BOREALIS" bench postgresql --only large,tmpfs --trial; "$BOREALIS" bench mysql --only large --trial',
-         alone=True, needs=("mysql", "sysbench"), needs_root=True),
+         alone=MEASURES, needs=("mysql", "sysbench"), needs_root=True),
     # The demo announces three failovers, and all of them must take place.
     Part("demo", CI, 30, 900,
          '"$BUILD/ClusterDemo" | tee "$BUILD/demo.txt"; test "$(grep -c "^failover (" "$BUILD/demo.txt")" -ge 3'),
@@ -405,10 +405,10 @@ PARTS = [
     Part("aws-postgresql", LONG, 170, 1800, aws("lifecycle.py", "postgresql history scaling regions isolation"),
          needs=("aws",)),
     Part("aws-configurations", LONG, 90, 1500, aws("configurations.py"), needs=AWS_MYSQL),
-    Part("aws-collation", LONG, 200, 2400, aws("collation_version.py"), alone=True, needs=("aws",), needs_root=True),
+    Part("aws-collation", LONG, 200, 2400, aws("collation_version.py"), needs=("aws",), needs_root=True),
     Part("aws-collation-0.5", LONG, 700, 3600,
          'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
-         + aws("collation_version.py", "left_by_release"), alone=True, needs=("aws",), needs_root=True),
+         + aws("collation_version.py", "left_by_release"), needs=("aws",), needs_root=True),
     Part("aws-engines", LONG, 70, 1500, aws("engines.py"), needs=AWS_MYSQL),
     Part("aws-master-user", LONG, 200, 1800, operations(master_user=""),
          needs=(*WITH_PROXY, "postgresql-versions", "pgaudit", "extensions")),
@@ -429,42 +429,32 @@ PARTS = [
     Part("aws-crashes", LONG, 110, 1800, aws("crashes.py"), needs=("aws",)),
     Part("aws-data", LONG, 70, 1500, aws("data_api.py"), needs=AWS_MYSQL),
     Part("aws-metrics", LONG, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL),
-    Part("service", LONG, 170, 1800, aws("machines.py", "features lost_requests"), alone=True,
+    Part("service", LONG, 170, 1800, aws("machines.py", "features lost_requests"),
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
-    Part("service-faults", LONG, 240, 1800, aws("partial_faults.py"), alone=True, needs=("aws", "etcd"),
-         needs_root=True),
-    Part("service-clocks", LONG, 200, 1800, aws("clocks.py"), alone=True, needs=("aws", "etcd"), needs_root=True),
-    Part("service-reports", LONG, 400, 2400, aws("service_reports.py"), alone=True,
+    Part("service-faults", LONG, 240, 1800, aws("partial_faults.py"), needs=("aws", "etcd"), needs_root=True),
+    Part("service-clocks", LONG, 200, 1800, aws("clocks.py"), needs=("aws", "etcd"), needs_root=True),
+    Part("service-reports", LONG, 400, 2400, aws("service_reports.py"),
          needs=(*AWS_MYSQL, "etcd", "chromium", "postgresql17"), needs_root=True),
-    Part("service-operations", LONG, 330, 1800, aws("service_operations.py"), alone=True, needs=("aws", "etcd"),
-         needs_root=True),
-    Part("service-differences", LONG, 400, 1800, aws("service_differences.py"), alone=True, needs=("aws", "etcd"),
-         needs_root=True),
-    Part("service-regions", LONG, 400, 2400, aws("service_regions.py"), alone=True, needs=(*AWS_MYSQL, "etcd"),
-         needs_root=True),
-    Part("write-forwarding", LONG, 240, 1800, aws("write_forwarding.py"), alone=True, needs=("aws", "etcd"),
-         needs_root=True),
+    Part("service-operations", LONG, 330, 1800, aws("service_operations.py"), needs=("aws", "etcd"), needs_root=True),
+    Part("service-differences", LONG, 400, 1800, aws("service_differences.py"), needs=("aws", "etcd"), needs_root=True),
+    Part("service-regions", LONG, 400, 2400, aws("service_regions.py"), needs=(*AWS_MYSQL, "etcd"), needs_root=True),
+    Part("write-forwarding", LONG, 240, 1800, aws("write_forwarding.py"), needs=("aws", "etcd"), needs_root=True),
     Part("renewals", LONG, 90, 1200, aws("renewals.py"), needs=("aws",)),
-    Part("service-changes", LONG, 330, 1800, aws("service_changes.py"), alone=True, needs=("aws", "etcd"),
-         needs_root=True),
-    Part("service-identity", LONG, 600, 2400, aws("service_identity.py"), alone=True, needs=("aws", "etcd"),
-         needs_root=True),
-    Part("service-upkeep", LONG, 300, 2400, aws("service_upkeep.py"), alone=True, needs=("aws", "etcd"),
-         needs_root=True),
-    Part("branches", LONG, 400, 2400, aws("branches.py"), alone=True, needs=(*AWS_MYSQL, "etcd", "extensions"),
-         needs_root=True),
-    Part("branch-targets", LONG, 150, 7200, aws("branch_targets.py"), alone=True, needs=("aws", "etcd"),
+    Part("service-changes", LONG, 330, 1800, aws("service_changes.py"), needs=("aws", "etcd"), needs_root=True),
+    Part("service-identity", LONG, 600, 2400, aws("service_identity.py"), needs=("aws", "etcd"), needs_root=True),
+    Part("service-upkeep", LONG, 300, 2400, aws("service_upkeep.py"), needs=("aws", "etcd"), needs_root=True),
+    Part("branches", LONG, 400, 2400, aws("branches.py"), needs=(*AWS_MYSQL, "etcd", "extensions"), needs_root=True),
+    Part("branch-targets", LONG, 150, 7200, aws("branch_targets.py"), alone=MEASURES, needs=("aws", "etcd"),
          needs_root=True),
     Part("branch-guide", LONG, 90, 1200, aws("masking.py", folder="Security"), needs=("aws",), needs_root=True,
          reads_repository=True),
-    Part("service-imports", LONG, 400, 2400, aws("imports.py"), alone=True, needs=(*AWS_MYSQL, "etcd", "minio"),
-         needs_root=True),
+    Part("service-imports", LONG, 400, 2400, aws("imports.py"), needs=(*AWS_MYSQL, "etcd", "minio"), needs_root=True),
     Part("service-plugins", LONG, 150, 1200, aws("service_plugins.py").replace("$BOREALIS", "$BUILD/CustomCommand"),
-         alone=True, needs=("aws", "etcd"), needs_root=True, builds=("CustomCommand",)),
-    Part("vanished-clients", LONG, 120, 1800, aws("vanished_clients.py"), alone=True,
+         needs=("aws", "etcd"), needs_root=True, builds=("CustomCommand",)),
+    Part("vanished-clients", LONG, 120, 1800, aws("vanished_clients.py"),
          needs=(*AWS_MYSQL, "etcd", "nftables"), needs_root=True),
     Part("service-long", LONG, 1200, 3600,
-         aws("machines.py", "lost_machine maintenance paused rebuilt single_faults neighbors"), alone=True,
+         aws("machines.py", "lost_machine maintenance paused rebuilt single_faults neighbors"),
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu")),
 
@@ -473,13 +463,13 @@ PARTS = [
          needs=("aws",)),
     *(Part(name, tier, seconds, 3600,
            f'export BOREALIS_PROXY_SEED="$SEED" BOREALIS_PROXY_STEPS={steps}; {operations(proxy_sessions="failovers")}',
-           alone=True, needs=("aws",))
+         needs=("aws",))
       for name, tier, seconds, steps in (("proxy-sessions", LONG, 100, 50_000),
                                          ("proxy-sessions-soak", SOAK, 600, 500_000))),
     Part("proxy-servers", LONG, 150, 1800,
          f'export BOREALIS_PROXY_STEPS=20000; {operations(proxy_sessions="without_library")}; '
          "for version in 16.14 17.10; do export BOREALIS_PROXY_POSTGRESQL=$version; "
-         + operations(proxy_sessions="failovers") + "; done", alone=True, needs=WITH_PROXY),
+         + operations(proxy_sessions="failovers") + "; done", needs=WITH_PROXY),
     Part("proxy-known-faults", LONG, 700, 3600,
          'old=$(Tests/EndToEnd/Upgrade/build-release.sh 6bff8be8); export BOREALIS_PROXY_RELEASE="$old"; '
          + operations(proxy_sessions="endpoints known_faults"), needs=("aws",)),
@@ -491,10 +481,10 @@ PARTS = [
                     "revocations session_roles", api="proxies"), needs=(*WITH_PROXY, "pgjdbc"), needs_root=True),
     Part("proxy-answers", LONG, 130, 1800,
          operations(proxy_answers="", proxy_cancels="waiting process_ids notifications"), needs=("aws",)),
-    Part("proxy-machines", LONG, 90, 1800, operations(proxy_cancels="hosts machines"), alone=True,
+    Part("proxy-machines", LONG, 90, 1800, operations(proxy_cancels="hosts machines"),
          needs=("aws", "etcd"), needs_root=True),
-    Part("proxy-suites", LONG, 500, 3600, operations(proxy_suites=""), alone=True, needs=("aws", "driver-suites")),
-    Part("proxy-costs", BENCH, 150, 1800, operations(proxy_costs=""), alone=True, needs=("aws",)),
+    Part("proxy-suites", LONG, 500, 3600, operations(proxy_suites=""), needs=("aws", "driver-suites")),
+    Part("proxy-costs", BENCH, 150, 1800, operations(proxy_costs=""), alone=MEASURES, needs=("aws",)),
     Part("session-reports", PRODUCT, 5, 900,
          'Tests/EndToEnd/Operations/session_reports.py "$BUILD/borealis_access.so"'),
     Part("library-layout", CI, 3, 900, f"Tests/EndToEnd/Operations/library_layout.py {servers(*ALL_SERVERS)}",
@@ -510,8 +500,7 @@ PARTS = [
          f"Tests/EndToEnd/Operations/library_hooks.py {LIBRARY} {servers(*ALL_SERVERS)}; "
          f"Tests/EndToEnd/Operations/session_reports.py {LIBRARY} {servers(*ALL_SERVERS[2:])}",
          needs=("postgresql-versions",)),
-    # The proxy of the API listens on port 5432.
-    Part("library-extensions", LONG, 90, 1800, operations(library_extensions=""), alone=True,
+    Part("library-extensions", LONG, 90, 1800, operations(library_extensions=""), alone=FIXED_PORTS,
          needs=("aws", "postgresql-extensions")),
     Part("engine-versions", LONG, 170, 1800,
          operations(engine_versions="patch refused_patch mysql_patch upgrade", blue_green="placement"),
@@ -519,8 +508,9 @@ PARTS = [
     Part("blue-green", LONG, 120, 1800, operations(blue_green="switches agreement"), needs=WITH_PROXY),
     Part("engine-versions-long", LONG, 280, 2400,
          operations(engine_versions="killed_upgrade hosts regions", blue_green="interruptions remains passwords",
-                    api="engine_versions", connection_proxy="hosts"), alone=True, needs=(*WITH_PROXY, "etcd")),
-    Part("sizes", LONG, 110, 1500, operations(sizes="enforced container"), alone=True, needs=("aws",), needs_root=True),
+                    api="engine_versions", connection_proxy="hosts"), needs=(*WITH_PROXY, "etcd")),
+    Part("sizes", LONG, 110, 1500, operations(sizes="enforced container"), alone=MEASURES,
+         needs=("aws",), needs_root=True),
 
     # PostgreSQL's replication with outside servers.
     Part("postgresql-outside", PRODUCT, 25, 900, scripts("Replication", postgresql_rewinds="backtrack"),
@@ -543,26 +533,27 @@ PARTS = [
          needs=("aws", "postgresql-versions", "postgresql17")),
     Part("standby-patroni", LONG, 120, 2400, scripts("Replication", standby_patroni=""),
          needs=("aws", "etcd", "patroni"), needs_root=True),
-    Part("round-trip", LONG, 150, 2400, scripts("Replication", round_trip=""), alone=True, needs=("aws", "etcd"),
+    Part("round-trip", LONG, 150, 2400, scripts("Replication", round_trip=""), needs=("aws", "etcd"),
          needs_root=True, reads_manual=True),
     Part("postgresql-rewinds", LONG, 330, 3000,
          scripts("Replication", postgresql_rewinds="undo keeps_data interrupted copies regions versions major_upgrade "
                  "blue_green"), needs=(*WITH_PROXY, "postgresql-versions")),
     Part("postgresql-outside-0.5", LONG, 700, 3600,
          "old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); "
-         + aws("postgresql_releases.py", '"$old"', "Replication"), alone=True, needs=("aws",)),
+         + aws("postgresql_releases.py", '"$old"', "Replication"), needs=("aws",)),
 
     # Several writers, Parallel Query and models.
     Part("features", PRODUCT, 30, 900, tests=targets("Feature"), width=2),
     Part("models", LONG, 25, 900, features(models="", parallel_query="postgresql"), needs=("aws", "plpython")),
-    Part("killed-writers", LONG, 30, 900, features(writers=""), alone=True, needs=("aws", "etcd")),
+    Part("killed-writers", LONG, 30, 900, features(writers=""), needs=("aws", "etcd")),
     Part("parallel-query", LONG, 40, 900, features(parallel_query="machines"), needs=("aws",), needs_root=True),
     Part("semantic-search", LONG, 30, 900, 'Examples/SemanticSearch/run.sh "$BUILD/SemanticSearch"', needs=("aws",)),
     Part("features-long", SOAK, 400, 3600, "env BOREALIS_STATEMENTS=100000 BOREALIS_ROUNDS=600",
          tests=targets("Feature"), width=2),
     Part("feature-targets", BENCH, 900, 3600,
          f'export BOREALIS_FULL_SIZE=1; {features(writers="", parallel_query="machines")}; '
-         '"$BUILD/SeveralWriters" 5; "$BUILD/ParallelScan" 1024', alone=True, needs=("aws", "etcd"), needs_root=True),
+         '"$BUILD/SeveralWriters" 5; "$BUILD/ParallelScan" 1024', alone=MEASURES,
+         needs=("aws", "etcd"), needs_root=True),
 
     # Encryption, logins and the audit trail.
     Part("security-units", PRODUCT, 15, 900, tests=targets("Security"), skip=KEY_SERVICES, width=2),
@@ -575,16 +566,16 @@ PARTS = [
     Part("key-providers", LONG, 15, 900, aws("key_services.py", folder="Security").removesuffix(' "$BOREALIS" '),
          tests=KEY_SERVICES, needs=("aws", "key-services")),
     Part("encryption-long", LONG, 300, 2400, security(encryption="sqlite mariadb mysql copies services machines"),
-         alone=True, needs=(*AWS_MYSQL, "key-services", "etcd")),
+         needs=(*AWS_MYSQL, "key-services", "etcd")),
     Part("service-keys", LONG, 1300, 3600, security(service_keys="one_machine withdrawn_key machines returning_key"),
-         alone=True, needs=("aws", "key-services", "etcd"), needs_root=True),
+         needs=("aws", "key-services", "etcd"), needs_root=True),
     Part("service-keys-0.5", LONG, 700, 3600,
          'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
-         + security(service_keys="earlier_release"), alone=True, needs=("aws", "key-services"), needs_root=True),
+         + security(service_keys="earlier_release"), needs=("aws", "key-services"), needs_root=True),
     Part("encryption-ceph", LONG, 90, 1500, f"{CEPH_TOOL} {security(encryption='ceph')}", needs=("aws", "ceph")),
-    Part("logins-long", LONG, 600, 3600, security(logins="", audit="postgresql mariadb"), alone=True,
+    Part("logins-long", LONG, 600, 3600, security(logins="", audit="postgresql mariadb"),
          needs=(*AWS_MYSQL, "etcd", "pgaudit", "mariadb-audit"), needs_root=True),
-    Part("logins-soak", SOAK, 1500, 3600, f"export BOREALIS_ROTATIONS=20; {security(logins='')}", alone=True,
+    Part("logins-soak", SOAK, 1500, 3600, f"export BOREALIS_ROTATIONS=20; {security(logins='')}",
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("aws-security", LONG, 180, 1800,
          f"{security(api='encryption snapshot_copies postgresql mysql')}; "
@@ -613,7 +604,7 @@ PARTS = [
     Part("tutorial-aws", LONG, 150, 1800,
          'PATH="$PWD/.build-aws/bin:$PATH" Tests/Documentation/tutorials.py "$BUILD" --only aws',
          needs=AWS_MYSQL, needs_root=True, reads_manual=True),
-    Part("service-manual", LONG, 120, 1800, aws("service_manual.py"), alone=True, needs=("aws", "etcd", "keepalived"),
+    Part("service-manual", LONG, 120, 1800, aws("service_manual.py"), needs=("aws", "etcd", "keepalived"),
          needs_root=True, reads_manual=True),
     Part("api-reference", LONG, 150, 1500, 'Documentation/Tools/docc.sh "$BUILD"', computes=True,
          reads_repository=True),
@@ -627,7 +618,7 @@ PARTS = [
     Part("released-0.3-clusters", CI, 45, 900,
          aws("run.sh", "clusters-1341bc83", "Released"),
          needs=("aws", "mysql"), needs_root=True),
-    Part("released-0.4-clusters", CI, 90, 1500, aws("clusters_6bff8be8.py", "", "Released"), alone=True,
+    Part("released-0.4-clusters", CI, 90, 1500, aws("clusters_6bff8be8.py", "", "Released"), alone=FIXED_PORTS,
          needs=("aws", "etcd"), needs_root=True),
     Part("released-0.5-clusters", CI, 15, 900, aws("clusters_d8bf3f08.py", "", "Released"), needs=("aws",),
          needs_root=True),
@@ -644,7 +635,7 @@ PARTS = [
          'Tests/EndToEnd/Package/installed.sh "$PACKAGE" Tests/EndToEnd/Package/stack-trace.sh',
          needs=("package",), needs_root=True),
     Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/EndToEnd/Containers/chart.py", needs=("helm",)),
-    Part("pods", LONG, 600, 2400, aws("pods.py", folder="Containers"), alone=True, needs=("aws", "etcd", "nftables"),
+    Part("pods", LONG, 600, 2400, aws("pods.py", folder="Containers"), needs=("aws", "etcd", "nftables"),
          needs_root=True),
     containers("image", 400, "compose", "mariadb"),
     containers("image-versions", 900, "opentofu"),
@@ -654,15 +645,15 @@ PARTS = [
     Part("mysql-outside-upgrade", LONG, 200, 3600,
          "old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); for engine in mysql mariadb; do "
          f'{with_mysql("8.4")} {MYSQL_OUTSIDE} $engine upgrade --old "$old"; done',
-         alone=True, needs=("mysql", "mariadb", "mysql-clients")),
-    Part("mixed-releases", LONG, 900, 3600, upgrade("d8bf3f08", "mixed.py"), alone=True, needs=("etcd",)),
-    Part("mixed-releases-0.4", LONG, 900, 3600, upgrade("6bff8be8", "mixed.py"), alone=True, needs=("etcd",)),
-    Part("mixed-releases-0.2", LONG, 900, 3600, upgrade("335734a", "mixed.py"), alone=True, needs=("etcd",)),
-    Part("rolling-upgrade", LONG, 700, 3600, upgrade("d8bf3f08", "commands.py"), alone=True, needs=("etcd",)),
-    Part("rolling-upgrade-0.4", LONG, 700, 3600, upgrade("6bff8be8", "commands.py"), alone=True, needs=("etcd",)),
-    Part("rolling-service", LONG, 800, 3600, upgrade("d8bf3f08", "rolling_service.py"), alone=True,
+         needs=("mysql", "mariadb", "mysql-clients")),
+    Part("mixed-releases", LONG, 900, 3600, upgrade("d8bf3f08", "mixed.py"), needs=("etcd",)),
+    Part("mixed-releases-0.4", LONG, 900, 3600, upgrade("6bff8be8", "mixed.py"), needs=("etcd",)),
+    Part("mixed-releases-0.2", LONG, 900, 3600, upgrade("335734a", "mixed.py"), needs=("etcd",)),
+    Part("rolling-upgrade", LONG, 700, 3600, upgrade("d8bf3f08", "commands.py"), needs=("etcd",)),
+    Part("rolling-upgrade-0.4", LONG, 700, 3600, upgrade("6bff8be8", "commands.py"), needs=("etcd",)),
+    Part("rolling-service", LONG, 800, 3600, upgrade("d8bf3f08", "rolling_service.py"),
          needs=("aws", "etcd"), needs_root=True),
-    Part("rolling-service-0.4", LONG, 800, 3600, upgrade("6bff8be8", "rolling_service.py"), alone=True,
+    Part("rolling-service-0.4", LONG, 800, 3600, upgrade("6bff8be8", "rolling_service.py"),
          needs=("aws", "etcd"), needs_root=True),
 
     # Other distributions and architectures. The parts for Debian build the last commit, without uncommitted changes.
@@ -696,40 +687,39 @@ PARTS = [
          'for engine in mysql mariadb; do /usr/bin/python3 Tests/EndToEnd/Machines/run.py "$BOREALIS" planned servers '
          'machine_lost --engine $engine; '
          '/usr/bin/python3 Tests/EndToEnd/Machines/regions.py "$BOREALIS" --engine $engine '
-         "--rounds 1; done", alone=True, needs=("mysql", "mariadb", "mysql-clients", "etcd")),
-    Part("aws-targets", BENCH, 900, 3600, aws("targets.py"), alone=True, needs=("aws",)),
-    Part("service-targets", BENCH, 900, 3600, aws("service_targets.py"), alone=True, needs=("aws", "etcd"),
+         "--rounds 1; done", needs=("mysql", "mariadb", "mysql-clients", "etcd")),
+    Part("aws-targets", BENCH, 900, 3600, aws("targets.py"), alone=MEASURES, needs=("aws",)),
+    Part("service-targets", BENCH, 900, 3600, aws("service_targets.py"), alone=MEASURES, needs=("aws", "etcd"),
          needs_root=True),
-    Part("failover-times", BENCH, 400, 3600, aws("failover_times.py"), alone=True, needs=("aws", "etcd", "patroni"),
+    Part("failover-times", BENCH, 400, 3600, aws("failover_times.py"), alone=MEASURES, needs=("aws", "etcd", "patroni"),
          needs_root=True),
     Part("operations-targets", BENCH, 900, 3600,
          "export BOREALIS_FULL_SIZE=1; " + operations(
              connection_proxy="failovers pause many_clients throughput", engine_versions="patch upgrade",
-             blue_green="switches", sizes="benchmark"), alone=True, needs=WITH_PROXY, needs_root=True),
-    Part("monitoring-targets", BENCH, 400, 3600, aws("targets.py", "", "Monitoring"), alone=True,
+             blue_green="switches", sizes="benchmark"), alone=MEASURES, needs=WITH_PROXY, needs_root=True),
+    Part("monitoring-targets", BENCH, 400, 3600, aws("targets.py", "", "Monitoring"), alone=MEASURES,
          needs=("aws", "chromium")),
     Part("screenshot", BENCH, 45, 900, aws("screenshot.py", '"$BUILD/console.png"', "Monitoring"),
          needs=("aws", "chromium")),
-    Part("hosts-all", LONG, 700, 3600, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" all', alone=True,
-         needs=("etcd",)),
-    Part("partitions", LONG, 300, 1800, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" partitions', alone=True,
+    Part("hosts-all", LONG, 700, 3600, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" all', needs=("etcd",)),
+    Part("partitions", LONG, 300, 1800, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" partitions',
          needs=("etcd", "nftables"),
          needs_root=True),
-    Part("copies", LONG, 90, 1800, 'Tests/EndToEnd/Machines/copies.py "$BOREALIS" returning slow_link', alone=True,
+    Part("copies", LONG, 90, 1800, 'Tests/EndToEnd/Machines/copies.py "$BOREALIS" returning slow_link',
          needs=("nftables",), needs_root=True),
     Part("fresh-hosts", LONG, 600, 3600,
          'Tests/EndToEnd/Package/three-hosts.sh "$PACKAGE"',
          needs=("package", "hosts"), needs_root=True),
     Part("fresh-service", LONG, 600, 3600,
          'env PATH="$PWD/.build-aws/bin:$PATH" Tests/EndToEnd/Package/three-hosts.sh "$PACKAGE" service',
-         alone=True, needs=("aws", "package", "hosts"), needs_root=True),
+         alone=INSTALLS, needs=("aws", "package", "hosts"), needs_root=True),
     *(Part(f"cgroup-v2-{name}", LONG, seconds, 7200,
            f'Tests/EndToEnd/Package/guest.sh "$PACKAGE" Tests/EndToEnd/Package/enforced-sizes.sh {name}',
            needs=("package", "guest"), needs_root=True)
       for name, seconds in (("cluster", 600), ("service", 700), ("machines", 1200))),
     *(Part(name, tier, 900, 7200,
            'old=$(Tests/EndToEnd/Upgrade/build-release.sh 335734a); '
-           f'Tests/EndToEnd/Soak/soak.py "$BOREALIS" --released "$old" --engine {engine}', alone=True,
+           f'Tests/EndToEnd/Soak/soak.py "$BOREALIS" --released "$old" --engine {engine}', alone=INSTALLS,
            needs=("hosts",), needs_root=True)
       for name, tier, engine in (("maintenance-soak", LONG, "postgresql"), ("maintenance-sqlite", SOAK, "sqlite"))),
     Part("mount-stress", LONG, 300, 1800, 'Tests/EndToEnd/mount-stress.sh "$BOREALIS"', needs=("stress",)),

@@ -50,6 +50,12 @@ class TableTests(unittest.TestCase):
             text = " ".join(path.read_text() for path in reached)
         self.assertEqual(unreached, set())
 
+    def test_the_exclusive_parts_of_a_release_take_at_most_three_hours(self) -> None:
+        baseline = history.History(ROOT).baseline
+        exclusive = [part for part in run.select("core,product,ci,long") if part.alone]
+        seconds = {part.name: baseline.get(part.name, {}).get("wall", part.seconds) for part in exclusive}
+        self.assertLessEqual(sum(seconds.values()), 3 * 3600, seconds)
+
     def test_every_path_in_a_command_exists(self) -> None:
         paths = {path for part in PARTS for path in re.findall(r"\b(?:Tests|Documentation)/[\w./-]+", part.command)}
         self.assertEqual({path for path in paths if not (ROOT / path).exists()}, set())
@@ -263,7 +269,7 @@ class ShardTests(unittest.TestCase):
             self.assertCountEqual([part for share in shares for part in share], PARTS)
 
     def test_the_shards_are_balanced_by_recorded_times_and_lanes(self) -> None:
-        exclusive = Part("exclusive", Tier.LONG, 1, 300, "true", alone=True)
+        exclusive = Part("exclusive", Tier.LONG, 1, 300, "true", alone="it measures time")
         parts = [exclusive, *(Part(name, Tier.LONG, 100, 300, "true") for name in "abc")]
         self.assertEqual(Shard(1, 2).select(parts, {"exclusive": {"wall": 100}}), [exclusive])
 
