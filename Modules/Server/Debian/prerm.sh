@@ -21,16 +21,13 @@ if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.5.0 &&
   echo "borealis: release $2 cannot run this machine's storage nodes, because their format level is above 3" >&2
   exit 1
 fi
-if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.6.0 &&
-  files=$(grep -lsE '^[^#;]*--enforce-sizes' /etc/borealis/*/environment); then
-  echo "borealis: release $2 cannot start a service with --enforce-sizes; first remove that option from $files" >&2
-  exit 1
-fi
-if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.6.0 &&
-  files=$(grep -lsE '^[^#;]*--local-cache' /etc/borealis/*/environment); then
-  echo "borealis: release $2 cannot start a service with --local-cache; first remove that option from $files" >&2
-  exit 1
-fi
+for option in --enforce-sizes --local-cache --allow-extension --allow-parameter; do
+  if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.6.0 &&
+    files=$(grep -lsE "^[^#;]*$option" /etc/borealis/*/environment); then
+    echo "borealis: release $2 cannot start a service with $option; first remove that option from $files" >&2
+    exit 1
+  fi
+done
 # When the installed package refuses a downgrade, dpkg asks this script, and continues unless it also refuses.
 if [ "$1" = failed-upgrade ] && dpkg --compare-versions "$2" gt "$3"; then exit 1; fi
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then
