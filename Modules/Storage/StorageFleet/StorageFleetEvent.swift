@@ -59,9 +59,9 @@ public enum LostNodeState: String, Sendable, Hashable {
     case .isDown: "the node is down, and a spare replaces it if one is available"
     case .servesOn:
       "the node keeps running because the write quorum depends on it. A restart would fail until spares have "
-        + "replaced enough nodes; if there are no spares, export the data before you stop the cluster"
+        + "replaced enough nodes; if there are no spares, dump the data before you stop the cluster"
     case .servesReads:
-      "too few copies remain for a restart, so commits are refused; export the data before this process exits"
+      "too few copies remain for a restart, so commits are refused; dump the data before this process exits"
     }
   }
 }
