@@ -36,9 +36,14 @@ class Ledger:
     def __init__(self) -> None:
         self.acknowledged: dict[int, Commit] = {}
         self.refused: set[int] = set()
+        # The times of all acknowledgments, including those of commits that a backtrack has undone.
+        self.times: list[float] = []
+        # The periods in which the test itself has stopped the clients.
+        self.pauses: list[tuple[float, float]] = []
 
     def acknowledge(self, number: int, client: object, begin: float) -> None:
-        self.acknowledged[number] = Commit(client, begin, time.monotonic())
+        commit = self.acknowledged[number] = Commit(client, begin, time.monotonic())
+        self.times.append(commit.end)
 
     def expect_kept(self, stored: set[int], where: str, wanted: Iterable[int] | None = None) -> None:
         """Checks the numbers that a database has. By default, all that have been acknowledged so far are wanted."""
@@ -48,9 +53,13 @@ class Ledger:
         expect(not invented, f"{where} has commits that were refused: {sorted(invented)[:20]}")
 
     def longest_wait(self, since: float) -> float:
-        """The most seconds without any commit."""
-        times = sorted([since] + [end for _, _, end in list(self.acknowledged.values()) if end > since])
-        return max((later - earlier for earlier, later in itertools.pairwise(times)), default=0)
+        """The most seconds for which the clients have tried to commit without any success."""
+
+        def wait(earlier: float, later: float) -> float:
+            return later - earlier - sum(max(0, min(later, end) - max(earlier, begin)) for begin, end in self.pauses)
+
+        times = sorted([since] + [end for end in list(self.times) if end > since])
+        return max(itertools.starmap(wait, itertools.pairwise(times)), default=0)
 
 
 class HostLedger(Ledger):
@@ -64,12 +73,15 @@ class HostLedger(Ledger):
         # The start time of the last statement that has succeeded, for each place and endpoint.
         self.succeeded: dict[tuple[Place, str], float] = {}
         self.reads = 0
+        self.paused_at: float | None = None
         sql(places[0], "CREATE TABLE IF NOT EXISTS ledger (n BIGINT PRIMARY KEY, filling TEXT)")
         fleet.endings.append(self.pause)
         self.resume()
 
     def resume(self) -> None:
-        self.is_paused = False
+        if self.paused_at is not None:
+            self.pauses.append((self.paused_at, time.monotonic()))
+        self.is_paused, self.paused_at = False, None
         self.threads = []
         for place in self.places:
             for endpoint in ("cluster", "reader"):
@@ -84,6 +96,7 @@ class HostLedger(Ledger):
         self.is_paused = True
         for thread in self.threads:
             thread.join()
+        self.paused_at = self.paused_at or time.monotonic()
 
     def insert(self, line: Any) -> int:
         number = next(self.numbers)
