@@ -52,28 +52,31 @@ class Executor:
         """Runs the parts of each kind in the given order.
 
         The parts that wait run first, and then those that run alone. The computing parts run beside both.
+        Only one lane takes the parts that run etcd, whose requests time out beside other clusters of several machines.
         """
         lock = threading.Lock()
 
-        def lane(queue: list[Part]) -> None:
+        def lane(*queues: list[Part]) -> None:
             while not self.interrupted.is_set():
                 with lock:
-                    if not queue:
+                    if not (queue := next(filter(None, queues), None)):
                         return
                     part = queue.pop(0)
                 result = self.run(part)
                 with lock:
                     report(result)
 
-        def start(count: int, queue: list[Part]) -> list[threading.Thread]:
-            threads = [threading.Thread(target=lane, args=(queue,)) for _ in range(count)]
+        def start(count: int, *queues: list[Part]) -> list[threading.Thread]:
+            threads = [threading.Thread(target=lane, args=queues) for _ in range(count)]
             for thread in threads:
                 thread.start()
             return threads
 
         self.is_crowded = True
         computing = start(COMPUTING_LANES, [part for part in parts if part.computes])
-        for thread in start(WAITING_LANES, [part for part in parts if not part.computes and not part.alone]):
+        waiting = [part for part in parts if not part.computes and not part.alone]
+        others = [part for part in waiting if not part.runs_etcd]
+        for thread in start(1, [part for part in waiting if part.runs_etcd], others) + start(WAITING_LANES - 1, others):
             thread.join()
         lane([part for part in parts if part.alone])
         self.is_crowded = False

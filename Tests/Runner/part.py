@@ -52,6 +52,10 @@ class Part:
         return [f"{name}Tests" for group in groups for name in group.split("|")]
 
     @property
+    def runs_etcd(self) -> bool:
+        return "etcd" in self.needs
+
+    @property
     def uses_package(self) -> bool:
         return '"$PACKAGE"' in self.command
 

@@ -35,7 +35,8 @@ class Shard:
             return baseline.get(part.name, {}).get("wall", part.seconds) / lanes
 
         loads, selected = [0.0] * self.count, []
-        for part in sorted(parts, key=lambda part: (-cost(part), part.name)):
+        # The parts that cannot run side by side come first, so that they are divided evenly too.
+        for part in sorted(parts, key=lambda part: (not part.alone, not part.runs_etcd, -cost(part), part.name)):
             index = loads.index(min(loads))
             loads[index] += cost(part)
             if index + 1 == self.number:

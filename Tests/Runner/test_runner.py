@@ -119,6 +119,15 @@ class ExecutionTests(unittest.TestCase):
             Executor(ROOT, pathlib.Path(logs), dict(os.environ)).run_all(parts, results.append)
         self.assertEqual([result.failure for result in results], ["", "timed out after 1 s"])
 
+    def test_parts_with_etcd_run_beside_other_parts_but_not_beside_each_other(self) -> None:
+        results: list[Result] = []
+        with tempfile.TemporaryDirectory() as logs:
+            command = f"mkdir {logs}/etcd; until test -e {logs}/other; do sleep 0.1; done; sleep 0.3; rmdir {logs}/etcd"
+            parts = [Part(name, Tier.CI, 1, 60, command, needs=("etcd",)) for name in "abc"]
+            parts.append(Part("d", Tier.CI, 1, 60, f"touch {logs}/other"))
+            Executor(ROOT, pathlib.Path(logs), dict(os.environ)).run_all(parts, results.append)
+        self.assertEqual([result.failure for result in results], [""] * 4)
+
     def test_a_filter_that_selects_nothing_fails(self) -> None:
         self.assertNotEqual(self.execute("", tests="^NoSuchTests").failure, "")
 
