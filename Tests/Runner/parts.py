@@ -634,6 +634,7 @@ PARTS = [
     Part("stack-trace", CI, 15, 600,
          'Tests/EndToEnd/Package/installed.sh "$PACKAGE" Tests/EndToEnd/Package/stack-trace.sh',
          needs=("package",), needs_root=True),
+    Part("runtime-types", LONG, 10, 600, 'Tests/EndToEnd/Package/runtime-types.sh "$BOREALIS" "$BOREALIS-lab"'),
     Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/EndToEnd/Containers/chart.py", needs=("helm",)),
     Part("pods", LONG, 600, 2400, aws("pods.py", folder="Containers"), needs=("aws", "etcd", "nftables"),
          needs_root=True),

@@ -163,7 +163,14 @@ public final class LifecycleService: Sendable {
   /// Returns the events of the last 14 days that are not older than `time`, the oldest first.
   public func events(since time: UInt64 = 0) -> [LifecycleEvent] { log.events(since: time) }
 
-  package typealias Review = @Sendable (_ before: Catalog, _ after: inout Catalog) throws -> Void
+  /// Wraps a function, because binding a task-local value of a function type crashes in optimized code of Swift 6.3.1.
+  package struct Review: Sendable {
+    fileprivate let run: @Sendable (Catalog, inout Catalog) throws -> Void
+
+    package init(_ run: @escaping @Sendable (_ before: Catalog, _ after: inout Catalog) throws -> Void) {
+      self.run = run
+    }
+  }
   /// Can refuse or amend each change that the current task makes, atomically with that change.
   @TaskLocal package static var review: Review?
 
@@ -179,7 +186,7 @@ public final class LifecycleService: Sendable {
       try store.change(isLimited: true) { (catalog: inout Catalog) -> Value in
         let before: Catalog = catalog
         let value: Value = try body(&catalog)
-        try review?(before, &catalog)
+        try review?.run(before, &catalog)
         return value
       }
     })

@@ -19,7 +19,7 @@
       // The decision is repeated atomically with the change, because another request may have renamed a resource or
       // created a branch in between.
       let late: Guarded<AWSError?> = Guarded(nil)
-      let review: LifecycleService.Review = { (before: Catalog, after: inout Catalog) in
+      let review: LifecycleService.Review = .init { (before: Catalog, after: inout Catalog) in
         let current: KeyScope = scope(in: before)
         if let refusal = current.refusal(of: operation.name, in: operation.service, request) {
           late.withLock { $0 = refusal }
