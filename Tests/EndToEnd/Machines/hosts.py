@@ -261,11 +261,15 @@ def directory_lost(fleet, ledger):
 def restart(fleet, ledger):
     """All twelve services are stopped, and started again, in any order."""
     services = [(machine, service) for machine in fleet.machines for service in SERVICES]
+    stops = []
     for machine, service in random.sample(services, len(services)):
+        begin = time.monotonic()
         machine.stop(service)
+        stops.append(f"{service} {machine.name} {time.monotonic() - begin:.0f} s")
     for machine, service in random.sample(services, len(services)):
         machine.start(service)
         time.sleep(random.uniform(0, 0.3))
+    return "the stops took: " + ", ".join(stops)
 
 
 def power_cut(fleet, ledger):
