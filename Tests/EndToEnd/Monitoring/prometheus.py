@@ -23,7 +23,7 @@ ELSEWHERE |= {f"borealis_machine_{name}" for name in ("up", "is_leader", "instan
 ELSEWHERE |= {f"borealis_backup_lost_{end}_timestamp_seconds" for end in ("from", "to")}
 ELSEWHERE |= {"borealis_backup_unrestorable"}
 # SQLite cannot replicate with outside servers.
-ELSEWHERE |= {"borealis_external_replication_failures"}
+ELSEWHERE |= {"borealis_external_replication_failures", "borealis_standby_lag_seconds"}
 # Only the database servers have these metrics, which database_health.py checks.
 ELSEWHERE |= {"borealis_transaction_id_age", "borealis_multixact_id_age", "borealis_oldest_transaction_seconds"}
 ELSEWHERE |= {"borealis_replication_slot_retained_bytes"}
