@@ -231,10 +231,11 @@ def full_disk(work: Workspace) -> None:
     shop = Shop(work, "postgresql", has_reader=False)
     shop.warm()
     with shop.load():
-        # The file leaves a fifth of the disk only if the cache gives up all its space.
+        # The file leaves less than the cache's reserve, and enough for the tables once the cache has given up its space.
         disk, cached = os.statvfs(NAME), allocated(shop.pid)
         expect(cached > 0, "the cache is empty")
-        run("fallocate", "--length", (disk.f_bavail - disk.f_blocks // 5) * disk.f_frsize + cached, f"{NAME}/filler")
+        length = (disk.f_bavail - disk.f_blocks // 5) * disk.f_frsize + cached - 384 * MIB
+        run("fallocate", "--length", length, f"{NAME}/filler")
         wait_until("the cache is empty", lambda: allocated(shop.pid) == 0, patience=PATIENCE)
         work.sql(NAME, "CREATE TABLE more AS SELECT * FROM t LIMIT 5000")
         shop.audit()
