@@ -231,7 +231,7 @@ def full_disk(work: Workspace) -> None:
     shop = Shop(work, "postgresql", has_reader=False)
     shop.warm()
     with shop.load():
-        # The file leaves less than the cache's reserve, and enough for the tables once the cache has given up its space.
+        # The file leaves less than the cache's reserve, but enough for the tables.
         disk, cached = os.statvfs(NAME), allocated(shop.pid)
         expect(cached > 0, "the cache is empty")
         length = (disk.f_bavail - disk.f_blocks // 5) * disk.f_frsize + cached - 384 * MIB
