@@ -114,6 +114,11 @@ def postgresql(service: Service) -> None:
     value = {"ParameterName": "autovacuum", "ParameterValue": "off", "ApplyMethod": "immediate"}
     service.rds.modify_db_cluster_parameter_group(**group, Parameters=[value])
     count_commits(service, service.create("shop", POSTGRESQL, instances=2, **group))
+    watch = service.client("cloudwatch")
+    wait_until(
+        "the nodes have coalesced the first pages",
+        lambda: any(one["Maximum"] > 1 << 20 for one in points(watch, "VolumeBytesUsed", DBClusterIdentifier="shop")),
+    )
     # The history of a stopped cluster can be read, and does not change between the requests.
     service.rds.stop_db_cluster(DBClusterIdentifier="shop")
     service.wait("shop", "stopped")
