@@ -520,6 +520,7 @@ PARTS = [
          needs=("aws",)),
     Part("postgresql-guide", LONG, 180, 2400,
          scripts("Replication", postgresql_guide="") + f'; PATH="$(realpath {servers("17.10")}):$PATH"; '
+         + f'export BOREALIS_SOURCE_PROGRAMS="$(realpath {servers("16.14")})"; '
          + scripts("Replication", postgresql_guide="replication"),
          needs=WITH_PROXY, reads_manual=True),
     Part("standby", PRODUCT, 40, 900, scripts("Replication", standby="follow_and_promote"), needs=("aws",)),

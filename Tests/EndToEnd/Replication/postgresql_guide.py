@@ -2,7 +2,8 @@
 """Runs the commands of the PostgreSQL migration guide, and plants the faults that `borealis cutover` must refuse.
 
 The source is a plain server, and the target a cluster of a service. Neither user is a superuser. The source has
-Debian's version. The other servers have the version of an `initdb` on the PATH, if there is one.
+Debian's version, or that in the directory BOREALIS_SOURCE_PROGRAMS. The other servers have the version of an `initdb`
+on the PATH, if there is one.
 
 Usage: postgresql_guide.py BINARY [SCENARIO...]
 """
@@ -38,6 +39,7 @@ from support.system import free_port
 from support.waiting import wait_until
 
 PROGRAMS: str = os.path.dirname(shutil.which("initdb") or "")
+SOURCE_PROGRAMS: str = os.environ.get("BOREALIS_SOURCE_PROGRAMS", "")
 COMPARE: str = "4. Compare"
 REOPENED: str = "The source is open again"
 PUBLISH_ALL: str = "ALTER PUBLICATION borealis_cutover SET (publish = 'insert, update, delete, truncate')"
@@ -91,7 +93,7 @@ class Move:
 
 @contextlib.contextmanager
 def prepared(binary: str) -> Iterator[Move]:
-    with Service(binary) as service, plain_source(2) as (source, superuser):
+    with Service(binary) as service, plain_source(2, SOURCE_PROGRAMS) as (source, superuser):
         guide = Guide(binary, service.work, service.environment)
         (service.work / "master-password").write_text(PASSWORD)
         creation = guide.commands("Creating the target").replace("--port 5432", f"--port {service.database_port}")

@@ -70,9 +70,9 @@ def as_app(login: Login) -> Login:
 
 
 @contextlib.contextmanager
-def plain_source(mebibytes: int) -> Iterator[tuple[Login, Login]]:
+def plain_source(mebibytes: int, programs: str = "") -> Iterator[tuple[Login, Login]]:
     """Yields the master user and the superuser of a plain server with the database `shop` and the roles of RDS."""
-    with OutsidePostgreSQL() as server:
+    with OutsidePostgreSQL(programs=programs) as server:
         password = SOURCE_PASSWORD.replace("'", "''")
         server.sql(f"""
             CREATE ROLE rdsadmin SUPERUSER LOGIN PASSWORD '{server.login.password}';
