@@ -252,7 +252,10 @@ def machines(work: Workspace) -> None:
 
         process = start_import(fleet, source, "late", "--move")
         wait_until("the source is held", lambda: holds(work), 0.1)
-        send(command := family(process.pid), signal.SIGSTOP)
+        # nsenter stops itself when it sees that its child has stopped, which must precede the signal to continue.
+        command = family(process.pid)
+        send(command[1:], signal.SIGSTOP)
+        wait_until("nsenter has stopped", lambda: "State:\tT" in Path(f"/proc/{process.pid}/status").read_text())
         work.up("source")
         send(command, signal.SIGCONT)
         contains(finish_import(process, code=1).output, "only a copy")
