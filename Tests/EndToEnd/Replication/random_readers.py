@@ -102,6 +102,7 @@ class Table:
     # An index on a computed value is consistent on the writer only if all changes of the table use one time zone.
     zone: str | None
     is_versioned: bool = False
+    may_have_ngrams: bool = False
     serial: Iterator[int] = field(default_factory=itertools.count)
 
 
@@ -138,6 +139,7 @@ class Workload:
     def under_ddl_settings(self, table: Table, statement: str) -> list[str]:
         statements = [f"SET time_zone = '{table.zone}'"] if table.zone else [self.setting()]
         has_words = "FULLTEXT" in statement
+        table.may_have_ngrams |= "ngram" in statement
         if not self.chance(0.5 if has_words else 0.1):
             return [*statements, statement]
         setting = self.random.choice(STOPWORD_SETTINGS + ([] if has_words else DDL_SETTINGS[self.engine]))
@@ -258,7 +260,8 @@ class Workload:
             for day, key in itertools.product(DAYS if table.zone else [], ("day", "DATE(at)")):
                 queries += [f"SELECT id FROM {name} FORCE INDEX (days) WHERE {key} = '{day}' ORDER BY id"]
             search = f"SELECT id FROM {name} WHERE MATCH (body) AGAINST ('+%s' IN BOOLEAN MODE) ORDER BY id"
-            queries += [search % word for word in WORDS]
+            # Several n-grams are a phrase, which InnoDB can miss after parallel inserts, also on a plain server.
+            queries += [search % (word[:2] if table.may_have_ngrams else word) for word in WORDS]
         return queries
 
 
