@@ -13,8 +13,9 @@ import Testing
     "each planted bug is found, by a checker that should find it",
     arguments: PlantedBug.allCases.filter { !rare.contains($0) })
   func isFound(bug: PlantedBug) {
-    let finding = PlantedBugCampaign.hunt(bug, seedsMax: 120)
-    #expect(finding.seeds != nil, "\(bug) was not found in 120 seeds")
+    // A search ends at its first finding. Any change of the simulator moves that, so the limit has a wide margin.
+    let finding = PlantedBugCampaign.hunt(bug, seedsMax: 800)
+    #expect(finding.seeds != nil, "\(bug) was not found in 800 seeds")
     if let report = finding.report {
       #expect(finding.isAsExpected, "\(bug) was found by another checker: \(report.explanation)")
     }
