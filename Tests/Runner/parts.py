@@ -414,7 +414,7 @@ PARTS = [
          needs=(*WITH_PROXY, "postgresql-versions", "pgaudit", "extensions")),
     Part("aws-master-data", PRODUCT, 20, 900, operations(master_data="version_15"),
          needs=("aws", "postgresql-versions")),
-    Part("aws-master-data-long", LONG, 130, 1800,
+    Part("aws-master-data-long", LONG, 800, 3600,
          'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
          + operations(master_data="version_13 version_14 version_16 version_17 version_18 extensions raster_drivers "
                       "earlier_release"),
@@ -644,7 +644,7 @@ PARTS = [
     containers("kubernetes", 2200, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-levels", LONG, 120, 1500, 'Tests/Released/run.sh "$BOREALIS" levels', needs_root=True),
     Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run"),
-    Part("mysql-outside-upgrade", LONG, 200, 3600,
+    Part("mysql-outside-upgrade", LONG, 800, 3600,
          "old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); for engine in mysql mariadb; do "
          f'{with_mysql("8.4")} {MYSQL_OUTSIDE} $engine upgrade --old "$old"; done',
          needs=("mysql", "mariadb", "mysql-clients")),
