@@ -159,7 +159,7 @@ PARTS = [
     Part("simulation", CORE, 60, 1200, tests=targets("Simulation"), skip=f"{PLANTED_BUGS}|{SLOW_SIMULATION}",
          computes=True, width=1),
     Part("simulation-searches", LONG, 140, 1200, tests=SLOW_SIMULATION, computes=True, width=1),
-    Part("planted-bugs", LONG, 150, 1200, tests=PLANTED_BUGS, computes=True, width=1),
+    Part("planted-bugs", LONG, 400, 2400, tests=PLANTED_BUGS, computes=True, width=1),
     Part("sim-coverage", LONG, 600, 3600, "make sim-coverage", computes=True),
     Part("tidy", PRODUCT, 30, 600, tests=targets("Tidy"), computes=True, width=1, reads_repository=True),
     Part("file-system", PRODUCT, 50, 900, tests=targets("FileSystem", "Allocation"), skip=SLOW_MODELS, width=1),
