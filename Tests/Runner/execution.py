@@ -53,6 +53,7 @@ class Executor:
 
         The parts that wait run first, and then those that run alone. The computing parts run beside both.
         Only one lane takes the parts that run etcd, whose requests time out beside other clusters of several machines.
+        That lane also takes the parts with many busy PostgreSQL backends, because each backend is a session of its own.
         """
         lock = threading.Lock()
 
@@ -75,8 +76,9 @@ class Executor:
         self.is_crowded = True
         computing = start(COMPUTING_LANES, [part for part in parts if part.computes])
         waiting = [part for part in parts if not part.computes and not part.alone]
-        others = [part for part in waiting if not part.runs_etcd]
-        for thread in start(1, [part for part in waiting if part.runs_etcd], others) + start(WAITING_LANES - 1, others):
+        with_etcd = [part for part in waiting if part.takes_etcd_lane]
+        others = [part for part in waiting if not part.takes_etcd_lane]
+        for thread in start(1, with_etcd, others) + start(WAITING_LANES - 1, others):
             thread.join()
         lane([part for part in parts if part.alone])
         self.is_crowded = False

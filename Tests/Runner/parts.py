@@ -202,7 +202,7 @@ PARTS = [
     Part("postgresql-rare-cases", LONG, 70, 1500, tests=PG_RARE_CASES),
     Part("postgresql-isolation", LONG, 40, 900, 'Tests/EndToEnd/isolation.py "$BOREALIS"', needs_root=True),
     Part("postgresql-suites", LONG, 300, 2400, 'Tests/EndToEnd/Features/postgresql_suites.py "$BOREALIS"',
-         needs=("postgresql-suites",)),
+         starves_etcd=True, needs=("postgresql-suites",)),
     Part("postgresql-engine-long", LONG, 140, 1500, tests=SLOW_PG_ENGINE),
     Part("postgresql-readers-long", LONG, 200, 1800, tests=SLOW_PG_READERS),
     Part("mysql-units", PRODUCT, 5, 600, tests=targets("MySQL"), skip=MYSQL_SERVERS, width=1),
@@ -358,7 +358,8 @@ PARTS = [
     Part("regions-long", LONG, 100, 1800, 'Tests/EndToEnd/Machines/regions.py "$BOREALIS"'),
     Part("regions-of-hosts", LONG, 400, 2400,
          'for engine in sqlite postgresql; '
-         'do Tests/EndToEnd/Machines/regions_of_hosts.py "$BOREALIS" --engine $engine; done', needs=("etcd",)),
+         'do Tests/EndToEnd/Machines/regions_of_hosts.py "$BOREALIS" --engine $engine; done',
+         alone=ELECTIONS, needs=("etcd",)),
     Part("definition", LONG, 50, 900, 'Tests/EndToEnd/Machines/definition.py "$BOREALIS" single regions'),
     Part("definition-hosts", LONG, 50, 900, 'Tests/EndToEnd/Machines/definition.py "$BOREALIS" hosts', needs=("etcd",)),
     Part("settings", LONG, 50, 900, 'Tests/EndToEnd/Machines/settings.py "$BOREALIS" listen plugins',

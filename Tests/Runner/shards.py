@@ -36,7 +36,7 @@ class Shard:
 
         loads, selected = [0.0] * self.count, []
         # The parts that cannot run side by side come first, so that they are divided evenly too.
-        for part in sorted(parts, key=lambda part: (not part.alone, not part.runs_etcd, -cost(part), part.name)):
+        for part in sorted(parts, key=lambda part: (not part.alone, not part.takes_etcd_lane, -cost(part), part.name)):
             index = loads.index(min(loads))
             loads[index] += cost(part)
             if index + 1 == self.number:

@@ -123,7 +123,8 @@ class ExecutionTests(unittest.TestCase):
         results: list[Result] = []
         with tempfile.TemporaryDirectory() as logs:
             command = f"mkdir {logs}/etcd; until test -e {logs}/other; do sleep 0.1; done; sleep 0.3; rmdir {logs}/etcd"
-            parts = [Part(name, Tier.CI, 1, 60, command, needs=("etcd",)) for name in "abc"]
+            parts = [Part(name, Tier.CI, 1, 60, command, needs=("etcd",)) for name in "ab"]
+            parts.append(Part("c", Tier.CI, 1, 60, command, starves_etcd=True))
             parts.append(Part("d", Tier.CI, 1, 60, f"touch {logs}/other"))
             Executor(ROOT, pathlib.Path(logs), dict(os.environ)).run_all(parts, results.append)
         self.assertEqual([result.failure for result in results], [""] * 4)
