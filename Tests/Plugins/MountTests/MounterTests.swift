@@ -90,14 +90,16 @@ struct MounterTests {
     let directory = try TemporaryDirectory()
     // Where the tests are built may be closed to others.
     let programs = try directory.make("programs")
-    for name in [Programs.tool, Programs.probe] {
-      try FileManager.default.copyItem(atPath: try Programs.path(name), toPath: programs + "/" + name)
-    }
+    // A child of another test would inherit a file that this process has open for writing, and the copy could not be
+    // executed until that child has closed it. Another process therefore writes the copies.
+    let copy = try Programs.run(["cp", Programs.path(Programs.tool), Programs.path(Programs.probe), programs])
+    try #require(copy.status == 0, "\(copy.text)")
     let (tool, probe) = (programs + "/" + Programs.tool, programs + "/" + Programs.probe)
     let point = try directory.make("point")
     let user = getuid() == 0 ? ["runuser", "-u", "nobody", "--"] : []
     if getuid() == 0 { #expect(try Programs.run(["chown", "-R", "nobody", directory.path]).status == 0) }
-    #expect(try Programs.run(user + [tool, "format", directory.path + "/volume"]).status == 0)
+    let format = try Programs.run(user + [tool, "format", directory.path + "/volume"])
+    try #require(format.status == 0, "\(format.text)")
     let server = try Started(user + [tool, "mount", directory.path + "/volume", point, "--unmount-timeout", "300"])
     let line = try #require(server.line(with: "mounted at"))
     let outcome = try Programs.run(user + [probe, point, "check", "unlinked"])
