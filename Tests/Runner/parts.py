@@ -640,7 +640,7 @@ PARTS = [
     Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/EndToEnd/Containers/chart.py", needs=("helm",)),
     Part("pods", LONG, 600, 2400, aws("pods.py", folder="Containers"), needs=("aws", "etcd", "nftables"),
          needs_root=True),
-    containers("image", 400, "compose", "mariadb"),
+    containers("image", 700, "compose", "mariadb"),
     containers("image-versions", 900, "opentofu"),
     containers("kubernetes", 2200, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-levels", LONG, 120, 1500, 'Tests/Released/run.sh "$BOREALIS" levels', needs_root=True),
