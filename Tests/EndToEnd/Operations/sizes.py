@@ -98,6 +98,11 @@ def busy(place: Place, clients: int) -> Iterator[None]:
             process.kill()
 
 
+def wait_for_row(place: Place, number: int) -> None:
+    query = f"SELECT count(*) FROM bulk WHERE n = {number}"
+    place.fleet.until(f"the reader has row {number}", lambda: places.sql(place, query, endpoint="reader") == "1")
+
+
 def container(binary: str) -> None:
     """Two instances of 16 GiB scan more data than fits in a container of 1.5 GiB."""
     with Fleet(binary, "postgresql") as fleet:
@@ -109,7 +114,11 @@ def container(binary: str) -> None:
         expect("sizes are not enforced" in place.ask("status"), "the status does not say that sizes are not enforced")
         fill(place, 1200)
         before = checksum(place)
-        fleet.until("the reader has all rows", lambda: checksum(place, "reader") == before)
+        # The reader may be minutes behind, and scans would slow its replay. Each wait covers a tenth of the rows.
+        last = int(places.sql(place, "SELECT max(n) FROM bulk"))
+        for tenths in range(1, 11):
+            wait_for_row(place, last * tenths // 10)
+        equal(checksum(place, "reader"), before)
         equal((checksum(place), settle(place)["failovers"]), (before, []))
 
 
