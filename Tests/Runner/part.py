@@ -39,7 +39,7 @@ class Part:
     width: int = 0  # How many Swift tests run at a time; 0 means no limit.
     computes: bool = False  # The part never waits, so it gets only the CPU time that the others leave.
     alone: str = ""  # The reason why only computing parts may run beside it, if there is one.
-    starves_etcd: bool = False  # The part has so many busy PostgreSQL backends that etcd times out beside it.
+    starves_etcd: bool = False  # The part keeps so many server processes busy that etcd times out beside it.
     needs: tuple[str, ...] = ()  # Groups of install-dependencies.sh.
     needs_root: bool = False
     builds: tuple[str, ...] = ()  # The targets that the part needs, although `command` and `tests` do not name them.

@@ -216,7 +216,7 @@ PARTS = [
          needs=("mysql",)),
     Part("ceph", PRODUCT, 35, 900, WITH_CEPH, tests=CEPH_QUICK, width=6, needs=("ceph",)),
     Part("ceph-long", LONG, 100, 1500, WITH_CEPH, tests=targets("RADOS"), skip=f"{CEPH_QUICK}|{CEPH_FULL}", width=6,
-         needs=("ceph",)),
+         starves_etcd=True, needs=("ceph",)),
     Part("ceph-full-pool", LONG, 40, 900, WITH_CEPH, tests=CEPH_FULL, needs=("ceph",)),
 
     # The simulator.
