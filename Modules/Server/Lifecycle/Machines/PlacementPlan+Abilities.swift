@@ -36,12 +36,15 @@ extension PlacementPlan {
 
   /// Returns whether a writer should move, because its backup has stalled and would continue on another machine.
   ///
-  /// A reader stays on a machine without the backup destination, so that a failover to it remains possible.
+  /// A reader stays on a machine without the backup destination, so that a failover to it remains possible. A slow
+  /// machine does not count, because it may not yet have noticed an outage that affects all machines.
   func shouldMoveForBackup(_ writer: ClusterPlacement.Host, of cluster: ClusterRecord, to candidates: [MachineRecord])
     -> Bool
   {
     cluster.commands.isEmpty && access(of: writer.machine, toBackupOf: cluster) == .lost
-      && candidates.contains { canStart(cluster, on: $0.name) && access(of: $0.name, toBackupOf: cluster) == .steady }
+      && candidates.map(\.name).contains {
+        canStart(cluster, on: $0) && !view.isSlow($0) && access(of: $0, toBackupOf: cluster) == .steady
+      }
   }
 
   /// Removes the hosts that keep failing to start their instances, if a machine remains that has not been tried.
