@@ -8,7 +8,8 @@ struct MachineFacts: Codable, Equatable, Sendable {
     var lacksMark: Bool = false
     /// Why the destination cannot be read or written.
     var failure: String?
-    /// Whether `isUsable` has not changed for so long that the other machines would have noticed a common cause.
+    /// Whether `isUsable` was confirmed recently, and has not changed for so long that the other machines would have
+    /// noticed a common cause.
     var isSteady: Bool = false
 
     var isUsable: Bool { !lacksMark && failure == nil }

@@ -37,7 +37,7 @@ extension PlacementPlan {
   /// Returns whether a writer should move, because its backup has stalled and would continue on another machine.
   ///
   /// A reader stays on a machine without the backup destination, so that a failover to it remains possible. A slow
-  /// machine does not count, because it may not yet have noticed an outage that affects all machines.
+  /// machine does not count, because the move would delay all clients for as long as that machine is slow.
   func shouldMoveForBackup(_ writer: ClusterPlacement.Host, of cluster: ClusterRecord, to candidates: [MachineRecord])
     -> Bool
   {

@@ -5,22 +5,11 @@ import BorealisSystem
 
 /// Keeps the `MachineFacts` of this machine current, on threads of its own, because a mount or a key service may hang.
 final class MachineSurvey: Sendable {
-  private struct Probe {
-    var found: MachineFacts.Destination
-    /// When `found.isUsable` last changed.
-    var since: ContinuousClock.Instant = platform.now
-    /// When the access began that is in progress.
-    var began: ContinuousClock.Instant?
-  }
   private struct State {
     var facts: MachineFacts
-    var probes: [String: Probe] = [:]
+    var probes: [String: DestinationProbe] = [:]
     var clocks: MachineClocks = MachineClocks()
   }
-  /// The time after which a destination that does not answer counts as failed.
-  private static let timeout: Duration = .seconds(15)
-  /// It exceeds the time that another machine needs to notice the beginning or the end of an outage.
-  private static let steadyTime: Duration = .seconds(30)
 
   private let directory: String
   private let options: LifecycleService.Options
@@ -45,7 +34,7 @@ final class MachineSurvey: Sendable {
     if !options.keys.isEmpty { every(20_000) { [self] in examineKeys() } }
     every(1000) { [self] in
       for entry in SharedDestinations(onMachine: directory).entries {
-        let probe = Probe(found: .init(location: entry.location))
+        let probe = DestinationProbe(location: entry.location, at: platform.now)
         guard state.withLock({ $0.probes[entry.location] == nil }) else { continue }
         state.withLock { $0.probes[entry.location] = probe }
         platform.startThread("destination probe") { [self] in watch(entry.location, while: isWanted) }
@@ -60,15 +49,7 @@ final class MachineSurvey: Sendable {
       peers.compactMap { peer in peer.wallClock.map { (peer.report.machine.name, $0) } }, uniquingKeysWith: max)
     report.facts = state.withLock { state in
       state.facts.clocksAhead = state.clocks.update(others: times, own: platform.wallClock, now: platform.now)
-      state.facts.destinations = state.probes.sortedValues.map { probe in
-        var found: MachineFacts.Destination = probe.found
-        var since: ContinuousClock.Instant = probe.since
-        if let began = probe.began, platform.now - began >= Self.timeout, found.isUsable {
-          (found.failure, since) = ("it does not answer", began + Self.timeout)
-        }
-        found.isSteady = platform.now - since >= Self.steadyTime
-        return found
-      }
+      state.facts.destinations = state.probes.sortedValues.map { $0.report(at: platform.now) }
       return state.facts
     }
     let isContradicted: Bool = MachineClocks.isContradicted(report, among: peers.map(\.report) + [report])
@@ -92,28 +73,16 @@ final class MachineSurvey: Sendable {
 
   /// Examines a destination every five seconds, for as long as the leader lists it.
   private func watch(_ location: String, while isWanted: () -> Bool) {
-    var failures: Int = 0
     while isWanted(),
       let entry = SharedDestinations(onMachine: directory).entries.first(where: { $0.location == location })
     {
-      let began: ContinuousClock.Instant = platform.now
-      state.withLock { $0.probes[location]?.began = began }
+      state.withLock { $0.probes[location]?.begin(at: platform.now) }
       var found = MachineFacts.Destination(location: location)
       do {
         found.marks = try marks(in: entry)
-        (found.lacksMark, failures) = (entry.mark.map { !found.marks.contains($0) } ?? false, 0)
-      } catch { (found.failure, failures) = ("\(error)", failures + 1) }
-      let hasHung: Bool = platform.now - began >= Self.timeout
-      state.withLock { [found, failures] state in
-        guard var probe = state.probes[location] else { return }
-        probe.began = nil
-        // A single failed request is repeated before it is reported.
-        if failures != 1 || hasHung {
-          if found.isUsable != probe.found.isUsable || hasHung && found.isUsable { probe.since = platform.now }
-          probe.found = found
-        }
-        state.probes[location] = probe
-      }
+        found.lacksMark = entry.mark.map { !found.marks.contains($0) } ?? false
+      } catch { found.failure = "\(error)" }
+      state.withLock { [found] in $0.probes[location]?.end(with: found, at: platform.now) }
       platform.sleep(milliseconds: 5000)
     }
     state.withLock { $0.probes[location] = nil }
