@@ -33,6 +33,8 @@ COMPUTING_CONTROL = r"^ControlTests\.SettingDeclarationTests/aSealedText|^AWSPro
 PLANTED_BUGS = r"^SimulationTests\.(PlantedBugTests/isFound|MachineTests/plantedBugsAreFound)"
 SLOW_SIMULATION = r"^SimulationTests\.(BackupSeedTests|OwnPolicyTests|RegionTests/plantedBugIsFound)"
 SIMULATED_SERVICE = r"^LifecycleTests\.ServiceSimulationTests/"
+SERVICE_FAULTS = SIMULATED_SERVICE + "(theServiceKeepsItsPromises|plantedBugIsFound)"
+NEW_SERVICE_SEEDS = 'env BOREALIS_SERVICE_SEED="$SEED" BOREALIS_SERVICE_SEEDS=100'
 SLOW_MOUNT = r"^MountTests\.ScratchTests/contentsAreWhatWasWritten"
 PG = r"^PostgreSQLTests\."
 SLOW_PG_ENGINE = PG + r"PostgreSQLTests/(EngineTests/conforms|ScratchTests|HealthTests/whatUsersDrop|QuorumTests)"
@@ -188,8 +190,9 @@ PARTS = [
     Part("aws-units", PRODUCT, 90, 900, tests=targets("AWSProtocol", "API", "Metrics", "Lifecycle"), width=1,
          skip=f"{COMPUTING_CONTROL}|{SIMULATED_SERVICE}", reads_manual=True),
     Part("sim-service", PRODUCT, 110, 2400, tests=SIMULATED_SERVICE + "theService", computes=True),
-    Part("sim-service-long", LONG, 700, 3600, 'env BOREALIS_SERVICE_SEED="$SEED" BOREALIS_SERVICE_SEEDS=100',
-         tests=SIMULATED_SERVICE, computes=True),
+    Part("sim-service-long", LONG, 1400, 5400, NEW_SERVICE_SEEDS, tests=SERVICE_FAULTS, computes=True),
+    Part("sim-service-others", LONG, 2000, 5400, NEW_SERVICE_SEEDS, tests=SIMULATED_SERVICE, skip=SERVICE_FAULTS,
+         computes=True),
     Part("etcd", PRODUCT, 15, 600, tests=targets("Etcd"), width=4, alone=ELECTIONS, needs=("etcd",)),
     Part("sql-oracle", PRODUCT, 90, 1800, tests=targets("Oracle"), skip=r"^OracleTests\.OracleTests/mysql",
          needs=("mariadb",)),
