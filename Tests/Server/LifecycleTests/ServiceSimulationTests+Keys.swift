@@ -7,8 +7,10 @@
   extension ServiceSimulationTests {
     /// The default has a denial and a new named key as the first event.
     private static let keySeeds: [UInt64] = Array(seeds.prefix(max(2, seeds.count / 4)))
+    /// In this seed, a rotation misses the volume on a machine that is just returning.
+    private static let rareKeySeeds: [UInt64] = [200_611_008_243_119]
 
-    @Test(arguments: keySeeds) func theServiceRotatesAndLosesKeys(seed: UInt64) async throws {
+    @Test(arguments: keySeeds + rareKeySeeds) func theServiceRotatesAndLosesKeys(seed: UInt64) async throws {
       let (violation, trace) = try await onThread(throwing: { try ServiceScenario.runKeys(seed: seed) })
       #expect(violation == nil, "\(trace.joined(separator: "\n"))")
     }

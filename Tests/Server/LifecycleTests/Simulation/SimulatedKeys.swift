@@ -13,6 +13,8 @@
     var denied: Set<String> = []
     /// The data keys by the path of a directory or the location of a backup.
     var stored: [String: WrappedKey] = [:]
+    /// The key of the last rotation that the nodes of a volume have missed, by their directory.
+    var missed: [String: String] = [:]
     /// What the nodes of each open volume do when their key has been denied for long enough, by their directory.
     var revocations: [String: (KeyProviderError) -> Void] = [:]
 
@@ -61,11 +63,22 @@
     func keys(in place: KeyPlace, nodes: (any RunningNodes)?) -> StoredKeys {
       StoredKeys.reading { found in
         if case .backup = place { try useDestination() }
+        if case .volume(let path) = place { followRoster(ofVolumeIn: path) }
         if case .host(let path) = place, world.hosts.contains(where: { $0.directory == path }) {
           found.named = try [ClusterFile.load(from: path)?.key].compactMap(\.self)
         }
         found.wrapped = [world.keys.stored[place.path]].compactMap(\.self)
       }
+    }
+    /// Does what `NodeKeys` does when running nodes learn of a rotation from the roster of another machine.
+    private func followRoster(ofVolumeIn path: String) {
+      guard let key = world.keys.missed[path], let volume = openVolumes.first(where: { path.hasSuffix("/" + $0) })
+      else { return }
+      let learns: Bool = world.machines.contains { other in
+        world.keys.missed["\(other.directory)/volumes/\(volume)"] == nil && world.connects(other, own)
+          && other.process?.openVolumes.contains(volume) == true
+      }
+      if learns { try? store(key, in: path) }
     }
     func rewrap(_ place: KeyPlace, _ change: KeyChange) throws {
       if case .backup = place { try useDestination() } else { sleep(milliseconds: random(in: 5...300)) }
@@ -76,6 +89,7 @@
     /// Rewraps one data key, and checks that the running clones of a backup can still read it.
     private func store(_ key: String, in place: String) throws {
       world.keys.stored[place] = try world.keys.wrap(with: key)
+      world.keys.missed[place] = nil
       for host in world.hosts where host.network.prefix.hasPrefix("copy") && place.hasSuffix("/backups/single") {
         guard try ClusterFile.load(from: host.directory)?.keyNames.contains(key) == false else { continue }
         world.fail("lost data: \(host.network.prefix) lacks the new key of its source")
@@ -111,8 +125,13 @@
         try file.save(in: host.directory)
       }
       guard let key else { return }
-      for machine in world.machines where machine.process?.openVolumes.contains(own.identifier) == true {
-        try store(key, in: "\(machine.directory)/volumes/\(own.identifier)")
+      for machine in world.machines {
+        let path: String = "\(machine.directory)/volumes/\(own.identifier)"
+        if machine.process?.openVolumes.contains(own.identifier) == true {
+          try store(key, in: path)
+        } else {
+          world.keys.missed[path] = key
+        }
       }
       try useDestination()
       try store(key, in: own.backupTo ?? "")
