@@ -10,6 +10,7 @@ import Testing
           name: "BorealisWire",
           dependencies: ["BorealisCore", .product(name: "Other", package: "other-package")],
           path: "Modules/Base/Wire"),
+        .target(name: "BorealisParsing", dependencies: ["BorealisCore"], path: "Modules/Base/Parsing"),
         .target(name: "FilePlugin", dependencies: ["BorealisCore"], path: "Plugins/File"),
         .target(name: "Borealis", dependencies: ["FilePlugin"], path: "Modules/Library/Borealis"),
         .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests", resources: [.copy("X")]),
@@ -101,6 +102,9 @@ import Testing
         layering(code, at: "Modules/Base/Core/X.swift").first?.contains("must not import Foundation") == true, "\(code)"
       )
     }
+    #expect(layering("import FoundationEssentials", at: "Modules/Base/Wire/X.swift").count == 1)
+    #expect(layering("import FoundationEssentials\nimport Foundation", at: "Modules/Base/Parsing/X.swift") == [])
+    #expect(layering("import Dispatch", at: "Modules/Base/Parsing/X.swift").first?.contains("a core module") == true)
     #expect(
       layering("import BorealisWire", at: "Modules/Base/Core/X.swift").first?.contains("does not depend on") == true)
     #expect(layering("import Glibc", at: "Plugins/File/X.swift") == ["import BorealisSystem: it has the C library"])

@@ -163,8 +163,10 @@ enum TidyRules {
 
   /// What every file may import without declaring it.
   static let systemModules = ["Swift", "Synchronization", "_Concurrency"]
+  /// What every file outside the state machines may import besides.
+  static let foundationModules = ["Foundation", "FoundationEssentials"]
   /// What plugins and tests may import besides.
-  static let outerModules = ["Foundation", "Testing", "XCTest", "Dispatch", "PackageDescription"]
+  static let outerModules = ["Testing", "XCTest", "Dispatch", "PackageDescription"]
   /// The one file that imports the C library by its name.
   static let cLibrary = "Modules/Base/System/CLibrary.swift"
 
@@ -177,6 +179,10 @@ enum TidyRules {
       func broken(_ message: String) -> Violation { Violation(path: file.path, line: line, message: message) }
       if systemModules.contains(module) || file.path == cLibrary { return nil }
       if ["Glibc", "Musl", "Darwin"].contains(module) { return broken("import BorealisSystem: it has the C library") }
+      if foundationModules.contains(module) {
+        guard isMachine(file.path) else { return nil }
+        return broken("a machine must not import \(module): use the standard library")
+      }
       if outerModules.contains(module) {
         guard !mayUseLibraries(file.path) else { return nil }
         return broken("a core module must not import \(module): use the standard library or BorealisSystem")
@@ -210,7 +216,7 @@ enum TidyRules {
   ]
   /// The modules that need only the toolchain, and on which plugins are built.
   private static let coreFolders = ["Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/ControlPlane/"]
-  /// Whether the code at `path` may use Foundation and other packages.
+  /// Whether the code at `path` may use other packages and the outer modules.
   private static func mayUseLibraries(_ path: String) -> Bool {
     let outer = ["Modules/Library/", "Modules/Server/", "Modules/Testing/Laboratory", "Modules/Testing/Demo"]
     return !path.hasPrefix("Modules/") || outer.contains { path.hasPrefix($0) }
