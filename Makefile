@@ -49,7 +49,7 @@ server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fP
 
 .PHONY: demo tool package image examples test test-product test-ci test-release test-long soak test-build test-list \
   test-only test-times test-baseline test-package test-hosts run-on-test-build run-on-package fleet-test mount-stress \
-  docs sim sim-coverage planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql bench-targets clean check-image-host \
+  docs sim sim-coverage planted-bugs lint format bench-sqlite bench-mysql bench-postgresql bench-targets clean check-image-host \
   setup setup-server setup-rados setup-ceph setup-etcd setup-image setup-package setup-s3 setup-sysbench
 
 # MARK: Using Borealis
@@ -60,14 +60,16 @@ demo: setup
 	  --disable-index-store --product ClusterDemo
 	.build-demo/debug/ClusterDemo
 
-# Builds the command line tool .build/release/borealis, and borealis-lab, which has the simulator and the benchmarks.
+# Builds the command line tool .build/release/borealis, and borealis-lab, which has the simulators and the benchmarks.
 tool: setup-server $(if $(filter 1,$(CEPH)),setup-rados)
 	$(call release_build,BorealisMain BorealisLaboratory)
 	$(call server_plugin,.build/release)
 
 # Builds .build/package/borealis_VERSION_ARCHITECTURE.deb, which includes the Swift runtime. COMPRESSION=xz makes it
 # smaller, and takes longer.
-package: setup-package tool
+package: setup-package setup-server $(if $(filter 1,$(CEPH)),setup-rados)
+	$(call release_build,BorealisMain)
+	$(call server_plugin,.build/release)
 	SWIFT=$(SWIFT) $(DEBIAN)/link.sh .build/release .build/package/borealis
 	$(DEBIAN)/make.sh .build/package/borealis .build/package $(COMPRESSION)
 
@@ -148,7 +150,7 @@ mount-stress: ; $(MAKE) test PART=mount-stress
 
 # Runs the simulator on a release build: `make sim SEEDS=100000`.
 sim: tool
-	.build/release/borealis sim --world --seeds $(SEEDS)
+	.build/release/borealis-lab sim world --seeds $(SEEDS)
 
 # Prints the share of each storage module's lines that the simulator executes, and the functions that never ran. It fails
 # if a share has fallen, and RECORD=1 records the new shares.
@@ -159,7 +161,7 @@ sim-coverage: setup-server
 
 # Plants each known bug, and records which checker finds it.
 planted-bugs: tool
-	.build/release/borealis sim --planted-bugs --hunt 4000 --output Modules/Testing/PlantedBugs.md
+	.build/release/borealis-lab sim planted-bugs --hunt 4000 --output Modules/Testing/PlantedBugs.md
 
 lint:
 	$(SWIFT) format lint --strict --parallel -r $(SOURCES)
@@ -171,42 +173,30 @@ format:
 
 # MARK: Benchmarks, whose results are in Documentation/Reference/Performance.md
 
-bench: tool setup-etcd
-	.build/release/borealis bench volume
-	.build/release/borealis bench sqlite
-	.build/release/borealis bench encryption
-	.build/release/borealis bench capacity
-	.build/release/borealis bench fleet
-	.build/release/borealis bench global
+bench-sqlite: tool
+	.build/release/borealis-lab bench sqlite
 
 # Measures the API, the proxy, upgrades, monitoring and the optional SQL features at full size.
 bench-targets: run-on-package ; @:
 
-# Starts a small Ceph cluster for the measurement.
-bench-ceph: setup-ceph
-	$(MAKE) tool CEPH=1
-	Tests/EndToEnd/Ceph/cluster.sh run sh -ec \
-	  'for place in borealis coded "borealis --zone-pools zone-a,zone-b,zone-c"; do \
-	  echo "== rados:$$place"; .build/release/borealis bench volume --storage rados:$$place; done'
-
 # Measures data that fits in memory, data that does not, 30 failovers, readers of 5 GiB, distant zones, limited
 # disks and limited memory. It takes several hours, and needs root and 46 GB of disk space.
 bench-postgresql: tool
-	.build/release/borealis bench postgresql
-	.build/release/borealis bench postgresql --only deployed- --scale 20 --seconds 8
-	.build/release/borealis bench postgresql --only tpcb-,select- --scale 50 --seconds 120
-	.build/release/borealis bench postgresql --only failover-pg --runs 30
-	.build/release/borealis bench postgresql --only reader-add-pg,reader-lag-pg --scale 345
-	.build/release/borealis bench postgresql --only zones
-	.build/release/borealis bench postgresql --only disks,majority-disks --sustained-seconds 600
-	.build/release/borealis bench postgresql --only large,tmpfs
+	.build/release/borealis-lab bench postgresql
+	.build/release/borealis-lab bench postgresql --only deployed- --scale 20 --seconds 8
+	.build/release/borealis-lab bench postgresql --only tpcb-,select- --scale 50 --seconds 120
+	.build/release/borealis-lab bench postgresql --only failover-pg --runs 30
+	.build/release/borealis-lab bench postgresql --only reader-add-pg,reader-lag-pg --scale 345
+	.build/release/borealis-lab bench postgresql --only zones
+	.build/release/borealis-lab bench postgresql --only disks,majority-disks --sustained-seconds 600
+	.build/release/borealis-lab bench postgresql --only large,tmpfs
 
 # Measures throughput, 30 failovers of each kind, and readers of 5 GiB, which need about 46 GB of disk space.
 # The server must be installed, and the last command needs root. ENGINE=mariadb selects MariaDB.
 bench-mysql: tool setup-sysbench
-	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only deployed-,sustained-,write-only,read-write,reader-
-	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only failover- --runs 30
-	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only large
+	.build/release/borealis-lab bench mysql --engine $(or $(ENGINE),mysql) --only deployed-,sustained-,write-only,read-write,reader-
+	.build/release/borealis-lab bench mysql --engine $(or $(ENGINE),mysql) --only failover- --runs 30
+	.build/release/borealis-lab bench mysql --engine $(or $(ENGINE),mysql) --only large
 
 # MARK: Dependencies
 

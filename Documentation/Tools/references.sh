@@ -1,7 +1,7 @@
 #!/bin/bash
 # references.sh BUILD_DIR OUTPUT_DIR: writes CLI.md and StatusFields.md into OUTPUT_DIR.
 #
-# BUILD_DIR contains borealis and borealis-lab, built with the trait Router.
+# BUILD_DIR contains borealis, built with the trait Router.
 set -euo pipefail
 [ $# -eq 2 ] || { echo "usage: references.sh BUILD_DIR OUTPUT_DIR" >&2; exit 2; }
 generators=$(dirname "$0")/../../Modules/Server/Debian

@@ -232,7 +232,7 @@ def generated_problems(build: Path) -> list[str]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--update", action="store_true", help="rewrite the generated tables")
-    parser.add_argument("--build", type=Path, help="the directory with `borealis` and `borealis-lab`")
+    parser.add_argument("--build", type=Path, help="the directory with `borealis`")
     options = parser.parse_args()
     try:
         found = problems(options.update) + (generated_problems(options.build) if options.build else [])

@@ -5,8 +5,8 @@ import re
 import shlex
 from dataclasses import dataclass
 
-# The targets of `borealis` and `borealis-lab`, and the name that stands for all targets.
-TOOL = ("BorealisMain", "BorealisLaboratory")
+# The target of `borealis`, and the name that stands for all targets.
+TOOL = ("BorealisMain",)
 EVERYTHING = "everything"
 
 
@@ -26,7 +26,7 @@ class Part:
     """A shell command, or a selection of Swift tests, that runs in a process group of its own.
 
     The command runs in the repository's root. It finds the build directory in $BUILD, the tool in $BOREALIS, its
-    Debian package in $PACKAGE, and a number that is derived from the commit hash in $SEED.
+    Debian package in $PACKAGE, borealis-lab in $LAB, and a number that is derived from the commit hash in $SEED.
     """
 
     name: str
@@ -62,11 +62,17 @@ class Part:
         return '"$PACKAGE"' in self.command
 
     @property
+    def uses_laboratory(self) -> bool:
+        return '"$LAB"' in self.command
+
+    @property
     def targets(self) -> set[str]:
         """The targets of Package.swift that must be built before the part runs."""
         found = {*self.builds, *self.test_targets, *re.findall(r'"\$BUILD/([A-Z]\w+)"', self.command)}
         if '"$BOREALIS"' in self.command or self.uses_package:
             found.update(TOOL)
+        if self.uses_laboratory:
+            found.add("BorealisLaboratory")
         return {EVERYTHING} if '"$BUILD"' in self.command else found
 
     def shell_command(self) -> str:

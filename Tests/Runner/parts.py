@@ -136,10 +136,10 @@ def upgrade(commit: str, script: str) -> str:
     return f"old=$(Tests/EndToEnd/Upgrade/build-release.sh {commit}); " + aws(script, '"$old"', "Upgrade")
 
 
-def campaign(name: str, option: str, seeds: int, seconds: int, quick: int = 0) -> list[Part]:
+def campaign(name: str, seeds: int, seconds: int, quick: int = 0) -> list[Part]:
     """A simulator campaign on new seeds: `quick` (or a tenth) in every run, `seeds` for a release, more in a soak."""
     quick = quick or seeds // 10
-    run = f'"$BOREALIS" sim {option} --threads 1 --seed'
+    run = f'"$LAB" sim {name} --threads 1 --seed'
     minutes = int(os.environ.get("SIM_MINUTES") or 5)
     long, soak = f'{run} "$((SEED + {seeds}))" --seeds {seeds}', f'{run} "$((SEED + {2 * seeds}))" --minutes {minutes}'
     return [
@@ -223,18 +223,18 @@ PARTS = [
     Part("ceph-full-pool", LONG, 40, 900, WITH_CEPH, tests=CEPH_FULL, needs=("ceph",)),
 
     # The simulator.
-    *campaign("world", "--world", 500, 130),
-    *campaign("pages", "", 700, 65),
-    *campaign("sql", "--workload sql", 240, 65),
-    *campaign("moves", "--moves", 100, 60),
-    *campaign("large-commits", "--large-commits", 1000, 20),
-    *campaign("hosts", "--machines", 110, 30),
-    *campaign("regions", "--regions", 200, 70),
-    *campaign("backup", "--backup", 1000, 200, quick=50),
-    *campaign("backup-damage", "--backup-damage", 20000, 800, quick=150),
-    *campaign("scrubs", "--scrubs", 300, 150, quick=4),
-    *campaign("losses", "--losses", 200, 150, quick=5),
-    *campaign("damaged-pages", "--damaged-pages", 300, 150, quick=4),
+    *campaign("world", 500, 130),
+    *campaign("pages", 700, 65),
+    *campaign("sql", 240, 65),
+    *campaign("moves", 100, 60),
+    *campaign("large-commits", 1000, 20),
+    *campaign("hosts", 110, 30),
+    *campaign("regions", 200, 70),
+    *campaign("backup", 1000, 200, quick=50),
+    *campaign("backup-damage", 20000, 800, quick=150),
+    *campaign("scrubs", 300, 150, quick=4),
+    *campaign("losses", 200, 150, quick=5),
+    *campaign("damaged-pages", 300, 150, quick=4),
 
     # Damage that is followed by a second fault.
     Part("damaged-pages", PRODUCT, 15, 600, 'Tests/EndToEnd/Damage/pages.py "$BOREALIS" --scenario query'),
@@ -371,19 +371,15 @@ PARTS = [
          needs=("etcd", "mariadb", "mysql-clients"), needs_root=True),
     Part("etcd-unit", LONG, 10, 600, "Tests/EndToEnd/Machines/etcd_unit.py", needs=("etcd",)),
     Part("maintenance", LONG, 60, 900, 'Tests/EndToEnd/Upgrade/commands.py "$BOREALIS"', needs=("etcd",)),
-    Part("ceph-proofs", LONG, 200, 1800,
-         f"""{CEPH_TOOL} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
-         Tests/EndToEnd/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",)),
-    Part("benchmarks", LONG, 280, 1800,
-         'for kind in volume sqlite postgresql time capacity fleet global encryption; do '
-         '"$BOREALIS" bench $kind --trial; done',
-         alone=MEASURES, needs=("etcd",)),
+    Part("ceph-proofs", LONG, 200, 1800, f'{CEPH_TOOL} Tests/EndToEnd/Ceph/proofs.py "$BOREALIS"', needs=("ceph",)),
+    Part("benchmarks", LONG, 200, 1800, '"$LAB" bench sqlite --trial; "$LAB" bench postgresql --trial', alone=MEASURES,
+         builds=TOOL),
     Part("benchmarks-disks-zones", LONG, 180, 1200,
-         '"$BOREALIS" bench postgresql --only disks,majority-disks-limited,zones --trial', alone=MEASURES,
-         needs_root=True),
+         '"$LAB" bench postgresql --only disks,majority-disks-limited,zones --trial', alone=MEASURES,
+         needs_root=True, builds=TOOL),
     Part("benchmarks-large", LONG, 150, 1200,
-         '"$BOREALIS" bench postgresql --only large,tmpfs --trial; "$BOREALIS" bench mysql --only large --trial',
-         alone=MEASURES, needs=("mysql", "sysbench"), needs_root=True),
+         '"$LAB" bench postgresql --only large,tmpfs --trial; "$LAB" bench mysql --only large --trial',
+         alone=MEASURES, needs=("mysql", "sysbench"), needs_root=True, builds=TOOL),
     # The demo announces three failovers, and all of them must take place.
     Part("demo", CI, 30, 900,
          '"$BUILD/ClusterDemo" | tee "$BUILD/demo.txt"; test "$(grep -c "^failover (" "$BUILD/demo.txt")" -ge 3'),
@@ -639,7 +635,7 @@ PARTS = [
     Part("stack-trace", CI, 15, 600,
          'Tests/EndToEnd/Package/installed.sh "$PACKAGE" Tests/EndToEnd/Package/stack-trace.sh',
          needs=("package",), needs_root=True),
-    Part("runtime-types", LONG, 10, 600, 'Tests/EndToEnd/Package/runtime-types.sh "$BOREALIS" "$BOREALIS-lab"'),
+    Part("runtime-types", LONG, 10, 600, 'Tests/EndToEnd/Package/runtime-types.sh "$BOREALIS" "$LAB"'),
     Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/EndToEnd/Containers/chart.py", needs=("helm",)),
     Part("pods", LONG, 600, 2400, aws("pods.py", folder="Containers"), needs=("aws", "etcd", "nftables"),
          needs_root=True),

@@ -55,13 +55,20 @@ def build_package(build: pathlib.Path) -> pathlib.Path:
     return next(folder.glob("*.deb"))
 
 
+def build_laboratory() -> pathlib.Path:
+    """Builds the release build of borealis-lab, which is not part of the package, and returns its directory."""
+    subprocess.run(["make", "tool"], cwd=ROOT, check=True)
+    return ROOT / ".build/release"
+
+
 def environment(build: pathlib.Path, tool: pathlib.Path, seed: int) -> dict[str, str]:
     """The environment of the parts. It keeps S3 clients away from the user's account and from Amazon's hosts."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
     return inherited | {
         "BUILD": str(build),
         "BOREALIS": str(tool / "borealis"),
-        "PACKAGE": "",  # This is set when the first part needs it.
+        "PACKAGE": "",  # This and the next are set when the first part needs them.
+        "LAB": "",
         "SEED": str(seed),
         "NO_COLOR": "1",
         "PYTHONUNBUFFERED": "1",
@@ -96,6 +103,7 @@ class Run:
     """One run of the tests, with the programs in `build`.
 
     With a `package` from `make package`, the parts use it and the release build of `borealis` that lies beside it.
+    They then take borealis-lab from `make tool`.
     """
 
     def __init__(self, build: pathlib.Path, package: pathlib.Path | None = None) -> None:
@@ -136,6 +144,9 @@ class Run:
         self.planned += parts
         if not self.executor.environment["PACKAGE"] and any(part.uses_package for part in parts):
             self.executor.environment["PACKAGE"] = str(self.package or build_package(self.build))
+        if not self.executor.environment["LAB"] and any(part.uses_laboratory for part in parts):
+            folder = build_laboratory() if self.package else self.build
+            self.executor.environment["LAB"] = str(folder / "borealis-lab")
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, lambda *_: self.executor.interrupted.set())
         # Lanes end at about the same time if their longest parts come first. The single lane has no such gain, and

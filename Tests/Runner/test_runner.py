@@ -250,6 +250,13 @@ class HistoryTests(unittest.TestCase):
         dates = {name: entry["date"] for name, entry in history.History(self.root).baseline.items()}
         self.assertEqual([name for name, date in dates.items() if date.startswith("2020")], ["too-long"])
 
+    def test_a_run_on_the_package_builds_the_laboratory_only_for_a_part_that_uses_it(self) -> None:
+        (self.root / "Makefile").write_text("tool: ; echo made >>build/trace\n")
+        self.assertEqual(self.executed(a="true"), ["a"])
+        command = 'echo "$LAB" >>build/trace'
+        self.assertEqual(self.executed(resumes=False, b=command), [f"{self.build}/borealis-lab", "b"])
+        self.assertEqual(self.executed(c=command), [f"{self.root}/.build/release/borealis-lab", "c", "made"])
+
     def test_a_pass_names_its_commit_and_its_build(self) -> None:
         commit = git(self.root, "rev-parse", "--short=8", "HEAD")
         self.executed(a="true")

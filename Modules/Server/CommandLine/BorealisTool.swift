@@ -40,7 +40,6 @@ struct BorealisTool: AsyncParsableCommand {
       CommandGroup(name: "Backup and restore", subcommands: backups),
       CommandGroup(name: "High availability", subcommands: machines),
       CommandGroup(name: "Volume", subcommands: volumes),
-      CommandGroup(name: "Demo and test", subcommands: LaboratoryLauncher.commands),
     ],
     defaultSubcommand: NoCommand<BorealisTool>.self)
 
@@ -49,7 +48,6 @@ struct BorealisTool: AsyncParsableCommand {
     umask(umask(0o077) | 0o022)
     HeapMemory.limitFreeMemory()
     ToolProgram.isThisProcess.withLock { $0 = true }
-    LaboratoryLauncher.executeIfRequested(Array(CommandLine.arguments.dropFirst()))
     do {
       var command = try parseAsRoot()
       if var audited = command as? any AuditedCommand {

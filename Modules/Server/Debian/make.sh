@@ -2,11 +2,9 @@
 # make.sh BINARY FOLDER [zstd|xz|none]: puts the tool into a Debian package, FOLDER/borealis_VERSION_ARCHITECTURE.deb.
 #
 # BINARY has the runtime of Swift in it (link.sh), so that it runs where no toolchain is. Needs dpkg-dev.
-# The package also contains borealis-lab, borealis_access.so and swift-backtrace, which link.sh puts beside BINARY.
+# The package also contains borealis_access.so and swift-backtrace, which link.sh puts beside BINARY.
 set -euo pipefail
 binary=$(realpath "${1:?usage: make.sh BINARY FOLDER}")
-laboratory=$(dirname "$binary")/borealis-lab
-[ -x "$laboratory" ] || { echo "make.sh: $laboratory is missing; create it with link.sh" >&2; exit 1; }
 mkdir -p "${2:?usage: make.sh BINARY FOLDER}"
 folder=$(realpath "$2")
 here=$(cd "$(dirname "$0")" && pwd)
@@ -20,7 +18,6 @@ mkdir -p "$root"/{DEBIAN,usr/bin,usr/lib/systemd/system,usr/share/man/man1,usr/s
 chmod 711 "$root/var/lib/borealis" # Database servers, which run as another user, have to get through
 
 strip --strip-debug -o "$root/usr/bin/borealis" "$binary"
-strip --strip-debug -o "$root/usr/bin/borealis-lab" "$laboratory"
 chmod 755 "$root"/usr/bin/*
 install -D -s -m 644 "$(dirname "$binary")/borealis_access.so" "$root/usr/lib/borealis/borealis_access.so"
 install -D -s "$(dirname "$binary")/swift-backtrace" "$root/usr/libexec/borealis/swift-backtrace"
@@ -33,12 +30,11 @@ cp "$here/../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
 cp "$here/../../../Plugins/Frontends/AWSProtocol/Model/NOTICE" "$root/usr/share/doc/borealis/NOTICE"
 printf '\nswift-backtrace and the Swift runtime are part of the Swift.org project, under Apache-2.0 with the Runtime Library Exception.\n' \
   >>"$root/usr/share/doc/borealis/NOTICE"
-"$here/completions.py" "$binary" bash >"$root/usr/share/bash-completion/completions/borealis"
-"$here/completions.py" "$binary" zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
-"$here/completions.py" "$binary" fish >"$root/usr/share/fish/vendor_completions.d/borealis.fish"
+"$binary" --generate-completion-script bash >"$root/usr/share/bash-completion/completions/borealis"
+"$binary" --generate-completion-script zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
+"$binary" --generate-completion-script fish >"$root/usr/share/fish/vendor_completions.d/borealis.fish"
 "$here/manual.py" "$binary" "$root/usr/share/man/man1"
 "$here/status_fields.py" >"$root/usr/share/doc/borealis/StatusFields.md"
-ln -s borealis.1.gz "$root/usr/share/man/man1/borealis-lab.1.gz"
 
 # What it links says which libraries it needs, and in which versions.
 mkdir "$work/debian"
@@ -63,7 +59,6 @@ Description: self-hosted PostgreSQL, MySQL and SQLite clusters
  engine is an installed PostgreSQL, MySQL or MariaDB server, or embedded
  SQLite.
  .
- This package contains the borealis command, its systemd units, and
- borealis-lab, which implements the demos, benchmarks and fault tests.
+ This package contains the borealis command and its systemd units.
 CONTROL
 dpkg-deb --root-owner-group --build -Z"${3:-zstd}" "$root" "$folder/borealis_${version}_$architecture.deb"

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Generates the man pages and the command line reference from the help texts of borealis and borealis-lab.
+"""Generates the man pages and the command line reference from the help texts of borealis.
 
     manual.py BINARY FOLDER             writes one man page per command into FOLDER
     manual.py BINARY --reference FILE   writes the command line reference as Markdown
 
-BINARY is the borealis program. The borealis-lab program must be in the same directory.
+BINARY is the borealis program.
 """
 
 import argparse
@@ -25,17 +25,12 @@ Homes = dict[tuple[str, str], tuple[str, ...]]
 
 # Every command has these options, so the pages describe them only once.
 COMMON_OPTIONS = {"help", "version"}
-# The help text shows these defaults as computed on the machine that prints it.
-COMPUTED_DEFAULTS = {("sim", "threads"): "the number of CPUs"}
 INTRODUCTION = """\
 # Command line reference
 
 This page describes every command of the `borealis` program. `borealis COMMAND --help` prints the same information, and
 the Debian package installs it as man pages, such as `man borealis-up`. `borealis --version` prints the version.
 An option that several commands share is described under the first of them, and the others link to that command.
-
-The commands {laboratory} are implemented by a second program, `borealis-lab`,
-which `borealis` runs from its own directory.
 
 `make docs` generates this page from the help texts.
 """
@@ -48,11 +43,6 @@ def output(program: Path, *arguments: str) -> str:
     return subprocess.run([program, *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def laboratory(binary: Path) -> Path:
-    """Returns the path of the borealis-lab program that belongs to a borealis program."""
-    return binary.with_name("borealis-lab")
-
-
 def describe(program: Path) -> Command:
     """Returns the command tree of one program."""
     return json.loads(output(program, "--experimental-dump-help"))["command"]
@@ -61,14 +51,6 @@ def describe(program: Path) -> Command:
 def subcommands(command: Command) -> list[Command]:
     """Returns the documented subcommands of a command."""
     return [c for c in command.get("subcommands") or [] if c.get("shouldDisplay", True) and c["commandName"] != "help"]
-
-
-def command_tree(binary: Path) -> Command:
-    """Returns the command tree of borealis, with the commands of borealis-lab in place of their placeholders."""
-    root = describe(binary)
-    implemented = {command["commandName"]: command for command in subcommands(describe(laboratory(binary)))}
-    root["subcommands"] = [implemented.get(command["commandName"], command) for command in subcommands(root)]
-    return root
 
 
 def walk(command: Command, parents: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Command]]:
@@ -118,12 +100,12 @@ def synopsis(command: Command) -> str:
     return " ".join(words)
 
 
-def explanation(argument: Argument, path: tuple[str, ...]) -> str:
+def explanation(argument: Argument) -> str:
     """Returns the description of an argument, with its valid values and its default."""
     sentences = [argument.get("abstract"), argument.get("discussion")]
     if values := argument.get("allValues"):
         sentences.append(f"Values: {', '.join(values)}.")
-    default = COMPUTED_DEFAULTS.get((path[-1], name(argument)), argument.get("defaultValue"))
+    default = argument.get("defaultValue")
     if default and argument["kind"] != "flag":
         sentences.append(f"Default: {default}.")
     return " ".join(" ".join(filter(None, sentences)).split())
@@ -158,7 +140,7 @@ def man_page(path: tuple[str, ...], command: Command) -> str:
     for heading, group in sections(command).items():
         lines.append(f".SH {heading.upper()}")
         for argument in group:
-            lines += [".TP", f".B {troff(spelling(argument))}", troff(explanation(argument, path))]
+            lines += [".TP", f".B {troff(spelling(argument))}", troff(explanation(argument))]
     if subcommands(command):
         lines.append(".SH COMMANDS")
         for other in subcommands(command):
@@ -180,7 +162,7 @@ def option_homes(commands: dict[tuple[str, ...], Command]) -> Homes:
     for path, command in commands.items():
         for argument in arguments(command):
             if argument["kind"] != "positional":
-                homes.setdefault((spelling(argument), explanation(argument, path)), path)
+                homes.setdefault((spelling(argument), explanation(argument)), path)
     return homes
 
 
@@ -189,7 +171,7 @@ def argument_rows(path: tuple[str, ...], group: list[Argument], homes: Homes) ->
     rows: list[str] = []
     shared: dict[tuple[str, ...], list[str]] = {}
     for argument in group:
-        written, text = spelling(argument), explanation(argument, path)
+        written, text = spelling(argument), explanation(argument)
         if (home := homes.get((written, text), path)) == path:
             rows.append(f"| `{written}` | {markdown(text)} |")
         else:
@@ -219,14 +201,12 @@ def reference_section(path: tuple[str, ...], command: Command, homes: Homes) -> 
 
 def reference(binary: Path) -> str:
     """Returns the command line reference."""
-    commands = dict(walk(command_tree(binary)))
+    commands = dict(walk(describe(binary)))
     # This is the only option that depends on the traits of the build.
     if "forwarding" not in map(name, arguments(commands["borealis", "up"])):
         sys.exit(f"cannot generate the reference: {binary} was built without the trait Router; use 'make tool'")
-    *names, last = [f"`{command['commandName']}`" for command in subcommands(describe(laboratory(binary)))]
-    introduction = INTRODUCTION.format(laboratory=f"{', '.join(names)} and {last}")
     homes = option_homes(commands)
-    return "\n".join([introduction, *(reference_section(path, command, homes) for path, command in commands.items())])
+    return "\n".join([INTRODUCTION, *(reference_section(path, command, homes) for path, command in commands.items())])
 
 
 def main() -> None:
@@ -238,7 +218,7 @@ def main() -> None:
     options = parser.parse_args()
     binary = options.binary.resolve()
     if options.folder:
-        for path, command in walk(command_tree(binary)):
+        for path, command in walk(describe(binary)):
             compressed = gzip.compress(man_page(path, command).encode(), mtime=0)
             (options.folder / f"{'-'.join(path)}.1.gz").write_bytes(compressed)
         return

@@ -1,4 +1,4 @@
-// Makes the packaged programs print a stack trace when they crash. link.sh adds this file to them.
+// Makes the packaged program print a stack trace when it crashes. link.sh adds this file to it.
 #include <stdlib.h>
 #include <unistd.h>
 

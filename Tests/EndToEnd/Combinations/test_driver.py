@@ -23,7 +23,7 @@ READING_COMMANDS = {"events", "cost", "top", "logs", "capacity", "secrets show",
 READING_COMMANDS |= {"endpoint list", "endpoint connection-string", "backups commits", "machine list"}
 READING_COMMANDS |= {"global status", "blue-green status"}
 # These commands work on no cluster.
-STANDALONE_COMMANDS = {"format", "fs", "mount", "demo", "demo-volume", "sim", "bench", "crash", "soak"}
+STANDALONE_COMMANDS = {"format", "fs", "mount"}
 # The driver reaches these through the units' command lines, the class `Service` and the socket of `borealis sql`.
 INDIRECT_COMMANDS = {"node", "host", "control", "serve", "sql"}
 # These options change what the process prints or measures, or how it forwards connections.

@@ -49,16 +49,15 @@ is() { [ "$1" = "$2" ] || fail "$3 is '$1', not '$2'"; }
 is "$(borealis --version)" "$(dpkg-query -W -f '${Version}' borealis)" "the version"
 # Container images tell dpkg to leave out documentation.
 is "$(dpkg --verify borealis | grep -v ' /usr/share/doc/' || true)" "" "the list of missing and changed files"
+is "$(dpkg -L borealis | grep ^/usr/bin/)" /usr/bin/borealis "the list of programs"
 is "$(ls /usr/lib/borealis)" borealis_access.so "the content of /usr/lib/borealis"
-for page in borealis borealis-up borealis-sql borealis-sim borealis-bench-volume; do
+for page in borealis borealis-up borealis-sql borealis-endpoint-list; do
   [ -s /usr/share/man/man1/$page.1.gz ] || fail "there is no manual page of $page"
 done
 for script in bash-completion/completions/borealis zsh/vendor-completions/_borealis fish/vendor_completions.d/borealis.fish; do
   grep -qs add-reader "/usr/share/$script" || fail "/usr/share/$script does not complete the commands"
-  grep -qs seeds "/usr/share/$script" || fail "/usr/share/$script does not complete the options of borealis-lab"
 done
-zgrep -q seeds /usr/share/man/man1/borealis-sim.1.gz || fail "the man page of sim does not describe its options"
-borealis sim --seeds 1 >"$folder/sim" 2>&1 || fail "the simulator does not run from the package: $(tail -5 "$folder/sim")"
+zgrep -q readers /usr/share/man/man1/borealis-up.1.gz || fail "the man page of up does not describe its options"
 grep -qs '^ExecStart=/usr/bin/borealis up ' /usr/lib/systemd/system/borealis@.service || fail "no systemd unit starts the installed tool"
 grep -qs '^KillMode=process$' /usr/lib/systemd/system/borealis-serve@.service || fail "no systemd unit serves the API"
 # It ends with 0 after a misspelt setting, so any word of it counts.
