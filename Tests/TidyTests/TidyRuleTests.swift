@@ -211,7 +211,9 @@ import Testing
 
   @Test func manifestsAreRead() {
     #expect(
-      manifest.targets.map(\.name).sorted() == ["Borealis", "BorealisCore", "BorealisWire", "CoreTests", "FilePlugin"])
+      manifest.targets.map(\.name).sorted() == [
+        "Borealis", "BorealisCore", "BorealisParsing", "BorealisWire", "CoreTests", "FilePlugin",
+      ])
     #expect(manifest.target(owning: "Modules/Base/Wire/Sub/X.swift")?.dependencies == ["BorealisCore", "Other"])
     #expect(manifest.target(owning: "Modules/Wireless/X.swift") == nil)
   }
