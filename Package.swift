@@ -28,9 +28,6 @@ import PackageDescription
   let (fuse, pq, crypto): (String?, String?, String?) = ("fuse3", "libpq", "libcrypto")
 #endif
 
-/// Modules that programs could import with each of these products when they were released.
-let formerModules = ["BorealisRuntime", "BorealisCoordinator"]
-
 /// The commit in `borealis --version`, which the Makefile supplies.
 ///
 /// `Context.gitInformation` cannot be used, because SwiftPM caches the evaluated manifest across commits. The
@@ -54,27 +51,27 @@ let package = Package(
     .library(name: "BorealisMachines", targets: ["BorealisMachines"]),
 
     // Database engines, and the file system on which the servers run.
-    .library(name: "BorealisPostgreSQL", targets: ["BorealisPostgreSQL"] + formerModules),
+    .library(name: "BorealisPostgreSQL", targets: ["BorealisPostgreSQL"]),
     .library(name: "BorealisMySQL", targets: ["BorealisMySQL"]),
-    .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
+    .library(name: "BorealisMount", targets: ["BorealisMount"]),
 
     // Plugins for storage, networks and outside services.
     .library(name: "BorealisRADOS", targets: ["BorealisRADOS"]),
     .library(name: "BorealisS3", targets: ["BorealisS3"]),
     .library(name: "BorealisTCP", targets: ["BorealisTCP"]),
-    .library(name: "BorealisRouter", targets: ["BorealisRouter"] + formerModules),
+    .library(name: "BorealisRouter", targets: ["BorealisRouter"]),
     .library(name: "BorealisEtcd", targets: ["BorealisEtcd"]),
     .library(name: "BorealisKeyServices", targets: ["BorealisKeyServices"]),
     .library(name: "BorealisModelServices", targets: ["BorealisModelServices"]),
 
     // Integrations with other Swift packages.
-    .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
-    .library(name: "BorealisObservability", targets: ["BorealisObservability"] + formerModules),
+    .library(name: "BorealisGRDB", targets: ["BorealisGRDB"]),
+    .library(name: "BorealisObservability", targets: ["BorealisObservability"]),
     .library(name: "BorealisServiceLifecycle", targets: ["BorealisServiceLifecycle"]),
 
     // Support for the tests of applications and plugins.
     .library(name: "BorealisTesting", targets: ["BorealisTesting"]),
-    .library(name: "BorealisConformance", targets: ["BorealisConformance"] + formerModules),
+    .library(name: "BorealisConformance", targets: ["BorealisConformance"]),
     .library(name: "BorealisSimulation", targets: ["BorealisSimulation"]),
 
     // The commands, and the modules from which you can build your own.
@@ -457,24 +454,15 @@ let package = Package(
       name: "Borealis",
       dependencies: [
         "BorealisBackup", "BorealisBackupSink", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel",
-        "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCoordinator", "BorealisCore", "BorealisCost",
+        "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCore", "BorealisCost",
         "BorealisDirectoryBackupSink",
         "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem",
         "BorealisKeyProvider", "BorealisManagement", "BorealisMetadataStore", "BorealisModelEndpoint",
-        "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend",
+        "BorealisReplicationPolicy", "BorealisSQLite", "BorealisStorageBackend",
         "BorealisStorageFleet", "BorealisStorageNode",
         "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
         "BorealisWire",
       ], path: "Modules/Library/Borealis"),
-    .target(
-      name: "BorealisRuntime",
-      dependencies: [
-        "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend",
-        "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisVolumeHost",
-      ], path: "Modules/Library/Deprecated/Runtime"),
-    .target(
-      name: "BorealisCoordinator", dependencies: ["BorealisFileMetadataStore", "BorealisMetadataStore"],
-      path: "Modules/Library/Deprecated/Coordinator"),
     .target(
       name: "BorealisMachines",
       dependencies: [

@@ -300,7 +300,3 @@ public struct HealthChecks: Hashable, Sendable {
     set { drainMilliseconds = newValue.wholeMilliseconds }
   }
 }
-
-/// The former name of `StorageLocation`.
-@available(*, deprecated, renamed: "StorageLocation")
-public typealias StoragePlace = StorageLocation

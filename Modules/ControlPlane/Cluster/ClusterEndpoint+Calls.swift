@@ -55,13 +55,6 @@ extension ClusterEndpoint {
     }
     fatalError("the attempts of a transaction ended without a result")
   }
-  /// The former name of `transaction(maxAttempts:_:_:)`.
-  @available(*, deprecated, renamed: "transaction(maxAttempts:_:_:)")
-  public func transaction<T: Sendable>(
-    tries: Int, _ kind: TransactionKind = .write, _ body: @escaping @Sendable (any SQLSession) throws -> T
-  ) async throws -> T {
-    try await transaction(maxAttempts: tries, kind, body)
-  }
 
   /// Returns this endpoint with a statement timeout.
   ///

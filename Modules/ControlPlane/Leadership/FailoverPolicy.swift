@@ -189,7 +189,3 @@ public struct FailoverPolicy: Sendable {
     return hosts.filter { $0.isCandidate && $0.reachesQuorum }.min { rank($0) < rank($1) }?.name
   }
 }
-
-/// The former name of `FailoverPolicy`.
-@available(*, deprecated, renamed: "FailoverPolicy")
-public typealias Arbiter = FailoverPolicy

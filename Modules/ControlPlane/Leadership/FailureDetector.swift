@@ -114,7 +114,3 @@ extension FailureDetector {
     heard(now: now).contains { $0.name == appointment?.host && $0.reachesQuorum }
   }
 }
-
-/// The former name of `FailureDetector`.
-@available(*, deprecated, renamed: "FailureDetector")
-public typealias HostRoll = FailureDetector

@@ -75,7 +75,3 @@ public struct HostState: Hashable, Sendable, Codable {
     engineFailed = try fields.decodeIfPresent(Bool.self, forKey: .engineFailed)
   }
 }
-
-/// The former name of `WriterAssignment`.
-@available(*, deprecated, renamed: "WriterAssignment")
-public typealias Appointment = WriterAssignment

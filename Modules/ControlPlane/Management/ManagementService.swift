@@ -169,13 +169,3 @@ public actor ManagementService {
     return target
   }
 }
-
-/// The former name of `ManagementService`.
-@available(*, deprecated, renamed: "ManagementService")
-public typealias ManagementDesk = ManagementService
-
-extension ManagementService {
-  /// The former name of `Hooks`.
-  @available(*, deprecated, renamed: "Hooks")
-  public typealias Surroundings = Hooks
-}

@@ -81,7 +81,3 @@ public enum PointInTimeParser {
     return .time(UInt64(seconds) * 1_000_000_000 + nanoseconds)
   }
 }
-
-/// The former name of `PointInTimeParser`.
-@available(*, deprecated, renamed: "PointInTimeParser")
-public typealias WrittenMoment = PointInTimeParser

@@ -27,7 +27,7 @@ struct ResultWriter {
   private let write: (String) -> Void
   private let columns: [String]
   private var count = 0
-  private var held: [[SQLiteValue]] = []
+  private var held: [[SQLValue]] = []
   private var widths: [Int]?
   private var isNumeric: [Bool] = []
 
@@ -41,7 +41,7 @@ struct ResultWriter {
     self.write = write
   }
 
-  mutating func add(_ row: [SQLiteValue]) {
+  mutating func add(_ row: [SQLValue]) {
     count += 1
     switch format {
     case .table:
@@ -79,14 +79,14 @@ struct ResultWriter {
     case .line: break
     }
   }
-  private func plain(_ value: SQLiteValue) -> String { value == .null ? nullText : "\(value)" }
+  private func plain(_ value: SQLValue) -> String { value == .null ? nullText : "\(value)" }
   private func writeHeader(_ text: ([String]) -> String) {
     if hasHeaders { write(text(columns) + "\n") }
   }
 
   // MARK: Tables
 
-  private func cell(_ value: SQLiteValue) -> String { ShownText.oneLine(plain(value)) }
+  private func cell(_ value: SQLValue) -> String { ShownText.oneLine(plain(value)) }
   /// Computes the column widths from the buffered rows, and writes the header and those rows.
   private mutating func measure() {
     guard widths == nil else { return }
@@ -118,7 +118,7 @@ struct ResultWriter {
     for row in held { writeTableRow(row) }
     held = []
   }
-  private func writeTableRow(_ row: [SQLiteValue]) {
+  private func writeTableRow(_ row: [SQLValue]) {
     let widths = widths ?? []
     let cells = row.indices.map { column in
       let text = cell(row[column])
@@ -141,7 +141,7 @@ struct ResultWriter {
     if isPlain, !text.isEmpty, text.first != " ", text.last != " " { return text }
     return "\"" + ShownText.doubled(text, "\"") + "\""
   }
-  static func json(_ value: SQLiteValue) -> String {
+  static func json(_ value: SQLValue) -> String {
     switch value {
     case .null: "null"
     case .integer(let value): "\(value)"

@@ -140,7 +140,7 @@ struct SQLDump {
   private static func contains(_ bytes: [UInt8], _ part: [UInt8]) -> Bool {
     bytes.indices.contains { bytes[$0] == part[0] && bytes[$0...].starts(with: part) }
   }
-  static func literal(_ value: SQLiteValue) -> String {
+  static func literal(_ value: SQLValue) -> String {
     switch value {
     case .null: "NULL"
     case .integer(let value): "\(value)"

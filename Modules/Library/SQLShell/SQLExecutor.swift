@@ -30,7 +30,7 @@ public protocol SQLExecutor: AnyObject {
 public enum SQLResultPart {
   /// The names of the columns, which come first.
   case columns([String])
-  case row([SQLiteValue])
+  case row([SQLValue])
 }
 
 /// The row count and duration of a completed statement.
@@ -75,8 +75,8 @@ extension SQLExecutor {
     return (batch.count, nil)
   }
   /// Runs one statement and returns all its rows.
-  public func rows(_ sql: String) throws -> [[SQLiteValue]] {
-    var rows: [[SQLiteValue]] = []
+  public func rows(_ sql: String) throws -> [[SQLValue]] {
+    var rows: [[SQLValue]] = []
     _ = try run(sql) { part in
       if case .row(let row) = part { rows.append(row) }
     }

@@ -26,7 +26,7 @@ public final class SessionExecutor: SQLExecutor {
     var isFirst = true
     // The columns come from the first row instead of `shape`, because SQLite may notice a change of the schema only
     // when it runs the statement.
-    func give(_ row: SQLiteRow) throws {
+    func give(_ row: SQLRow) throws {
       if isFirst { try sink(.columns(row.columns)) }
       isFirst = false
       try sink(.row(row.values))

@@ -138,7 +138,3 @@ extension Duration {
   /// The duration in nanoseconds, clamped to the range of `UInt64`.
   package var nanoseconds: UInt64 { UInt64(clamping: attoseconds / 1_000_000_000) }
 }
-
-/// The former name of `BackupDestination`.
-@available(*, deprecated, renamed: "BackupDestination")
-public typealias BackupPlace = BackupDestination

@@ -4,9 +4,6 @@ import BorealisSystem
 
 // The parts that this engine shares with other database servers, adapted to PostgreSQL.
 
-/// An error from finding, initializing, starting or querying a PostgreSQL server.
-public typealias PostgreSQLError = ServerError
-
 typealias EngineDirectories = ServerDirectories
 typealias SessionThread = ServerSessionThread<PQSession>
 

@@ -1,4 +1,4 @@
-public import BorealisComputeEngine
+@_exported public import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 import CBorealisSQLite
@@ -96,7 +96,7 @@ public final class SQLiteConnection: Sendable {
   ///
   /// - Returns: The number of rows that the last statement changed.
   @discardableResult
-  public func execute(_ sql: String, _ parameters: any SQLiteConvertible...) async throws(SQLiteError) -> Int {
+  public func execute(_ sql: String, _ parameters: any SQLConvertible...) async throws(SQLiteError) -> Int {
     let values = parameters.map(\.sqlValue)
     return try await typed { session throws(SQLiteError) in try session.execute(sql, parameters: values) }
   }
@@ -105,11 +105,11 @@ public final class SQLiteConnection: Sendable {
   /// A read-only statement streams its rows from one snapshot. A statement that writes returns its rows only when it
   /// has finished, which includes its durable commit unless a transaction is open. If the connection is used for
   /// another call during the iteration, the remaining rows are first loaded into memory.
-  public func query(_ sql: String, _ parameters: any SQLiteConvertible...) -> SQLiteRows {
+  public func query(_ sql: String, _ parameters: any SQLConvertible...) -> SQLiteRows {
     SQLiteRows(connection: self, sql: sql, parameters: parameters.map(\.sqlValue))
   }
   /// Runs a statement and returns all of its rows.
-  public func rows(_ sql: String, _ parameters: any SQLiteConvertible...) async throws(SQLiteError) -> [SQLiteRow] {
+  public func rows(_ sql: String, _ parameters: any SQLConvertible...) async throws(SQLiteError) -> [SQLRow] {
     let values = parameters.map(\.sqlValue)
     return try await typed { session throws(SQLiteError) in try session.query(sql, parameters: values) }
   }
@@ -135,9 +135,9 @@ public final class SQLiteConnection: Sendable {
   /// - Parameter finished: Called once on the connection's thread, before the feed reports its end or error. It
   ///   receives whether a transaction is open then, and whether the statement failed.
   func feed(
-    _ sql: String, parameters: [SQLiteValue], caller: CallerCounters? = nil,
+    _ sql: String, parameters: [SQLValue], caller: CallerCounters? = nil,
     finished: (@Sendable (_ isInTransaction: Bool, _ failed: Bool) -> Void)? = nil
-  ) -> RowFeed<SQLiteRow, SQLiteError> {
+  ) -> RowFeed<SQLRow, SQLiteError> {
     let closed = SQLiteError(code: SQLITE_MISUSE, message: "the connection is closed", sql: sql)
     return RowFeed(queue, batch: 64, closed: closed, cancelled: SQLiteConnection.cancelled, interruption()) {
       SQLiteError(code: SQLITE_INTERRUPT, message: $0.message, sql: sql, isOutcomeUnknown: $0.isOutcomeUnknown)

@@ -1,14 +1,14 @@
-import BorealisComputeEngine
+public import BorealisComputeEngine
 
 /// An asynchronous sequence of a statement's rows.
 public struct SQLiteRows: AsyncSequence, Sendable {
   /// A row.
-  public typealias Element = SQLiteRow
+  public typealias Element = SQLRow
   /// Why the statement failed.
   public typealias Failure = SQLiteError
   let connection: SQLiteConnection
   let sql: String
-  let parameters: [SQLiteValue]
+  let parameters: [SQLValue]
 
   /// Runs the statement.
   public func makeAsyncIterator() -> Iterator {
@@ -16,18 +16,18 @@ public struct SQLiteRows: AsyncSequence, Sendable {
   }
   /// An iterator over the rows of one execution.
   public struct Iterator: AsyncIteratorProtocol {
-    private let feed: RowFeed<SQLiteRow, SQLiteError>
-    private var rows: ArraySlice<SQLiteRow> = []
-    init(feed: RowFeed<SQLiteRow, SQLiteError>) { self.feed = feed }
+    private let feed: RowFeed<SQLRow, SQLiteError>
+    private var rows: ArraySlice<SQLRow> = []
+    init(feed: RowFeed<SQLRow, SQLiteError>) { self.feed = feed }
 
     /// The next row; nil after the last one.
-    public mutating func next() async throws(SQLiteError) -> SQLiteRow? {
+    public mutating func next() async throws(SQLiteError) -> SQLRow? {
       if let row = rows.popFirst() { return row }
       rows = try await feed.next()[...]
       return rows.popFirst()
     }
     /// The next row; nil after the last one.
-    public mutating func next(isolation actor: isolated (any Actor)?) async throws(SQLiteError) -> SQLiteRow? {
+    public mutating func next(isolation actor: isolated (any Actor)?) async throws(SQLiteError) -> SQLRow? {
       if let row = rows.popFirst() { return row }
       rows = try await feed.next()[...]
       return rows.popFirst()

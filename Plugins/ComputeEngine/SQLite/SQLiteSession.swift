@@ -108,24 +108,24 @@ public final class SQLiteSession {
   /// - Returns: The number of rows that the last statement changed.
   /// - Throws: SQLite's error. The statements before the failed one have been executed.
   @discardableResult
-  public func execute(_ sql: String, _ parameters: any SQLiteConvertible...) throws(SQLiteError) -> Int {
+  public func execute(_ sql: String, _ parameters: any SQLConvertible...) throws(SQLiteError) -> Int {
     try execute(sql, parameters: parameters.map(\.sqlValue))
   }
   /// `execute` with the parameters in an array.
   @discardableResult
-  public func execute(_ sql: String, parameters: [SQLiteValue]) throws(SQLiteError) -> Int {
+  public func execute(_ sql: String, parameters: [SQLValue]) throws(SQLiteError) -> Int {
     try run(sql, parameters) { _ in true }
     return Int(counters.inheritedChanges ?? sqlite3_changes64(handle))
   }
   /// Runs statements without caching their prepared forms.
   func executeOnce(_ sql: String) throws(SQLiteError) { try run(sql, [], isKept: false) { _ in true } }
   /// Runs one statement and returns all of its rows.
-  public func query(_ sql: String, _ parameters: any SQLiteConvertible...) throws(SQLiteError) -> [SQLiteRow] {
+  public func query(_ sql: String, _ parameters: any SQLConvertible...) throws(SQLiteError) -> [SQLRow] {
     try query(sql, parameters: parameters.map(\.sqlValue))
   }
   /// `query` with the parameters in an array.
-  public func query(_ sql: String, parameters: [SQLiteValue]) throws(SQLiteError) -> [SQLiteRow] {
-    var rows: [SQLiteRow] = []
+  public func query(_ sql: String, parameters: [SQLValue]) throws(SQLiteError) -> [SQLRow] {
+    var rows: [SQLRow] = []
     try run(sql, parameters) { row in
       rows.append(row())
       return true
@@ -137,7 +137,7 @@ public final class SQLiteSession {
   /// - Throws: `SQLITE_MISUSE` for a statement that writes. Use `query`, which withholds the rows until they are
   ///   durable.
   public func forEachRow(
-    _ sql: String, parameters: [SQLiteValue] = [], _ body: (SQLiteRow) -> Bool
+    _ sql: String, parameters: [SQLValue] = [], _ body: (SQLRow) -> Bool
   ) throws(SQLiteError) {
     guard try isReadOnly(sql) else {
       throw SQLiteError(
@@ -197,16 +197,16 @@ public final class SQLiteSession {
   ///
   /// `isStreaming` means that `body` exposes each row to the client immediately.
   private func run(
-    _ sql: String, _ parameters: [SQLiteValue], isStreaming: Bool = false, isKept: Bool = true,
-    _ body: (() -> SQLiteRow) -> Bool
+    _ sql: String, _ parameters: [SQLValue], isStreaming: Bool = false, isKept: Bool = true,
+    _ body: (() -> SQLRow) -> Bool
   ) throws(SQLiteError) {
     do throws(SQLiteError) {
       try Interruption.inEngine { () throws(SQLiteError) in try runLogged(sql, parameters, isStreaming, isKept, body) }
     } catch { throw error.after(hasBodyCommitted) }
   }
   private func runLogged(
-    _ sql: String, _ parameters: [SQLiteValue], _ isStreaming: Bool, _ isKept: Bool,
-    _ body: (() -> SQLiteRow) -> Bool
+    _ sql: String, _ parameters: [SQLValue], _ isStreaming: Bool, _ isKept: Bool,
+    _ body: (() -> SQLRow) -> Bool
   ) throws(SQLiteError) {
     guard let log, let activity = scope?.activity else { return try runAll(sql, parameters, isStreaming, isKept, body) }
     let start = SystemClock.now
@@ -222,8 +222,8 @@ public final class SQLiteSession {
     }
   }
   private func runAll(
-    _ sql: String, _ parameters: [SQLiteValue], _ isStreaming: Bool, _ isKept: Bool,
-    _ body: (() -> SQLiteRow) -> Bool
+    _ sql: String, _ parameters: [SQLValue], _ isStreaming: Bool, _ isKept: Bool,
+    _ body: (() -> SQLRow) -> Bool
   ) throws(SQLiteError) {
     if isKept, let known = statements.removeValue(forKey: sql) {
       defer { statements[sql] = known }
@@ -242,7 +242,7 @@ public final class SQLiteSession {
         if isStreaming, !prepared.isReadOnly {
           // `forEachRow` checks only the first statement, so a later one can write. Buffer its rows until they are
           // durable.
-          var rows: [SQLiteRow] = []
+          var rows: [SQLRow] = []
           try run(prepared, isFirst ? parameters : []) { row in
             rows.append(row())
             return true
@@ -264,7 +264,7 @@ public final class SQLiteSession {
     if order.count > SQLiteSession.statementsMax { statements[order.removeFirst()] = nil }
   }
   private func run(
-    _ statement: SQLiteStatement, _ parameters: [SQLiteValue], _ body: (() -> SQLiteRow) -> Bool
+    _ statement: SQLiteStatement, _ parameters: [SQLValue], _ body: (() -> SQLRow) -> Bool
   ) throws(SQLiteError) {
     counters.begin(statement, on: handle)
     defer { counters.end(on: handle) }
@@ -272,7 +272,7 @@ public final class SQLiteSession {
     try models.run(statement, body) { [self] body throws(SQLiteError) in try runScanning(statement, parameters, body) }
   }
   private func runScanning(
-    _ statement: SQLiteStatement, _ parameters: [SQLiteValue], _ body: (() -> SQLiteRow) -> Bool
+    _ statement: SQLiteStatement, _ parameters: [SQLValue], _ body: (() -> SQLRow) -> Bool
   ) throws(SQLiteError) {
     guard let parallel = scope?.parallel else { return try runOnce(statement, parameters, body) }
     try parallel.run(statement, parameters, body) { [self] statement, body throws(SQLiteError) in
@@ -280,7 +280,7 @@ public final class SQLiteSession {
     }
   }
   private func runOnce(
-    _ statement: SQLiteStatement, _ parameters: [SQLiteValue], _ body: (() -> SQLiteRow) -> Bool
+    _ statement: SQLiteStatement, _ parameters: [SQLValue], _ body: (() -> SQLRow) -> Bool
   ) throws(SQLiteError) {
     noteCommitByHandle()
     if isRolledBack { throw rolledBack(statement.sql) }

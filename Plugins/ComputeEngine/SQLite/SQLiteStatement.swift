@@ -72,7 +72,7 @@ final class SQLiteStatement {
   }
   var parameterCount: Int { (places.max() ?? -1) + 1 }
   /// Binds the values; a length that is clamped exceeds SQLite's limit, and so fails with `SQLITE_TOOBIG`.
-  func bind(_ values: [SQLiteValue]) -> Int32 {
+  func bind(_ values: [SQLValue]) -> Int32 {
     for (i, place) in places.enumerated() {
       let (n, value) = (Int32(i + 1), values[place])
       let code: Int32 =
@@ -88,7 +88,7 @@ final class SQLiteStatement {
     return SQLITE_OK
   }
   /// Returns the value that `bind` gives to a parameter; `number` is SQLite's own index of the parameter, from 1.
-  func value(ofParameter number: Int, in values: [SQLiteValue]) -> SQLiteValue? {
+  func value(ofParameter number: Int, in values: [SQLValue]) -> SQLValue? {
     places.indices.contains(number - 1) ? values[places[number - 1]] : nil
   }
   /// Whether this is a PRAGMA.
@@ -139,11 +139,11 @@ final class SQLiteStatement {
     sqlite3_clear_bindings(handle)
     return code
   }
-  func row() -> SQLiteRow {
+  func row() -> SQLRow {
     let columns = columns
-    return SQLiteRow(columns: columns, values: (0..<Int32(columns.count)).map { value($0) })
+    return SQLRow(columns: columns, values: (0..<Int32(columns.count)).map { value($0) })
   }
-  private func value(_ column: Int32) -> SQLiteValue {
+  private func value(_ column: Int32) -> SQLValue {
     switch sqlite3_column_type(handle, column) {
     case SQLITE_INTEGER: return .integer(sqlite3_column_int64(handle, column))
     case SQLITE_FLOAT: return .real(sqlite3_column_double(handle, column))

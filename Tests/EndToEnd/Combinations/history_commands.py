@@ -125,7 +125,7 @@ def copy(d: CommandLine, command: str, number: int) -> None:
     earlier_holds = holds(d)
     if d.points and number % 5 > 1:
         point = past_point(d, number // 5)
-        said = d.ask(source, command, place.directory, "--to", point.name, *options)
+        said = d.ask(source, command, place.directory, "--at" if command == "clone" else "--to", point.name, *options)
     else:
         began, said = time.time(), d.ask(source, command, place.directory, *options)
         point = present_point(d, "the latest commit", began, said)

@@ -135,7 +135,7 @@ def rotations(binary: str, engine: str) -> None:
         with caching_clients(engine, [shop]) as refresh:
             for number in range(ROTATIONS):
                 before = password()
-                shop.ask("secret rotate")
+                shop.ask("secrets rotate")
                 if number % 4 == 1:
                     shop.ask("failover")
                     settle(shop)

@@ -77,7 +77,7 @@ def namesakes(work: Workspace) -> None:
 def clones(work: Workspace) -> None:
     """A clone survives the move or the loss of its source."""
     shop(work, "parent")
-    work.tool("clone", "parent", "near", *SMALL, "--to", "snapshot:First")
+    work.tool("clone", "parent", "near", *SMALL, "--at", "snapshot:First")
     work.tool("clone", "parent", "far", *SMALL, "--backup-to", "place")
     work.up("far")
     add_row(work, "far")
@@ -120,7 +120,7 @@ def interrupted(work: Workspace) -> None:
     Path("r/notes").write_text("mine")
     contains(work.tool("restore", "a", "r", code=1), "is not empty")
     Path("r/notes").unlink()
-    work.tool("restore", "a", "r", "--at", "snapshot:first", "--name", "copy", "--readers", "2")
+    work.tool("restore", "a", "r", "--to", "snapshot:first", "--name", "copy", "--readers", "2")
     expect(len(work.objects("backups", "a")[0]["holds"]) == 1, "the first attempt's hold remains")
     contains(work.tool("restore", "a", "r", code=1), "is not empty")
     expect(work.sql("r", ROWS) == "1", "the repeated restore lacks rows")

@@ -27,7 +27,7 @@ struct DumpTests {
     CREATE TRIGGER seen_too INSTEAD OF INSERT ON seen BEGIN INSERT INTO plain (a) VALUES (new.a); END;
     CREATE VIRTUAL TABLE words USING fts5(body, tokenize = "unicode61");
     """
-  private func value(_ g: inout DeterministicGenerator) -> SQLiteValue {
+  private func value(_ g: inout DeterministicGenerator) -> SQLValue {
     func bytes(_ most: UInt64) -> [UInt8] { (0..<g.below(most)).map { _ in UInt8(truncatingIfNeeded: g.next()) } }
     switch g.below(12) {
     case 0: return .null

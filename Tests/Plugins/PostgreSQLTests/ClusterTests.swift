@@ -424,7 +424,7 @@ extension PostgreSQLTests {
         for name in ["orders", "orders-ro", "analytics.orders", "orders-1"] {
           #expect(try await answer(by: name) == ["1"], "\(name)")
         }
-        await #expect(throws: PostgreSQLError.self) { _ = try await answer(by: "others") }
+        await #expect(throws: ServerError.self) { _ = try await answer(by: "others") }
         let log = directory + "/orders/orders-1/log"
         try await eventually("the server's log is in its file, with the time") {
           let ready = /\d\d:\d\d:\d\d\.\d{3} UTC \[\d+\] postmaster LOG:  database system is ready/

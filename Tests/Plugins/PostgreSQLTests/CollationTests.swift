@@ -65,7 +65,7 @@ extension PostgreSQLTests {
       }
       #expect(CollationRecord(text: "1 en_US.UTF-8 glibc incomplete\n") == CollationRecord(version: "incomplete"))
       _ = try files.write(files.file(at: "/collation"), at: 0, Array("3".utf8))
-      #expect(throws: PostgreSQLError.self) { try CollationRecord.read(from: files) }
+      #expect(throws: ServerError.self) { try CollationRecord.read(from: files) }
       try CollationRecord.write(nil, to: files)
       #expect(try CollationRecord.read(from: files) == nil)
     }

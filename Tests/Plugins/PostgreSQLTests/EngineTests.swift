@@ -88,7 +88,7 @@ extension PostgreSQLTests {
       var options = PostgreSQLOptions()
       options.parameters = ["fsync": "off"]
       let chosen = options
-      let error = #expect(throws: PostgreSQLError.self) {
+      let error = #expect(throws: ServerError.self) {
         try PostgreSQLEngine(at: "/tmp/unused", mounter: FUSEMounter(), options: chosen)
       }
       #expect(error?.description.contains("fsync") == true)

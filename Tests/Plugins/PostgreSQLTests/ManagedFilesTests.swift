@@ -13,7 +13,7 @@ extension PostgreSQLTests {
       #expect(try ServerFiles(configuration, owner: nil).prepareManaged(version: 15).isEmpty)
       configuration.access.topologyFile = "/dev/null/topology"
       let files = try ServerFiles(configuration, owner: nil)
-      #expect(throws: PostgreSQLError.self) { try files.prepareManaged(version: 15) }
+      #expect(throws: ServerError.self) { try files.prepareManaged(version: 15) }
     }
   }
 }

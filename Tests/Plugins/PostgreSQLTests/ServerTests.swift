@@ -19,10 +19,10 @@ extension PostgreSQLTests {
     }
 
     @Test func aMissingServerIsToldWithWhatInstallsIt() throws {
-      let none = #expect(throws: PostgreSQLError.self) { try PostgreSQLInstallation.find(in: ["/nowhere"]) }
+      let none = #expect(throws: ServerError.self) { try PostgreSQLInstallation.find(in: ["/nowhere"]) }
       #expect(none?.code == .notInstalled)
       #expect(none?.description.contains("apt-get install postgresql") == true)
-      let other = #expect(throws: PostgreSQLError.self) { try PostgreSQLInstallation.find(version: 12) }
+      let other = #expect(throws: ServerError.self) { try PostgreSQLInstallation.find(version: 12) }
       #expect(other?.description.contains("apt-get install postgresql-12") == true)
       #expect(other?.description.contains("PATH") == true)
     }
@@ -38,7 +38,7 @@ extension PostgreSQLTests {
           atPath: "\(place)/\(name)", contents: script, attributes: [.posixPermissions: 0o755])
         #expect(isMade)
       }
-      let error = #expect(throws: PostgreSQLError.self) { try PostgreSQLInstallation.find(in: [place]) }
+      let error = #expect(throws: ServerError.self) { try PostgreSQLInstallation.find(in: [place]) }
       #expect(error?.code == .program, "\(String(describing: error))")
     }
 
@@ -242,13 +242,13 @@ extension PostgreSQLTests {
         var wrong = servers.configuration()
         wrong.parameters = ["shared_preload_libraries": "no_such_library"]
         let configuration = wrong
-        let error = await #expect(throws: PostgreSQLError.self) { _ = try await servers.start(configuration) }
+        let error = await #expect(throws: ServerError.self) { _ = try await servers.start(configuration) }
         #expect(error?.code == .notStarted)
         #expect(error?.description.contains("no_such_library") == true)
         var nowhere = servers.configuration(data: "nothing")
         nowhere.onLog = { _ in }
         let empty = nowhere
-        let unusable = await #expect(throws: PostgreSQLError.self) { _ = try await servers.start(empty) }
+        let unusable = await #expect(throws: ServerError.self) { _ = try await servers.start(empty) }
         #expect(unusable?.code == .unusableData)
       }
     }
@@ -261,7 +261,7 @@ extension PostgreSQLTests {
       ("max_wal_senders", "0"), ("log_line_prefix", ""), ("log_min_messages", "fatal"),
     ])
     func parametersThatBreakPromisesAreRefused(name: String, value: String) throws {
-      let error = #expect(throws: PostgreSQLError.self) { try ServerParameter.check(name, value) }
+      let error = #expect(throws: ServerError.self) { try ServerParameter.check(name, value) }
       #expect(error?.code == .refusedParameter)
       #expect(error?.description.contains(name) == true)
     }

@@ -83,7 +83,7 @@ import Testing
   @Test func anArchiveCannotLeaveItsFolder() {
     for archive in [entry("base/../../standby"), entry("pg_tblspc/1", type: "2"), [1] + entry("base/1")] {
       var reader = TarReader()
-      #expect(throws: PostgreSQLError.self) { try reader.read(archive[...]) }
+      #expect(throws: ServerError.self) { try reader.read(archive[...]) }
     }
   }
 

@@ -120,7 +120,7 @@ struct HeldCommitTests {
     defer { one.fleet.stop() }
     let session = try one.session()
     try session.execute("CREATE TABLE t (v)")
-    var seen: [(SQLiteValue, Bool)] = []
+    var seen: [(SQLValue, Bool)] = []
     try session.forEachRow("SELECT 1; INSERT INTO t VALUES (2), (3) RETURNING v") { row in
       // Not within the transaction that writes them.
       seen.append((row[0], session.isAutocommit && (try? integer(one.session(), "SELECT count(*) FROM t")) == 2))

@@ -40,12 +40,6 @@ public final class ClusterHost: Sendable {
     ///
     /// If nil, the host only reads, and other hosts do not route clients to it.
     public var failover: FailoverOptions?
-    /// The former name of `failover`.
-    @available(*, deprecated, renamed: "failover")
-    public var candidacy: FailoverOptions? {
-      get { failover }
-      set { failover = newValue }
-    }
     /// The Region of a global database that the hosts of this cluster form, or nil if they form none.
     ///
     /// Give all hosts the same Region name, and each its own listening address. It requires `failover`.
@@ -418,10 +412,4 @@ extension Cluster {
     }
     return host.cluster
   }
-}
-
-extension ClusterHost {
-  /// The former name of `FailoverOptions`.
-  @available(*, deprecated, renamed: "FailoverOptions")
-  public typealias Candidacy = FailoverOptions
 }

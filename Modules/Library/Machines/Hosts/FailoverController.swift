@@ -143,7 +143,3 @@ public final class FailoverController: Sendable {
     )
   }
 }
-
-/// The former name of `FailoverController`.
-@available(*, deprecated, renamed: "FailoverController")
-public typealias ClusterControl = FailoverController

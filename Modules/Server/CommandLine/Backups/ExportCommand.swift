@@ -23,9 +23,7 @@ struct ExportCommand: ParsableCommand {
       """)
   @OptionGroup var source: SourceOptions
   @Argument(help: "The data directory to create. It must be empty or not exist.") var directory: String
-  @Option(
-    name: [.customLong("to"), .customLong("at")],
-    help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))
+  @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))
   var to: String = "latest"
   @OptionGroup var parameters: ParameterOptions
 

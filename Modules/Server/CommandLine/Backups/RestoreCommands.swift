@@ -27,9 +27,7 @@ struct RestoreCommand: ParsableCommand {
 
   /// The options of the restore itself, which form a group so that the help text shows them first.
   struct Target: ParsableArguments {
-    @Option(
-      name: [.customLong("to"), .customLong("at")],
-      help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))
+    @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))
     var to = "latest"
     @Flag(
       help: """
@@ -137,9 +135,7 @@ struct CloneCommand: ParsableCommand {
 
   /// The options of the clone itself, which form a group so that the help text shows them first.
   struct Target: ParsableArguments {
-    @Option(
-      name: [.customLong("at"), .customLong("to")],
-      help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))
+    @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))
     var at = "latest"
     @Flag(help: "Copy all pages in the background, as a restore does.") var independent = false
   }

@@ -21,7 +21,7 @@ struct SecretsCommand: ParsableCommand {
     subcommands: [
       Show.self, Password.self, Rotate.self, RotatePassword.self, RotateAuthority.self, NoCommand<SecretsCommand>.self,
     ],
-    defaultSubcommand: NoCommand<SecretsCommand>.self, aliases: ["secret"])
+    defaultSubcommand: NoCommand<SecretsCommand>.self)
 
   struct Show: ParsableCommand {
     static let configuration = CommandConfiguration(

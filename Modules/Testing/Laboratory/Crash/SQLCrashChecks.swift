@@ -95,7 +95,7 @@ enum SQLCrashChecks {
   /// Returns all violations in the two databases; `session` must have the second one attached as `other`.
   static func problems(_ session: SQLiteSession) throws -> [String] {
     var found: [String] = []
-    func look(_ name: String, _ sql: String, isFine: (SQLiteRow) -> Bool = { _ in false }) throws {
+    func look(_ name: String, _ sql: String, isFine: (SQLRow) -> Bool = { _ in false }) throws {
       let rows = try session.query(sql).filter { !isFine($0) }
       guard let first = rows.first else { return }
       found.append("\(name): " + text(first) + (rows.count > 1 ? " and \(rows.count - 1) more" : ""))
@@ -127,7 +127,7 @@ enum SQLCrashChecks {
     return try rows.map { (try $0.get(0), try $0.get(1), try $0.get(2)) }
   }
 
-  private static func text(_ row: SQLiteRow) -> String {
+  private static func text(_ row: SQLRow) -> String {
     row.values.map(\.description).joined(separator: "|")
   }
 }

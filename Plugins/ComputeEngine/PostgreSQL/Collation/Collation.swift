@@ -51,12 +51,12 @@ package enum Collation {
   }
 
   /// Throws `.refusedParameter` for an invalid value of one of the two parameters.
-  static func check(_ name: String, _ value: String) throws(PostgreSQLError) {
+  static func check(_ name: String, _ value: String) throws(ServerError) {
     if name == localeParameter, value != linguistic, value != binary {
-      throw PostgreSQLError(.refusedParameter, name, "cannot be set to '\(value)'; use \(linguistic) or \(binary)")
+      throw ServerError(.refusedParameter, name, "cannot be set to '\(value)'; use \(linguistic) or \(binary)")
     }
     if name == versionParameter, value.wholeMatch(of: /[0-9]+(\.[0-9]+)+/) == nil {
-      throw PostgreSQLError(
+      throw ServerError(
         .refusedParameter, name, "cannot be set to '\(value)'; use the number that 'getconf GNU_LIBC_VERSION' prints")
     }
   }
@@ -66,7 +66,7 @@ package enum Collation {
   /// Returns the version of glibc, or nil if this machine lacks the locale; blocks for a few milliseconds.
   ///
   /// A new process answers, because this one keeps the C library and the locales that it has loaded.
-  static func installedVersion() throws(PostgreSQLError) -> String? {
+  static func installedVersion() throws(ServerError) -> String? {
     let lines = try PostgreSQLServer.shell(
       #"if [ "$(LC_ALL=$0 locale charmap 2>/dev/null)" = UTF-8 ]; then getconf GNU_LIBC_VERSION; fi"#, linguistic)
     return lines.first { $0.hasPrefix("glibc ") }.map { String($0.dropFirst(6)) }

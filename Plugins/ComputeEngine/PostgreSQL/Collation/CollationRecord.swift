@@ -53,7 +53,7 @@ extension CollationRecord {
   static func read(from files: VolumeFileSystem) throws -> CollationRecord? {
     guard let text = try files.text(ofRootFile: file) else { return nil }
     guard let record = CollationRecord(text: text) else {
-      throw PostgreSQLError(
+      throw ServerError(
         .unusableData, "the volume's file /\(file)", "has an unknown format; use the release that wrote it")
     }
     return record

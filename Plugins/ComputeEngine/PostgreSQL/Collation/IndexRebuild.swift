@@ -72,7 +72,7 @@ struct IndexRebuild {
         }
         progress.crashes.append(key)
         try CollationRecord.write(progress, to: files)
-        throw PostgreSQLError(
+        throw ServerError(
           .notStarted, "the collation of \(starter.cluster)",
           "the server has ended while it rebuilt the index with the OID \(index.oid) in database \(database.name); "
             + "start the cluster again, which leaves that index invalid once this has happened \(Self.crashesMax) times"

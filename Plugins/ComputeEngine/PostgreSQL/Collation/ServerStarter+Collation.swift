@@ -12,7 +12,7 @@ extension ServerStarter {
       ?? (engine.options.sortsAsAurora ? Collation.linguistic : Collation.binary)
     let version = locale == Collation.binary ? nil : try engine.options.collationVersion()
     guard version != nil || locale == Collation.binary else {
-      throw PostgreSQLError(
+      throw ServerError(
         .notInstalled, subject,
         "\(Collation.missingLocale), or set the parameter \(Collation.localeParameter) to \(Collation.binary)")
     }
@@ -33,7 +33,7 @@ extension ServerStarter {
     switch Collation.decide(record, installed: installed, requested: requested, isWriter: isWriter) {
     case .serve: return (record, nil)
     case .rebuild(let version): return (record, version)
-    case .refuse(let reason): throw PostgreSQLError(.notInstalled, subject, reason)
+    case .refuse(let reason): throw ServerError(.notInstalled, subject, reason)
     }
   }
 
@@ -54,7 +54,7 @@ extension ServerStarter {
       engine.collations.withLock { $0[cluster] = (record, version) }
       return record
     } catch let error as SQLError {
-      throw PostgreSQLError(
+      throw ServerError(
         .notStarted, subject,
         "the rebuild of the indexes has stopped: \(error.message); correct this on the machine, and start the cluster "
           + "again")

@@ -9,7 +9,7 @@ extension PostgreSQLEngine {
   /// The cluster's own servers are not affected. Calls for one cluster must not overlap.
   ///
   /// - Throws: `.refusedParameter` with PostgreSQL's explanation, or another code if the check could not be made.
-  package func check(parameters: [String: String], of cluster: String) throws(PostgreSQLError) {
+  package func check(parameters: [String: String], of cluster: String) throws(ServerError) {
     for (name, value) in parameters.sorted(by: { $0.key < $1.key }) { try ServerParameter.check(name, value) }
     let running = servers
     if running.contains(where: { $0.configuration.parameters == parameters }) { return }
@@ -27,24 +27,24 @@ extension PostgreSQLEngine {
     omitted += running.first?.installation.unsupported(among: unchanged, in: options.places) ?? []
     configuration.parameters = parameters.filter { !omitted.contains($0.key) }
     let server: PostgreSQLServer
-    do throws(PostgreSQLError) {
+    do throws(ServerError) {
       server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds)
     } catch {
       // A failure to bind is not blamed on the parameters, because another process may have taken the chosen port.
       guard error.code == .notStarted, !error.detail.contains("could not bind") else { throw error }
-      throw PostgreSQLError(
+      throw ServerError(
         .refusedParameter, "PostgreSQL does not start with this value", Self.causes(in: error.detail))
     }
     defer { server.stop() }
     do throws(SQLError) { try PQSession(server.ownTarget(), timeoutMilliseconds: 60_000).close() } catch {
-      throw PostgreSQLError(
+      throw ServerError(
         error.isAnswer ? .refusedParameter : .timedOut, "PostgreSQL accepts no connection with this value",
         error.message)
     }
   }
 
   /// Creates an empty database below `path`, and returns the configuration of a server for it.
-  private func trialConfiguration(in path: String, of cluster: String) throws(PostgreSQLError) -> ServerConfiguration {
+  private func trialConfiguration(in path: String, of cluster: String) throws(ServerError) -> ServerConfiguration {
     let version = hints.version(of: cluster)
     let places = [
       try PostgreSQLInstallation.find(version: version == 0 ? options.majorVersion : version, in: options.places)
@@ -64,7 +64,7 @@ extension PostgreSQLEngine {
       _ = try ChildProcess.run(chown, milliseconds: 60_000)
     }
     guard let port = ListeningAddress.freePort(on: "127.0.0.1") else {
-      throw PostgreSQLError(.notStarted, "the server that checks parameters", "no free port is available")
+      throw ServerError(.notStarted, "the server that checks parameters", "no free port is available")
     }
     var configuration = ServerConfiguration(
       "trial", dataDirectory: path + "/data", runDirectory: path, address: EngineAddress(host: "127.0.0.1", port: port),

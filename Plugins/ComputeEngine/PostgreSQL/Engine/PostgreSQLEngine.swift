@@ -40,16 +40,16 @@ public struct PostgreSQLEngine: ComputeEngine {
   ///   `directory` is not absolute.
   public init(
     at directory: String, mounter: any FileSystemMounter, options: PostgreSQLOptions = PostgreSQLOptions()
-  ) throws(PostgreSQLError) {
+  ) throws(ServerError) {
     parameters = try LiveParameters(options.parameters, check: ServerParameter.check)
     access = LiveAccess(parameters: options.parameters)
     guard options.superuser != ClusterRole.name else {
-      throw PostgreSQLError(
+      throw ServerError(
         .refusedParameter, "superuser",
         "the role name '\(ClusterRole.name)' is reserved for the cluster; choose another name")
     }
     guard directory.hasPrefix("/") else {
-      throw PostgreSQLError(
+      throw ServerError(
         .file, directory, "the path must be absolute, because the servers run in a different working directory")
     }
     self.directory = directory
@@ -77,7 +77,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   /// Creates or repairs the role `borealisadmin` on a writer; blocks.
   func makeRole(of cluster: String, on session: PQSession) throws(SQLError) {
     let password: String
-    do throws(PostgreSQLError) { password = try directories.clusterPassword(of: cluster) } catch {
+    do throws(ServerError) { password = try directories.clusterPassword(of: cluster) } catch {
       throw SQLError(.engine, "\(error)")
     }
     let verifier = try session.verifier(of: password, for: ClusterRole.name)

@@ -58,12 +58,6 @@ public struct PostgreSQLOptions: Sendable {
   /// left on device", and all commits wait once the disks are full. Set it when the nodes store their data in files, as
   /// `borealis up` does: for six copies on one disk, return one sixth of that disk.
   public var freeSpace: (@Sendable () -> MountCapacity)?
-  /// The former name of `freeSpace`.
-  @available(*, deprecated, renamed: "freeSpace")
-  public var room: (@Sendable () -> MountCapacity)? {
-    get { freeSpace }
-    set { freeSpace = newValue }
-  }
   /// The part of `freeSpace` that is reserved for the WAL.
   ///
   /// When less is free, statements that extend a table or index fail with "No space left on device", while commits,

@@ -190,7 +190,7 @@ private struct View {
     do throws(FileSystemError) { data = try files.lookup(ServedDatabase.folder, in: .root).inode } catch {
       guard error.code == .notFound else { throw error }
       guard overlay == nil else {
-        throw PostgreSQLError(.unusableData, "the volume", "does not contain a database yet; start a writer first")
+        throw ServerError(.unusableData, "the volume", "does not contain a database yet; start a writer first")
       }
       // The top directory of a new file system belongs to root, so an unprivileged process could not write to it.
       var change = AttributeChange()
@@ -216,7 +216,7 @@ private struct View {
       let file = FileOwner(mode: 0o600, uid: owner?.user ?? geteuid(), gid: owner?.group ?? getegid())
       _ = try files.create("standby.signal", in: data, .openExisting, owner: file)
       if let link = try files.tablespaces(.symbolicLink, in: data).first {
-        throw PostgreSQLError(
+        throw ServerError(
           .unusableData, "pg_tblspc/\(link.name)",
           "this tablespace is outside the volume, so a reader would overwrite the writer's files in it; move "
             + "its tables to pg_default (ALTER TABLE ALL IN TABLESPACE … SET TABLESPACE pg_default) and drop it")

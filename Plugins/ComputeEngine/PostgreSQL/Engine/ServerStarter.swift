@@ -80,7 +80,7 @@ struct ServerStarter: Sendable {
   func initialize(
     at path: String, password: String, in directory: String, _ account: ServerAccount?, places: [String], locale: String
   )
-    throws(PostgreSQLError)
+    throws(ServerError)
   {
     try PostgreSQLServer.initialize(
       at: path, superuser: engine.options.superuser, password: password, workDirectory: directory + "/initdb",
@@ -199,7 +199,7 @@ struct ServerStarter: Sendable {
   ///
   /// Transactions that were prepared after the last checkpoint are only in the WAL, so the required value is not known
   /// in advance. The retry uses the value in the control file, with which the WAL was written.
-  func launch(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(PostgreSQLError)
+  func launch(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(ServerError)
     -> PostgreSQLServer
   {
     let timeout = engine.options.startMilliseconds
@@ -246,7 +246,7 @@ struct ServerStarter: Sendable {
     }
     if case .reader(_, let writer) = storage {
       guard let writer else {
-        throw PostgreSQLError(
+        throw ServerError(
           .notStarted, "reader \(instance)", "the writer has not reported an address for streaming replication")
       }
       configuration.role = .standby(of: writer, authority: configuration.certificates?.authority)
@@ -263,7 +263,7 @@ struct ServerStarter: Sendable {
   ///
   /// - Parameter superuser: The superuser's new password, which a restored database needs, or nil to leave it
   ///   unchanged.
-  private func setPasswords(_ server: PostgreSQLServer, superuser: String?) throws(PostgreSQLError) {
+  private func setPasswords(_ server: PostgreSQLServer, superuser: String?) throws(ServerError) {
     let kept = try engine.directories.keptLogins(of: cluster)
     do throws(SQLError) {
       let session = try PQSession(server.ownTarget(for: .role))
@@ -286,7 +286,7 @@ struct ServerStarter: Sendable {
       }
     } catch {
       server.terminate()
-      throw PostgreSQLError(.notStarted, "the roles of \(cluster)", "could not set their passwords: \(error)")
+      throw ServerError(.notStarted, "the roles of \(cluster)", "could not set their passwords: \(error)")
     }
   }
 }

@@ -29,7 +29,7 @@ package struct PostgreSQLExport {
   package init(_ job: ExportJob) throws {
     guard let text = try job.text(of: Self.source + "/PG_VERSION"), let version = Int(text.prefix(while: \.isNumber))
     else {
-      throw PostgreSQLError(.unusableData, "the commit", "it precedes the database's creation; choose a later one")
+      throw ServerError(.unusableData, "the commit", "it precedes the database's creation; choose a later one")
     }
     self.job = job
     isStandby = try StandbyRecord.read(from: job.files) != nil
@@ -80,7 +80,7 @@ package struct PostgreSQLExport {
     )
     return outcome
   }
-  private func write(_ text: String, to name: String) throws(PostgreSQLError) {
+  private func write(_ text: String, to name: String) throws(ServerError) {
     try SystemFiles.write(text, to: "\(data)/\(name)", mode: 0o600, owner: owner)
   }
 
@@ -143,8 +143,8 @@ package struct PostgreSQLExport {
       while server.waitForEnd(milliseconds: 1000) == nil {}
       withExtendedLifetime(socket) {}
     }
-    func failure(_ what: String) -> PostgreSQLError {
-      PostgreSQLError(
+    func failure(_ what: String) -> ServerError {
+      ServerError(
         .notStarted, "the server that recovers the export",
         "\(what):\(log.lines.map { "\n  " + $0 }.joined())\nIf the log names a server parameter, override it with "
           + "--parameter NAME=VALUE. If it names a library or a locale, install that on this machine.")

@@ -18,7 +18,7 @@ enum ModelExtension {
     else { return nil }
     return ServerParameter(name: "extension_destdir", value: root(directory), reason: reason)
   }
-  static func write(for installation: PostgreSQLInstallation, in directory: String) throws(PostgreSQLError) {
+  static func write(for installation: PostgreSQLInstallation, in directory: String) throws(ServerError) {
     var folder = directory
     for name in ["extensions", "usr", "share", "postgresql", "\(installation.version)", "extension"] {
       folder += "/" + name

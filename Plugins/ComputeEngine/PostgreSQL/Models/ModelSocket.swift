@@ -17,7 +17,7 @@ final class ModelSocket: Sendable {
 
   private let listener: Int32
 
-  init(_ models: [InferenceModel], in directory: String, owner: ServiceUser?) throws(PostgreSQLError) {
+  init(_ models: [InferenceModel], in directory: String, owner: ServiceUser?) throws(ServerError) {
     let (short, path) = (try SocketDirectory(directory), directory + "/" + Self.name)
     var address = sockaddr_un()
     address.sun_family = sa_family_t(AF_UNIX)
@@ -38,7 +38,7 @@ final class ModelSocket: Sendable {
     guard isBound, chmod(path, 0o600) == 0, (try? SystemFiles.give(path, to: owner)) != nil, listen(listener, 1024) == 0
     else {
       defer { close(listener) }
-      throw PostgreSQLError(.file, path, "could not listen for calls of models: \(SystemFiles.reason())")
+      throw ServerError(.file, path, "could not listen for calls of models: \(SystemFiles.reason())")
     }
     self.listener = listener
     _ = WorkerThread("model socket") { Self.accept(on: listener, models) }

@@ -88,8 +88,8 @@ struct RewindHandler {
     record.pending = nil
     try record.write(to: files)
   }
-  private func failure(_ detail: String) -> PostgreSQLError {
-    PostgreSQLError(.notStarted, "the external replication of \(starter.cluster)", detail)
+  private func failure(_ detail: String) -> ServerError {
+    ServerError(.notStarted, "the external replication of \(starter.cluster)", detail)
   }
 
   // MARK: Slots and subscriptions

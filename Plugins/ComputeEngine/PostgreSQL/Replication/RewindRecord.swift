@@ -28,7 +28,7 @@ extension RewindRecord {
   static func read(from files: VolumeFileSystem) throws -> RewindRecord {
     guard let text = try files.text(ofRootFile: file) else { return RewindRecord() }
     guard let record = RewindRecord(text: text) else {
-      throw PostgreSQLError(
+      throw ServerError(
         .unusableData, "the volume's file /\(file)", "has an unknown format; use the release that wrote it")
     }
     return record

@@ -73,12 +73,12 @@ package struct DataRequirements: Sendable {
     }
   }
   /// Refuses a user's parameters if one of those in `changed` is too low for the data.
-  package func check(_ parameters: [String: String], changed: [String]) throws(PostgreSQLError) {
+  package func check(_ parameters: [String: String], changed: [String]) throws(ServerError) {
     let settings = ServerSettings(
       version: PostgreSQLInstallation.versions.upperBound, capacity: InstanceClass.localSmall.capacity)
     for parameter in try ServerParameter.table(settings, user: parameters) where changed.contains(parameter.name) {
       guard let (needed, reason) = shortfall(of: parameter.name, parameter.value) else { continue }
-      throw PostgreSQLError(
+      throw ServerError(
         .refusedParameter, parameter.name,
         "cannot be '\(parameter.value)' and must be at least '\(needed)', because \(reason); remove "
           + "those first (see pg_replication_slots and pg_prepared_xacts)")

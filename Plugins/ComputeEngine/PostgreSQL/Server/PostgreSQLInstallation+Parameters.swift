@@ -3,7 +3,7 @@ import BorealisSystem
 
 extension PostgreSQLInstallation {
   /// Throws `.refusedParameter` if a user may not set a parameter to a value.
-  package static func check(parameter name: String, _ value: String) throws(PostgreSQLError) {
+  package static func check(parameter name: String, _ value: String) throws(ServerError) {
     try ServerParameter.check(name, value)
   }
 
@@ -30,7 +30,7 @@ extension PostgreSQLInstallation {
     let key = [directory, fullVersion] + arguments
     if let known = Self.answers.withLock({ $0[key] }) { return known }
     var isAccepted = true
-    do throws(PostgreSQLError) {
+    do throws(ServerError) {
       _ = try ChildProcess.run(Program(path: program("postgres"), arguments: arguments), milliseconds: 20_000)
     } catch {
       guard error.detail.contains("FATAL:") else { return nil }
@@ -59,10 +59,10 @@ extension PostgreSQLInstallation {
 
 extension PostgreSQLEngine {
   /// Throws if a parameter is `unsupported` by the version with which a new database would be created; blocks.
-  func checkParametersOfNewDatabase() throws(PostgreSQLError) {
+  func checkParametersOfNewDatabase() throws(ServerError) {
     let installation = try PostgreSQLInstallation.find(version: options.majorVersion, in: options.places)
     guard let name = installation.unsupported(among: parameters.current, in: options.places).first else { return }
-    throw PostgreSQLError(
+    throw ServerError(
       .refusedParameter, name,
       "PostgreSQL \(installation.version) does not accept this parameter or its value; remove it")
   }

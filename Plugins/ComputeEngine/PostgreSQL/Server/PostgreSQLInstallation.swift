@@ -45,11 +45,11 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   /// Returns the supported installations, the unsupported ones, and the last error from querying a version.
   private static func discover(
     in places: [String]
-  ) -> (found: [PostgreSQLInstallation], others: [PostgreSQLInstallation], failure: PostgreSQLError?) {
+  ) -> (found: [PostgreSQLInstallation], others: [PostgreSQLInstallation], failure: ServerError?) {
     var found: [PostgreSQLInstallation] = []
-    var failure: PostgreSQLError?
+    var failure: ServerError?
     for place in places {
-      do throws(PostgreSQLError) { if let one = try inspect(place) { found.append(one) } } catch { failure = error }
+      do throws(ServerError) { if let one = try inspect(place) { found.append(one) } } catch { failure = error }
     }
     let usable = found.filter { versions.contains($0.version) }
     return (
@@ -60,7 +60,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   /// The results of `postgres --version`, which are cached because running the command would delay a failover.
   private static let known = Mutex<[String: (file: SystemFiles.Version, installation: PostgreSQLInstallation)]>([:])
 
-  private static func inspect(_ directory: String) throws(PostgreSQLError) -> PostgreSQLInstallation? {
+  private static func inspect(_ directory: String) throws(ServerError) -> PostgreSQLInstallation? {
     guard ["postgres", "initdb", "pg_controldata"].allSatisfy({ SystemFiles.isExecutable("\(directory)/\($0)") })
     else { return nil }
     let file = SystemFiles.version(of: directory + "/postgres")
@@ -69,13 +69,13 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
     if let file { known.withLock { $0[directory] = (file, installation) } }
     return installation
   }
-  private static func queryVersion(_ directory: String) throws(PostgreSQLError) -> PostgreSQLInstallation {
+  private static func queryVersion(_ directory: String) throws(ServerError) -> PostgreSQLInstallation {
     let lines = try ChildProcess.run(
       Program(path: directory + "/postgres", arguments: ["--version"]), milliseconds: 10_000)
     guard let full = lines.first?.split(separator: " ").first(where: { $0.first?.isNumber == true }),
       let major = Int(full.prefix(while: \.isNumber))
     else {
-      throw PostgreSQLError(
+      throw ServerError(
         .program, directory + "/postgres", "unexpected output from --version: \(lines.first ?? "(empty)")")
     }
     return PostgreSQLInstallation(directory: directory, version: major, fullVersion: String(full))
@@ -90,7 +90,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   ///   its version.
   public static func find(
     version: Int? = nil, in places: [String] = places
-  ) throws(PostgreSQLError) -> PostgreSQLInstallation {
+  ) throws(ServerError) -> PostgreSQLInstallation {
     let (found, others, failure) = discover(in: places)
     if let right = found.first(where: { version == nil || $0.version == version }) { return right }
     if let failure { throw failure }
@@ -98,7 +98,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
       let others =
         found.isEmpty
         ? "installed versions: none" : "installed versions: \(found.map(\.fullVersion).joined(separator: ", "))"
-      throw PostgreSQLError(
+      throw ServerError(
         .notInstalled, "PostgreSQL \(version)",
         "the database needs this version, which is not installed (\(others)); run 'apt-get install "
           + "postgresql-\(version)', or put its bin directory on the PATH of the cluster's process")
@@ -106,7 +106,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
     let range = "version \(versions.lowerBound) to \(versions.upperBound)"
     // If an unsupported version is installed, the advice names the package of a supported version, because the default
     // package may be the unsupported version.
-    throw PostgreSQLError(
+    throw ServerError(
       .notInstalled, "PostgreSQL",
       others.isEmpty
         ? "no server of \(range) is installed; run '\(installLine)'"

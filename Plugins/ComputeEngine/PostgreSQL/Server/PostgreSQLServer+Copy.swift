@@ -8,7 +8,7 @@ extension PostgreSQLServer {
   /// Creates a standby's data directory at `path` from this running server; blocks.
   ///
   /// - Throws: `.file`, `.timedOut`, or `.program` with the last lines of `pg_basebackup`.
-  package func copy(to path: String, milliseconds: UInt64 = 600_000) throws(PostgreSQLError) {
+  package func copy(to path: String, milliseconds: UInt64 = 600_000) throws(ServerError) {
     let owner = try ServiceUser.needed(configuration.serviceUser)
     try SystemFiles.makeDirectory(path, mode: 0o700, owner: owner)
     let address = configuration.address
@@ -38,10 +38,10 @@ extension PostgreSQLInstallation {
   package func run(
     _ name: String, _ arguments: [String], password: String, milliseconds: UInt64,
     while shouldContinue: @Sendable () -> Bool = { true }
-  ) throws(PostgreSQLError) -> [String] {
+  ) throws(ServerError) -> [String] {
     let path = program(name)
     guard SystemFiles.isExecutable(path) else {
-      throw PostgreSQLError(.notInstalled, path, "the program was not found; run '\(Self.installLine)'")
+      throw ServerError(.notInstalled, path, "the program was not found; run '\(Self.installLine)'")
     }
     let log = LastLines(Self.clientLinesKept)
     let child = try ChildProcess(
@@ -53,7 +53,7 @@ extension PostgreSQLInstallation {
         _ = child.waitForEnd(milliseconds: 2000)
         guard ending == .exited(0) else {
           let last = log.lines.suffix(8).map { "\n  " + $0 }.joined()
-          throw PostgreSQLError(.program, path, "\(ending)\(last)")
+          throw ServerError(.program, path, "\(ending)\(last)")
         }
         return log.lines
       }
@@ -61,7 +61,7 @@ extension PostgreSQLInstallation {
       guard isLate || !shouldContinue() else { continue }
       child.signal(SIGKILL)
       _ = child.waitForEnd(milliseconds: 1000)
-      throw PostgreSQLError(
+      throw ServerError(
         isLate ? .timedOut : .program, path, isLate ? "timed out after \(milliseconds) ms" : "was terminated")
     }
   }

@@ -27,7 +27,7 @@ extension PostgreSQLServer {
     at path: String, superuser: String = "postgres", password: String, workDirectory: String,
     serviceUser: String = "postgres", group: gid_t? = nil, places: [String] = PostgreSQLInstallation.places,
     locale: String = "C.UTF-8"
-  ) throws(PostgreSQLError) {
+  ) throws(ServerError) {
     let owner = try ServiceUser.needed(serviceUser).map {
       ServiceUser(name: $0.name, user: $0.user, group: group ?? $0.group)
     }
@@ -58,7 +58,7 @@ extension PostgreSQLServer {
     // that size atomically.
     let blockBytes = try ControlData(of: new, by: installation, owner)["Database block size"] ?? ""
     guard blockBytes == "\(blockSize)" else {
-      throw PostgreSQLError(
+      throw ServerError(
         .unusableData, installation.directory,
         "this server was built with a block size of \(blockBytes) bytes, but a cluster requires "
           + "\(blockSize); install a build with that block size"
@@ -72,7 +72,7 @@ extension PostgreSQLServer {
   /// killed during an access to its own mount, it could never exit, because the kernel would keep waiting for a reply
   /// from the threads that were killed.
   @discardableResult
-  static func shell(_ commands: String, _ arguments: String...) throws(PostgreSQLError) -> [String] {
+  static func shell(_ commands: String, _ arguments: String...) throws(ServerError) -> [String] {
     var program = Program(path: "/bin/sh", arguments: ["-c", commands] + arguments)
     program.environment = ["PATH=/usr/bin:/bin"]
     return try ChildProcess.run(program, milliseconds: 60_000)

@@ -24,9 +24,8 @@ extension PostgreSQLServer: RunningServer {
       """
     _ = try session.query(statement, parameters: [.text(address)])
   }
-  package func reload(parameters: [String: String], after loaded: [String: String]) throws(PostgreSQLError) -> [String]
-  {
-    func table(_ user: [String: String]) throws(PostgreSQLError) -> [ServerParameter] {
+  package func reload(parameters: [String: String], after loaded: [String: String]) throws(ServerError) -> [String] {
+    func table(_ user: [String: String]) throws(ServerError) -> [ServerParameter] {
       configuration.requirements.raise(
         try ServerParameter.table(settings, user: installation.supported(among: user, in: configuration.places)))
     }
@@ -39,7 +38,7 @@ extension PostgreSQLServer: RunningServer {
         fixed.insert(try row.get(0, as: String.self))
       }
     } catch {
-      throw PostgreSQLError(
+      throw ServerError(
         .program, "server of \(configuration.instance)", "could not be asked for its parameters: \(error)")
     }
     try reload(new)

@@ -58,10 +58,10 @@ package final class PostgreSQLServer: Sendable {
   package init(
     _ configuration: ServerConfiguration, startMilliseconds: UInt64 = 60_000,
     isWanted: @Sendable () -> Bool = { true }
-  ) throws(PostgreSQLError) {
+  ) throws(ServerError) {
     let data = configuration.dataDirectory
     guard let version = Int(configuration.dataFile("PG_VERSION").prefix { $0.isNumber }) else {
-      throw PostgreSQLError(.unusableData, data, "not a PostgreSQL data directory: the file PG_VERSION is missing")
+      throw ServerError(.unusableData, data, "not a PostgreSQL data directory: the file PG_VERSION is missing")
     }
     let owner: ServiceUser? =
       if let account = configuration.account { account.user } else { try ServiceUser.needed(configuration.serviceUser) }
@@ -137,7 +137,7 @@ package final class PostgreSQLServer: Sendable {
   private static func parameters(
     _ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation, _ settings: ServerSettings,
     _ files: ServerFiles
-  ) throws(PostgreSQLError) -> [ServerParameter] {
+  ) throws(ServerError) -> [ServerParameter] {
     var parameters = configuration.requirements.raise(
       try ServerParameter.table(
         settings, user: installation.supported(among: configuration.parameters, in: configuration.places))
@@ -153,8 +153,8 @@ package final class PostgreSQLServer: Sendable {
     return parameters
   }
   /// Rewrites the configuration file and makes the server reload it.
-  func reload(_ parameters: [ServerParameter]) throws(PostgreSQLError) {
-    try settingsFile.withLock { file throws(PostgreSQLError) in
+  func reload(_ parameters: [ServerParameter]) throws(ServerError) {
+    try settingsFile.withLock { file throws(ServerError) in
       var changed: SettingsFile = file
       changed.parameters = parameters
       try files.writeSettings(changed.all)
@@ -163,9 +163,9 @@ package final class PostgreSQLServer: Sendable {
     process.signal(SIGHUP)
   }
   /// Lets the server of a standby cluster stream from a host of its source, or stops that for nil.
-  func stream(from host: StandbySource.Host?) throws(PostgreSQLError) {
+  func stream(from host: StandbySource.Host?) throws(ServerError) {
     guard let source = configuration.source else { return }
-    try settingsFile.withLock { file throws(PostgreSQLError) in
+    try settingsFile.withLock { file throws(ServerError) in
       guard file.upstream?.host != host else { return }
       var changed: SettingsFile = file
       changed.upstream = nil
@@ -182,8 +182,8 @@ package final class PostgreSQLServer: Sendable {
   func applyCommitDelay() {
     // This reads from the volume, which can block, so no lock is held.
     let isAltered: Bool = alteredSettings.contains { $0.name.lowercased() == "commit_delay" }
-    do throws(PostgreSQLError) {
-      try settingsFile.withLock { file throws(PostgreSQLError) in
+    do throws(ServerError) {
+      try settingsFile.withLock { file throws(ServerError) in
         var changed: SettingsFile = file
         (changed.commitDelay, changed.hasAlteredDelay) = (commitDelay.withLock { $0.microseconds }, isAltered)
         if changed.all.map(\.value) != file.all.map(\.value), isRunning {
@@ -196,12 +196,12 @@ package final class PostgreSQLServer: Sendable {
       configuration.onLog("[\(getpid())] borealis WARNING:  commit_delay keeps its previous value: \(error)")
     }
   }
-  package func apply(_ rules: AccessRules) throws(PostgreSQLError) {
+  package func apply(_ rules: AccessRules) throws(ServerError) {
     try files.writeClientRules(rules, hasLDAP: rules.loginPort != nil && installation.hasLDAP)
     process.signal(SIGHUP)
   }
   /// Changes the databases that admit only the master user, if the server was started with a restriction.
-  func restrict(to databases: [Int]) throws(PostgreSQLError) { try files.writeRestriction(databases) }
+  func restrict(to databases: [Int]) throws(ServerError) { try files.writeRestriction(databases) }
   /// Makes the server reload its certificate, without affecting open connections.
   package func reloadCertificate() { process.signal(SIGHUP) }
 
@@ -218,7 +218,7 @@ package final class PostgreSQLServer: Sendable {
   /// This bound is needed because a standby that receives no WAL keeps polling for it, which looks like progress.
   private static let standbyTimeoutFactor: UInt64 = 5
 
-  private func waitForConnections(_ milliseconds: UInt64, _ isWanted: () -> Bool) throws(PostgreSQLError) {
+  private func waitForConnections(_ milliseconds: UInt64, _ isWanted: () -> Bool) throws(ServerError) {
     let pause = ThreadSignal()
     let begin = SystemClock.now
     // During the end-of-recovery checkpoint, the checkpointer and the mount's threads are bound to one CPU. Each page
@@ -249,7 +249,7 @@ package final class PostgreSQLServer: Sendable {
       if let ending = process.ending {
         // The last lines of the log may not have been read yet.
         _ = process.waitForEnd(milliseconds: 200)
-        throw PostgreSQLError(.notStarted, "server of \(configuration.instance)", "\(ending)\(logExcerpt)")
+        throw ServerError(.notStarted, "server of \(configuration.instance)", "\(ending)\(logExcerpt)")
       }
       progress.sample(SystemClock.now)
       let lastProgressAt =
@@ -269,7 +269,7 @@ package final class PostgreSQLServer: Sendable {
       guard isWanted, SystemClock.now < lastProgressAt.advanced(byMilliseconds: milliseconds) else {
         terminate()
         _ = process.waitForEnd(milliseconds: 2000)
-        throw PostgreSQLError(
+        throw ServerError(
           .timedOut, "server of \(configuration.instance)",
           isWanted
             ? "did not accept connections and made no progress for \(milliseconds) ms, so it was "
@@ -430,7 +430,7 @@ struct PostmasterFile: Hashable, Sendable {
 struct ControlData: Sendable {
   private let fields: [String: String]
 
-  init(of directory: String, by installation: PostgreSQLInstallation, _ owner: ServiceUser?) throws(PostgreSQLError) {
+  init(of directory: String, by installation: PostgreSQLInstallation, _ owner: ServiceUser?) throws(ServerError) {
     let lines = try ChildProcess.run(
       Program(path: installation.program("pg_controldata"), arguments: ["-D", directory], user: owner),
       milliseconds: 20_000)

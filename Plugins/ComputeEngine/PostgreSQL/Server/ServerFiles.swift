@@ -34,7 +34,7 @@ struct ServerFiles: Sendable {
   let passwords: String
   var leftovers: String { directory + Self.sharedMemoryFile }
 
-  init(_ configuration: ServerConfiguration, owner: ServiceUser?) throws(PostgreSQLError) {
+  init(_ configuration: ServerConfiguration, owner: ServiceUser?) throws(ServerError) {
     self.configuration = configuration
     self.owner = owner
     directory = configuration.runDirectory + "/server"
@@ -74,20 +74,20 @@ struct ServerFiles: Sendable {
   /// Returns a short path for a directory with a socket.
   static func temporaryPath() -> String { temporaryPrefix + String(UInt64.random(in: 0...UInt64.max), radix: 16) }
   /// Creates a directory at a path from `temporaryPath()`, and a link through which `removeLeftovers` finds it.
-  static func makeTemporaryDirectory(_ path: String, notedIn directory: String) throws(PostgreSQLError) {
+  static func makeTemporaryDirectory(_ path: String, notedIn directory: String) throws(ServerError) {
     // The link is created first, so that a crash cannot leave a directory that no link refers to.
     guard symlink(path, directory + socketLink) == 0 else {
-      throw PostgreSQLError(
+      throw ServerError(
         .file, directory + socketLink, "could not create the symbolic link: \(SystemFiles.reason())")
     }
     // Another user could read the link and create the directory first, so an existing directory is an error.
     guard mkdir(path, 0o700) == 0 else {
-      throw PostgreSQLError(.file, path, "could not create the directory: \(SystemFiles.reason())")
+      throw ServerError(.file, path, "could not create the directory: \(SystemFiles.reason())")
     }
   }
 
   /// Writes all configuration files, and prepares the socket directory.
-  func write(_ parameters: [ServerParameter], hasLDAP: Bool) throws(PostgreSQLError) {
+  func write(_ parameters: [ServerParameter], hasLDAP: Bool) throws(ServerError) {
     try SystemFiles.makeOwnDirectory(directory)
     if hasTemporarySocket { try Self.makeTemporaryDirectory(socketDirectory, notedIn: directory) }
     // The server can write to the socket directory and could replace any file there, so this process stores its own
@@ -106,7 +106,7 @@ struct ServerFiles: Sendable {
     for key in StandbySource.fileKeys { unlink(passwords + "-" + key) }
   }
   /// Gives the server's user its own copies of the files with which it logs in to a source, and returns their paths.
-  func writeCredentials(for source: StandbySource) throws(PostgreSQLError) -> [String: String] {
+  func writeCredentials(for source: StandbySource) throws(ServerError) -> [String: String] {
     var paths: [String: String] = ["passfile": passwords]
     let password: String = (source.password ?? "").escaping(":\\", with: "\\")
     try SystemFiles.write("*:*:*:*:\(password)\n", to: passwords, mode: 0o600, owner: owner)
@@ -120,7 +120,7 @@ struct ServerFiles: Sendable {
   ///
   /// Every server preloads the library if it is installed, because a proxy can be added at any time. The version's
   /// variable turns on the access checks of a managed cluster.
-  func prepareManaged(version: Int) throws(PostgreSQLError) -> [String] {
+  func prepareManaged(version: Int) throws(ServerError) -> [String] {
     let link = "\(directory)/\(Self.topologyLink)"
     unlink(link)
     guard let topology = configuration.access.topologyFile else {
@@ -128,7 +128,7 @@ struct ServerFiles: Sendable {
       return AccessLibrary.path.flatMap { try? preload($0) } ?? []
     }
     guard symlink(topology, link) == 0 else {
-      throw PostgreSQLError(.file, link, "could not create the symbolic link: \(SystemFiles.reason())")
+      throw ServerError(.file, link, "could not create the symbolic link: \(SystemFiles.reason())")
     }
     guard let library = AccessLibrary.path else {
       configuration.onLog(
@@ -141,10 +141,10 @@ struct ServerFiles: Sendable {
   /// Lists the restricted databases, and returns the environment variable with which the `AccessLibrary` enforces that.
   ///
   /// - Parameter environment: The result of `prepareManaged`.
-  func prepareRestriction(besides environment: [String]) throws(PostgreSQLError) -> [String] {
+  func prepareRestriction(besides environment: [String]) throws(ServerError) -> [String] {
     guard let restriction = configuration.restriction else { return [] }
     guard environment.contains(where: { $0.hasPrefix("LD_PRELOAD=") }) else {
-      throw PostgreSQLError(
+      throw ServerError(
         .notInstalled, AccessLibrary.name,
         "is needed to keep clients out of a database whose indexes have not been rebuilt; build it with `make tool`, "
           + "and keep it beside the program")
@@ -153,25 +153,25 @@ struct ServerFiles: Sendable {
     return ["BOREALIS_RESTRICTED_DATABASES=\(restrictedDatabases)"]
   }
   /// Replaces the list of the restricted databases, which a running server reads at each login.
-  func writeRestriction(_ databases: [Int]) throws(PostgreSQLError) {
+  func writeRestriction(_ databases: [Int]) throws(ServerError) {
     guard let reason = configuration.restriction?.reason else { return }
     try put(reason + "\n" + databases.map { "\($0)\n" }.joined(), restrictedDatabases + ".next")
     try SystemFiles.move(restrictedDatabases + ".next", to: restrictedDatabases)
   }
-  private func preload(_ library: String) throws(PostgreSQLError) -> [String] {
+  private func preload(_ library: String) throws(ServerError) -> [String] {
     // The dynamic linker would ignore an empty library, and the server would run without its access checks.
     let contents = Files.bytes(of: library)
-    guard !contents.isEmpty else { throw PostgreSQLError(.file, library, "the file is empty or cannot be read") }
+    guard !contents.isEmpty else { throw ServerError(.file, library, "the file is empty or cannot be read") }
     // The library is copied, because the server's OS user may have no access to the installed file.
     try SystemFiles.write(contents, to: "\(directory)/\(AccessLibrary.name)", mode: 0o755)
     return ["LD_PRELOAD=./\(AccessLibrary.name)"]
   }
   /// Replaces the configuration file, which a running server may read at any time.
-  func writeSettings(_ parameters: [ServerParameter]) throws(PostgreSQLError) {
+  func writeSettings(_ parameters: [ServerParameter]) throws(ServerError) {
     try put(text(of: parameters), settings + ".next")
     try SystemFiles.move(settings + ".next", to: settings)
   }
-  private func put(_ text: String, _ path: String) throws(PostgreSQLError) {
+  private func put(_ text: String, _ path: String) throws(ServerError) {
     try SystemFiles.write(text, to: path, mode: 0o600)
     try SystemFiles.share(path, with: owner)
   }
@@ -237,7 +237,7 @@ struct ServerFiles: Sendable {
   }
 
   /// Replaces `pg_hba.conf`, which a running server may read at any time.
-  func writeClientRules(_ access: AccessRules, hasLDAP: Bool) throws(PostgreSQLError) {
+  func writeClientRules(_ access: AccessRules, hasLDAP: Bool) throws(ServerError) {
     // The servers may run under a numeric user ID that only this cluster uses. Such an ID has no OS account name, which
     // peer authentication needs. `trust` is used instead, which is safe because only that user and root can access the
     // socket.

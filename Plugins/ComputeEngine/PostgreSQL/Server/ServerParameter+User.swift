@@ -73,7 +73,7 @@ extension ServerParameter {
   /// - Throws: `.refusedParameter`, with the name of the parameter and the reason.
   static func table(
     _ settings: ServerSettings, user: [String: String]
-  ) throws(PostgreSQLError) -> [ServerParameter] {
+  ) throws(ServerError) -> [ServerParameter] {
     var all = table(settings)
     for (name, value) in user.sorted(by: { $0.key < $1.key }) {
       try check(name, value)
@@ -113,24 +113,24 @@ extension ServerParameter {
     return all
   }
   /// Throws `.refusedParameter` if a user may not set a parameter to a value.
-  static func check(_ name: String, _ value: String) throws(PostgreSQLError) {
+  static func check(_ name: String, _ value: String) throws(ServerError) {
     guard isName(name) else {
-      throw PostgreSQLError(.refusedParameter, "'\(name)'", "invalid parameter name; use a name such as 'work_mem'")
+      throw ServerError(.refusedParameter, "'\(name)'", "invalid parameter name; use a name such as 'work_mem'")
     }
     guard !value.utf8.contains(where: { $0 < 32 || $0 == 127 }) else {
-      throw PostgreSQLError(.refusedParameter, name, "the value contains a control character; remove it")
+      throw ServerError(.refusedParameter, name, "the value contains a control character; remove it")
     }
     try Collation.check(name, value)
     if let reason = managed[name] {
-      throw PostgreSQLError(
+      throw ServerError(
         .refusedParameter, name, "this parameter is managed by the cluster (\(reason)); remove it from the parameters")
     }
     if let rule = constrained.first(where: { $0.name == name }), !rule.allowed.contains(value.lowercased()) {
-      throw PostgreSQLError(
+      throw ServerError(
         .refusedParameter, name, "cannot be set to '\(value)' because \(rule.reason); use \(rule.allowed[0])")
     }
     if let rule = least.first(where: { $0.name == name }), let number = Int(value), number < rule.value {
-      throw PostgreSQLError(
+      throw ServerError(
         .refusedParameter, name, "cannot be set below \(rule.value) because \(rule.reason)")
     }
   }

@@ -88,13 +88,13 @@ struct BaseBackup {
     let deadline: ContinuousClock.Instant = .now + Self.silence
     return try session.nextResult { .now < deadline && (try? check()) != nil }
   }
-  private func position(in rows: [[String]]?) throws(PostgreSQLError) -> (position: UInt64, timeline: UInt64) {
+  private func position(in rows: [[String]]?) throws(ServerError) -> (position: UInt64, timeline: UInt64) {
     guard let row = rows?.first, row.count == 2, let position = WALPosition.parse(row[0]), let timeline = UInt64(row[1])
     else { throw failure("has not reported the position of its base backup") }
     return (position, timeline)
   }
-  private func failure(_ detail: String) -> PostgreSQLError {
-    PostgreSQLError(.unusableData, "the source \(source.title)", detail)
+  private func failure(_ detail: String) -> ServerError {
+    ServerError(.unusableData, "the source \(source.title)", detail)
   }
 }
 

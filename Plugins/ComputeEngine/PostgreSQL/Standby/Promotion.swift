@@ -87,7 +87,7 @@ extension PostgreSQLEngine {
   package func beginPromotion(isForced: Bool, onWait: (String) -> Void) throws -> String {
     guard let source = standby.withLock({ $0?.source }), let server = servers.last(where: \.isRunning),
       let files = standby.withLock({ $0?.files })
-    else { throw PostgreSQLError(.notStarted, "the standby", "is not running; `borealis events` shows why") }
+    else { throw ServerError(.notStarted, "the standby", "is not running; `borealis events` shows why") }
     let session: PQSession = try PQSession(server.ownTarget(for: .role))
     var (last, deadline): (String, ContinuousClock.Instant) = ("", .now)
     while true {

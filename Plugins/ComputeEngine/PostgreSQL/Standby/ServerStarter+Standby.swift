@@ -48,7 +48,7 @@ extension ServerStarter {
     let owner: FileOwner = FileOwner(mode: 0o600, uid: user?.user ?? geteuid(), gid: user?.group ?? getegid())
     switch StandbyRecord.plan(facts) {
     case .serve: return nil
-    case .refuse(let reason): throw PostgreSQLError(.unusableData, "the volume of \(cluster)", reason)
+    case .refuse(let reason): throw ServerError(.unusableData, "the volume of \(cluster)", reason)
     case .endRecovery(let isRewound):
       if isRewound { try RewindRecord(pending: .detach).write(to: files) }
       try prepareFiles(files, signal: "recovery.signal", owner)
@@ -94,7 +94,7 @@ extension ServerStarter {
   {
     let subject: String = "the copy of \(mode.source.title)"
     guard let survey = mode.survey else {
-      throw PostgreSQLError(.unusableData, subject, "is missing; start the cluster with --copy-again")
+      throw ServerError(.unusableData, subject, "is missing; start the cluster with --copy-again")
     }
     let (target, limit): (CopiedDirectory, GrowthLimit?) = (try .init(on: files, owner: owner), .init(engine.options))
     limit?.begin()
@@ -114,7 +114,7 @@ extension ServerStarter {
     do { try BaseBackup(source: mode.source, target: target, check: check, onProgress: show).run() } catch let error
       as SQLError
     {
-      throw PostgreSQLError(
+      throw ServerError(
         .notStarted, subject, "was interrupted: \(error.message); correct that, and repeat the command to continue")
     }
     // The version and the database cannot change at once, so no server may start on what a crash in between leaves.
@@ -146,7 +146,7 @@ extension ServerStarter {
     return try launchRecovery(configuration, on: storage)
   }
   /// Starts a server that replays the source's WAL, up to any record that it is known to fail at.
-  private func launchRecovery(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(PostgreSQLError)
+  private func launchRecovery(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(ServerError)
     -> PostgreSQLServer
   {
     var (configuration, attempts): (ServerConfiguration, Int) = (configuration, 0)
@@ -176,7 +176,7 @@ extension ServerStarter {
     guard let recorded = try CollationRecord.read(from: files)?.version,
       try recorded != engine.options.collationVersion()
     else { return }
-    throw PostgreSQLError(
+    throw ServerError(
       .notInstalled, "the collation of \(cluster)",
       "the copy needs the locale \(Collation.linguistic) of glibc \(recorded), which this machine lacks; give it the "
         + "source's version, and if that has changed, \(StandbyWatch.copyRemedy)")
@@ -207,7 +207,7 @@ extension ServerStarter {
     let owner: ServiceUser? = try configuration.account?.user ?? ServiceUser.needed(configuration.serviceUser)
     let control: ControlData = try ControlData(of: configuration.dataDirectory, by: server.installation, owner)
     guard !server.isRunning, control["Database cluster state"] == "shut down" else {
-      throw PostgreSQLError(.notStarted, "the recovery of \(cluster)", "has not ended\(server.logExcerpt)")
+      throw ServerError(.notStarted, "the recovery of \(cluster)", "has not ended\(server.logExcerpt)")
     }
     if control["Data page checksum version"] != "0" {
       let arguments: [String] = ["--disable", "-D", configuration.dataDirectory]

@@ -67,25 +67,25 @@ package struct SourceSurvey {
         source: source, session: session, local: AdminClient(server.ownTarget(for: .role)))
       let outcome: Outcome = try survey.examine()
       guard survey.obstacles.isEmpty else {
-        throw PostgreSQLError(
+        throw ServerError(
           .unusableData, subject, "nothing was copied" + survey.obstacles.map { "\n  - " + $0 }.joined())
       }
       return outcome
     } catch let error as SQLError {
-      throw PostgreSQLError(
+      throw ServerError(
         .notStarted, subject,
         "\(error.message); check the URI and the password. Its user needs the attribute REPLICATION, and pg_hba.conf "
           + "must admit it both for replication and to the database of the URI")
     }
   }
-  private static func startServer(version: Int, in work: String) throws(PostgreSQLError) -> PostgreSQLServer {
+  private static func startServer(version: Int, in work: String) throws(ServerError) -> PostgreSQLServer {
     guard PostgreSQLInstallation.versions.contains(version) else {
-      throw PostgreSQLError(
+      throw ServerError(
         .notInstalled, "the source", "has the unsupported version \(version); use `borealis cutover` or a dump")
     }
     let places: [String] = [try PostgreSQLInstallation.find(version: version).directory]
     guard mkdir(work, 0o711) == 0, chmod(work, 0o711) == 0 else {
-      throw PostgreSQLError(.file, work, "could not create the directory: \(SystemFiles.reason())")
+      throw ServerError(.file, work, "could not create the directory: \(SystemFiles.reason())")
     }
     let password: String = ServerDirectories.randomPassword()
     try PostgreSQLServer.initialize(

@@ -51,7 +51,7 @@ struct StandbyMonitor {
     let before: StandbySource.Host? = watch.upstream
     let state: ExternalReplication = watch.observe(seen, at: SystemClock.now)
     if watch.upstream != before { server.replication.standbyLog.withLock { $0.finalError = nil } }
-    do throws(PostgreSQLError) { try server.stream(from: watch.upstream) } catch {
+    do throws(ServerError) { try server.stream(from: watch.upstream) } catch {
       server.configuration.onLog("[\(getpid())] borealis WARNING:  the standby restarts, because \(error)")
       server.beginStop()
     }

@@ -61,7 +61,7 @@ extension StandbyRecord {
   static func read(from files: VolumeFileSystem) throws -> (record: StandbyRecord, superuser: String)? {
     guard let text = try files.text(ofRootFile: file) else { return nil }
     guard let record = allCases.first(where: { text.hasPrefix($0.text(superuser: "")) }) else {
-      throw PostgreSQLError(
+      throw ServerError(
         .unusableData, "the volume's file /\(file)", "has an unknown format; use the release that wrote it")
     }
     return (record, String(text.dropFirst(record.text(superuser: "").count)))

@@ -30,10 +30,10 @@ package struct StandbySource: Sendable {
   /// Parses a connection string or URI.
   ///
   /// - Parameter isFromUser: Whether libpq completes the text from its environment variables and its password file.
-  package init(_ text: String, slot: String?, isFromUser: Bool) throws(PostgreSQLError) {
+  package init(_ text: String, slot: String?, isFromUser: Bool) throws(ServerError) {
     // No error quotes the text, and the message of libpq is not requested, because either could reveal a password.
-    func invalid(_ reason: String) -> PostgreSQLError { PostgreSQLError(.refusedParameter, "the source", reason) }
-    let syntax: PostgreSQLError = invalid(
+    func invalid(_ reason: String) -> ServerError { ServerError(.refusedParameter, "the source", reason) }
+    let syntax: ServerError = invalid(
       "write it like postgresql://USER@HOST:PORT/DATABASE, with a TCP host, and percent-encode special characters")
     guard let given = Self.values(of: PQconninfoParse(text, nil)), given["dbname"]?.contains("@") != true else {
       throw syntax

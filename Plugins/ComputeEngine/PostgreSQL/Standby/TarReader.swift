@@ -16,7 +16,7 @@ struct TarReader {
   /// Whether the stream so far ends with a whole entry.
   var isBetweenEntries: Bool { header.isEmpty && remaining == 0 && padding == 0 }
 
-  mutating func read(_ bytes: ArraySlice<UInt8>) throws(PostgreSQLError) -> [Part] {
+  mutating func read(_ bytes: ArraySlice<UInt8>) throws(ServerError) -> [Part] {
     var (rest, parts): (ArraySlice<UInt8>, [Part]) = (bytes, [])
     func take(_ count: Int) -> ArraySlice<UInt8> {
       defer { rest = rest.dropFirst(count) }
@@ -39,7 +39,7 @@ struct TarReader {
     return parts
   }
 
-  private mutating func beginEntry() throws(PostgreSQLError) -> [Part] {
+  private mutating func beginEntry() throws(ServerError) -> [Part] {
     // Blocks of zeros end the archive.
     guard header.contains(where: { $0 != 0 }) else { return [] }
     let name: String = String(decoding: header[..<100].prefix { $0 != 0 }, as: UTF8.self)
@@ -48,14 +48,14 @@ struct TarReader {
     // The checksum treats its own field as spaces.
     let sum: UInt64 = (header[..<148] + header[156...]).reduce(8 * 32) { $0 + UInt64($1) }
     guard number(148..<156) == sum, let size = number(124..<136), !components.isEmpty, !components.contains("..") else {
-      throw PostgreSQLError(.unusableData, "the source's base backup", "has an invalid entry; start the cluster again")
+      throw ServerError(.unusableData, "the source's base backup", "has an invalid entry; start the cluster again")
     }
     switch header[156] {
     case UInt8(ascii: "5"): return [.directory(path)]
     case UInt8(ascii: "0"):
       (remaining, padding) = (size, Int((0 &- size) % UInt64(Self.blockBytes)))
       return [.file(path, size: size)] + (size == 0 ? [.endOfFile] : [])
-    default: throw PostgreSQLError(.unusableData, "the source's \(path)", "is a link; drop that tablespace or link")
+    default: throw ServerError(.unusableData, "the source's \(path)", "is a link; drop that tablespace or link")
     }
   }
   /// Reads an octal field, or a binary one, which a file of 8 GiB or more has.

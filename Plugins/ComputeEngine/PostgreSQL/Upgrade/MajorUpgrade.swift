@@ -47,7 +47,7 @@ struct MajorUpgrade {
     try Self.cleanUp(files)
     let collation: CollationRecord? = try starter.checkCollation(files, isWriter: true, mayRebuild: false).record
     guard collation?.isSettled != false else {
-      throw PostgreSQLError(
+      throw ServerError(
         .unusableData, "the database",
         "has invalid indexes, which pg_upgrade would lose; rebuild or drop those that `borealis check` lists")
     }
@@ -72,11 +72,11 @@ struct MajorUpgrade {
   private func build(on mount: String, in directory: String, _ account: ServerAccount?, locale: String) throws {
     let (old, new) = ("\(mount)/\(ServedDatabase.folder)", "\(mount)/\(Self.otherFolder)")
     guard !mount.contains(where: "\"$`\\\n".contains) else {
-      throw PostgreSQLError(.file, mount, "pg_upgrade passes this path to a shell; move the cluster to a plainer path")
+      throw ServerError(.file, mount, "pg_upgrade passes this path to a shell; move the cluster to a plainer path")
     }
     let version = Int(try PostgreSQLServer.shell(#"cat "$0/PG_VERSION""#, old).first ?? "") ?? 0
     guard version < target.version else {
-      throw PostgreSQLError(.unusableData, "the database", "already has version \(version)")
+      throw ServerError(.unusableData, "the database", "already has version \(version)")
     }
     let source = try PostgreSQLInstallation.find(version: version, in: starter.engine.options.places)
     onProgress("creating the catalogs of PostgreSQL \(target.version)")
@@ -104,7 +104,7 @@ struct MajorUpgrade {
 
   /// Creates a directory with a configuration file for each version; its path is short enough for Unix sockets.
   private func prepareWork(in directory: String, for installations: [PostgreSQLInstallation], owner: ServiceUser?)
-    throws(PostgreSQLError) -> String
+    throws(ServerError) -> String
   {
     let work = ServerFiles.temporaryPath()
     ServerFiles.removeLeftovers(notedIn: directory + "/server")
@@ -126,7 +126,7 @@ struct MajorUpgrade {
   }
 
   /// Runs `pg_upgrade`, and includes its report files in any error, because they are deleted afterwards.
-  private func runToEnd(_ program: Program, reportsBelow folders: [String]) throws(PostgreSQLError) {
+  private func runToEnd(_ program: Program, reportsBelow folders: [String]) throws(ServerError) {
     let output = Guarded<[String]>([])
     let child = try ChildProcess(program) { [onProgress] line in
       output.withLock { $0 = $0.suffix(40) + [line] }
@@ -159,7 +159,7 @@ struct MajorUpgrade {
         "PostgreSQL \(target.fullVersion) does not know a column option that the current server writes; install a minor "
         + "version of PostgreSQL \(target.version) that was released no earlier than the current server, and try again"
     }
-    throw PostgreSQLError(
+    throw ServerError(
       .program, "pg_upgrade", cause + ":" + (failureLines + (reports ?? [])).map { "\n  " + $0 }.joined())
   }
 }
