@@ -211,4 +211,4 @@ setup-s3: ; @$(INSTALL) server minio
 setup-sysbench: ; @$(INSTALL) sysbench
 
 clean:
-	rm -rf .build .build-* Tests/Released/client/.build
+	rm -rf .build .build-*

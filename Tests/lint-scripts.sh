@@ -14,7 +14,7 @@ exempt=(
   Tests/EndToEnd/Machines/{hosts,nodes,regions,run}.py
   Tests/EndToEnd/support/{hosts,relay,sessions}.py
   Tests/EndToEnd/Package/{first-hour,three-hosts}.sh
-  Tests/Released/{cli-compat,client,run}.sh
+  Tests/Released/run.sh
   Tests/EndToEnd/Time/rounds.py
   Tests/EndToEnd/mount-stress.sh
 )

@@ -1,100 +1,93 @@
 #!/usr/bin/env python3
-"""Checks that a build accepts every command and option in the help texts of the released versions.
+"""commands.py BINARY: checks that the tool has every command and option that the manual of the last release shows.
 
-commands.py BINARY           compares the build with every help-*.jsonl beside this script.
-commands.py --record BINARY  prints the help texts of a build, one command on each line, for a new release.
-
-The program borealis-lab must be beside BINARY. The check fails if a command, an option, one of its names or one of its
-listed values is gone, if a default has changed, or if a command needs an argument that it did not need before. The
-wording may change, and deprecated commands and options may be hidden.
+One may be missing if the changelog has named it in backticks since that release, as in `borealis bench` or
+`borealis restore --at`.
 """
 
 import json
+import re
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-Json = dict[str, Any]
-# The defaults of these options can depend on the machine: its temporary folder, and its number of CPUs.
-COMPUTED_DEFAULTS = {"--directory", "--threads"}
+sys.dont_write_bytecode = True
+from release import VERSION, changelog_names, extract
+
+Command = dict[str, Any]
+# The program as a word of its own, and its arguments up to the end of the shell command.
+CALL = re.compile(r"""(?:^|[\s(])borealis((?: +(?:"[^"]*"|'[^']*'|[^\s"'|;&#)]+)+)+)""")
 
 
-def describe(program: Path) -> Json:
-    dump = subprocess.run([program, "--experimental-dump-help"], check=True, stdout=subprocess.PIPE)
-    return json.loads(dump.stdout)["command"]
+def calls(text: str) -> Iterator[list[str]]:
+    """The arguments of each call of the tool in a shell script, without comments and quoted texts."""
+    for line in text.replace("\\\n", " ").splitlines():
+        for arguments in CALL.findall(re.sub(r"(?:^|\s)#.*", "", line)):
+            yield re.sub(r""""[^"]*"|'[^']*'""", "TEXT", arguments).partition(" -- ")[0].split()
 
 
-def walk(command: Json, path: str) -> Iterator[tuple[str, Json]]:
-    yield path, {key: value for key, value in command.items() if key not in ("subcommands", "superCommands")}
-    for subcommand in command.get("subcommands", []):
-        for name in [subcommand["commandName"], *subcommand.get("aliases", [])]:
-            yield from walk(subcommand, f"{path} {name}")
+def documented(path: Path) -> Iterator[list[str]]:
+    """The calls in a script, or in the shell blocks and the inline code of a page."""
+    text = path.read_text()
+    if path.suffix == ".sh":
+        yield from calls(text)
+        return
+    for block in re.findall(r"(?s)```(?:sh|bash|console)\n(.*?)```", text):
+        yield from calls(block)
+    for code in re.findall(r"`([^`]+)`", re.sub(r"(?s)```.*?```", "", text)):
+        yield from calls(" ".join(code.split()))
 
 
-def commands(binary: Path) -> dict[str, Json]:
-    """All commands by their paths, with those of borealis-lab in place of their placeholders."""
-    laboratory = dict(walk(describe(binary.with_name("borealis-lab")), "borealis"))
-    found = dict(walk(describe(binary), "borealis"))
-    forwarded = {path for path in found if path not in ("borealis", "borealis help")}
-    return found | {path: one for path, one in laboratory.items() if " ".join(path.split()[:2]) in forwarded}
+def subcommand(command: Command, name: str | None) -> Command | None:
+    children = command.get("subcommands", [])
+    return next((one for one in children if name in [one["commandName"], *one.get("aliases", [])]), None)
 
 
-def arguments(command: Json) -> dict[str, Json]:
-    """The arguments of a command by each of their names, or by their positions."""
-    listed = command.get("arguments", [])
-    positional = [one for one in listed if one["kind"] == "positional"]
-    found = {f"argument {number}": one for number, one in enumerate(positional, 1)}
-    for one in listed:
-        found |= {("--" if name["kind"] == "long" else "-") + name["name"]: one for name in one.get("names", [])}
-    return found
+def options(command: Command) -> set[str]:
+    names = [name for one in command.get("arguments", []) for name in one.get("names", [])]
+    own = {f"--{name['name']}" for name in names if name["kind"] == "long"}
+    default = subcommand(command, command.get("defaultSubcommand"))
+    return own | (options(default) if default else set())
 
 
-def differences(released: Json, current: Json) -> Iterator[str]:
-    if released.get("defaultSubcommand") not in (None, current.get("defaultSubcommand")):
-        yield "the default subcommand has changed"
-    before, now = arguments(released), arguments(current)
-    for name, old in before.items():
-        if not (new := now.get(name)):
-            yield f"{name} was removed"
-            continue
-        if new["kind"] != old["kind"]:
-            yield f"{name} has changed from {old['kind']} to {new['kind']}"
-        if old["isOptional"] and not new["isOptional"]:
-            yield f"{name} has become required"
-        if old["isRepeating"] and not new["isRepeating"]:
-            yield f"{name} can no longer be repeated"
-        if new.get("allValues") and (lost := set(old.get("allValues", [])) - set(new["allValues"])):
-            yield f"{name} no longer accepts {', '.join(sorted(lost))}"
-        if old.get("defaultValue") not in (None, new.get("defaultValue")) and name not in COMPUTED_DEFAULTS:
-            yield f"the default of {name} has changed from {old['defaultValue']} to {new.get('defaultValue')}"
-    known = [now[name] for name in before if name in now]
-    yield from (
-        f"the new {name} is required" for name, one in now.items() if one not in known and not one["isOptional"]
-    )
+def missing(tool: Command, words: list[str]) -> Iterator[str]:
+    """The command of a call if the tool lacks it, and otherwise each option that this command lacks."""
+    command, path = tool, "borealis"
+    for word in words:
+        # The manual writes a placeholder in capitals, and a directory as a path.
+        if not command.get("subcommands") or not re.fullmatch(r"[a-z][a-z-]*", word):
+            break
+        path += f" {word}"
+        if not (child := subcommand(command, word)):
+            yield path
+            return
+        command = child
+    if command is not tool or words[0].startswith("-"):
+        shown = re.findall(r"(?<![\w-])--[a-z][a-z0-9-]*", " ".join(words))
+        yield from (f"{path} {option}" for option in shown if option not in options(command))
 
 
-def main(words: list[str]) -> int:
-    is_recording = words[:1] == ["--record"]
-    if len(words) != 1 + is_recording:
+def main(arguments: list[str]) -> int:
+    if len(arguments) != 1:
         sys.exit(__doc__)
-    current = commands(Path(words[-1]).resolve())
-    if is_recording:
-        print(*(json.dumps([path, command], sort_keys=True) for path, command in sorted(current.items())), sep="\n")
-        return 0
-    lists = sorted(Path(__file__).parent.glob("help-*.jsonl"))
-    releases = {one.name: dict(map(json.loads, one.read_text().splitlines())) for one in lists}
-    if not releases or not all(releases.values()):
-        sys.exit("the released help texts are missing or empty")
-    failed = False
-    for name, released in releases.items():
-        problems = [f"{path}: the command was removed" for path in released if path not in current]
-        for path in sorted(released.keys() & current.keys()):
-            problems += [f"{path}: {text}" for text in differences(released[path], current[path])]
-        print(*problems, f"{name}: {len(released)} released commands, {len(problems)} incompatible changes", sep="\n")
-        failed = failed or bool(problems)
-    return int(failed)
+    dump = subprocess.run([arguments[0], "--experimental-dump-help"], check=True, stdout=subprocess.PIPE)
+    tool = json.loads(dump.stdout)["command"]
+    with tempfile.TemporaryDirectory(prefix="released.") as name:
+        folder = Path(name)
+        extract(folder, "README.md", "Documentation", "Examples")
+        files = sorted([*folder.rglob("*.md"), *folder.glob("Examples/*/*.sh")])
+        shown = [(file.relative_to(folder), words) for file in files for words in documented(file)]
+    if not shown:
+        sys.exit(f"The manual of release {VERSION} shows no command.")
+    listed = {one for name in changelog_names() for words in calls(name) for one in missing(tool, words)}
+    broken = {one: file for file, words in shown for one in missing(tool, words) if one not in listed}
+    for one, file in sorted(broken.items()):
+        print(f"`{one}` from {file} no longer exists. Restore it, or name it in CHANGELOG.md with its upgrade step.")
+    print(f"{len(shown)} calls in the manual of release {VERSION}, {len(broken)} unlisted breaks")
+    return int(bool(broken))
 
 
 if __name__ == "__main__":

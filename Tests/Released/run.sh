@@ -1,15 +1,14 @@
 #!/bin/bash
-# run.sh BINARY [SECTION...]: opens the clusters and backups that released versions made, and tests the released commands.
+# run.sh BINARY [SECTION...]: opens the clusters and backups that released versions made.
 #
-# The sections are clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups, cli and levels. The default is all of them. Different
+# The sections are clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups and levels. The default is all of them. Different
 # sections can run at the same time. The exit code is 1 if anything that was released no longer works. Needs python3, zstd, psql
 # and PostgreSQL. The section clusters-1341bc83 also needs root, ip, MySQL 8.4 and the AWS CLI, and levels needs root and ip.
-# PORT: the first of the eleven ports of the section cli (24700). The stored clusters use the ports with which they were made.
+# The stored clusters use the ports with which they were made.
 set -euo pipefail
 binary=$(realpath "${1:?usage: run.sh BINARY [SECTION...]}")
 shift
 here=$(cd "$(dirname "$0")" && pwd)
-port=${PORT:-24700}
 folder=$(mktemp -d "${TMPDIR:-/tmp}/released.XXXXXX")
 chmod 711 "$folder" # PostgreSQL's servers run as another user where this is root
 up="" dir="" version=""
@@ -227,13 +226,13 @@ clusters-1341bc83() {
   echo "released: the encrypted cluster, the MySQL cluster and the service of $version are intact and accept writes"
 }
 
-finished() { # finished VERSION NAME: raises a cluster to the highest format level, and moves rows within their pages
+finished() { # finished VERSION NAME [SNAPSHOT]: raises a cluster to the highest format level, and moves rows within their pages
   version=$1
   start "$2"
-  local before after
-  before=$(past "$dir" snapshot:small "$totals")
+  local before after snapshot=${3:-small}
+  before=$(past "$dir" "snapshot:$snapshot" "$totals")
   lite cluster "CREATE TABLE moved AS SELECT id, id || '$(printf %060d 0)' || random() AS b FROM t ORDER BY id LIMIT 1000" >/dev/null
-  [[ $("$binary" upgrade finish "$dir") = *"format level 4"* ]] || fail "$version: the level of $2 was not raised"
+  [[ $("$binary" upgrade finish "$dir") = *"format level 5"* ]] || fail "$version: the level of $2 was not raised"
   stop
   run "$2"
   for remainder in 0 1 2; do
@@ -249,7 +248,7 @@ finished() { # finished VERSION NAME: raises a cluster to the highest format lev
   stop
   run "$2"
   is "$(lite cluster "$rows" | cksum)" "$after" "table moved of $2 after a restart"
-  is "$(past "$dir" snapshot:small "$totals")" "$before" "the snapshot small of $2"
+  is "$(past "$dir" "snapshot:$snapshot" "$totals")" "$before" "the snapshot $snapshot of $2"
   "$binary" backups verify "$dir" >/dev/null || fail "$version: the backup of $2 is not verified"
   stop
   rm -rf "${folder:?}"/*
@@ -267,7 +266,8 @@ levels() {
   finished 1341bc83 secret
   finished 6bff8be8 packs
   finished 6bff8be8 pg
-  echo "released: clusters of the format levels 1, 2 and 3 work at the highest level"
+  finished d8bf3f08 pg moved
+  echo "released: clusters of the format levels 1 to 4 work at the highest level"
 }
 
 backups() {
@@ -291,12 +291,11 @@ backups() {
   echo "released: the backups of $version are restored"
 }
 
-[ $# -gt 0 ] || set -- clusters-52eb01a clusters-335734a clusters-1341bc83 backups cli levels
+[ $# -gt 0 ] || set -- clusters-52eb01a clusters-335734a clusters-1341bc83 backups levels
 for section; do
   case $section in
   clusters-52eb01a | clusters-335734a | clusters-1341bc83 | backups | levels) "$section" ;;
-  cli) PORT=$port "$here/cli-compat.sh" "$binary" ;;
-  *) fail "there is no section '$section'; use clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups, cli or levels" ;;
+  *) fail "there is no section '$section'; use clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups or levels" ;;
   esac
   # The releases use the same names for their clusters, and the next section sets its own connection parameters.
   rm -rf "${folder:?}"/*

@@ -17,7 +17,6 @@ class Build:
         self.path = found[0].resolve()
         description = json.loads((self.path / "description.json").read_text())
         self.commands = {one["moduleName"]: one for one in description["swiftCommands"].values()}
-        self.dependencies: dict[str, list[str]] = description["targetDependencyMap"]
 
     def is_built(self, module: str) -> bool:
         return module in self.commands and Path(self.commands[module]["moduleOutputPath"]).exists()
@@ -38,16 +37,6 @@ class Build:
                     value = next(words)
                     groups[(word, value, next(words), next(words)) if value == "-I" else (word, value)] = None
         return [word for group in groups for word in group]
-
-    def objects(self, modules: Iterable[str]) -> list[str]:
-        """The object files of the modules and of all their dependencies."""
-        found: list[str] = []
-        for target in sorted({one for module in modules for one in [module, *self.dependencies[module]]}):
-            if target in self.commands:
-                found += self.commands[target]["objects"]
-            else:
-                found += map(str, sorted((self.path / f"{target}.build").rglob("*.o")))
-        return found
 
     def reexports(self, module: str) -> set[str]:
         """The modules that `import module` makes visible, including the module itself."""

@@ -131,9 +131,9 @@ def containers(name: str, seconds: int, *needs: str) -> Part:
     return Part(name, LONG, seconds, timeout, command, alone=INSTALLS, needs=needs, needs_root=True, reads_manual=True)
 
 
-def upgrade(commit: str, script: str) -> str:
-    """The command that runs a script with the current tool and that of a release, which is built on first use."""
-    return f"old=$(Tests/EndToEnd/Upgrade/build-release.sh {commit}); " + aws(script, '"$old"', "Upgrade")
+def upgrade(script: str) -> str:
+    """The command that runs a script with the current tool and that of release 0.6.0, which is built on first use."""
+    return "old=$(Tests/EndToEnd/Upgrade/build-release.sh); " + aws(script, '"$old"', "Upgrade")
 
 
 def campaign(name: str, seeds: int, seconds: int, quick: int = 0) -> list[Part]:
@@ -470,9 +470,7 @@ PARTS = [
          f'export BOREALIS_PROXY_STEPS=20000; {operations(proxy_sessions="without_library")}; '
          "for version in 16.14 17.10; do export BOREALIS_PROXY_POSTGRESQL=$version; "
          + operations(proxy_sessions="failovers") + "; done", needs=WITH_PROXY),
-    Part("proxy-known-faults", LONG, 700, 3600,
-         'old=$(Tests/EndToEnd/Upgrade/build-release.sh 6bff8be8); export BOREALIS_PROXY_RELEASE="$old"; '
-         + operations(proxy_sessions="endpoints known_faults"), needs=("aws",)),
+    Part("proxy-endpoints", LONG, 60, 1500, operations(proxy_sessions="endpoints"), needs=("aws",)),
     Part("proxy-long", SOAK, 500, 3600,
          "for n in $(seq 30); do export BOREALIS_PROXY_SEED=$((SEED + n)); "
          + operations(proxy_sessions="sessions") + "; done", needs=("aws",)),
@@ -624,11 +622,10 @@ PARTS = [
     Part("released-0.5-clusters", CI, 15, 900, aws("clusters_d8bf3f08.py", "", "Released"), needs=("aws",),
          needs_root=True),
     Part("released-downgrades", CI, 5, 600, "Tests/EndToEnd/Upgrade/downgrades.py", needs_root=True),
-    Part("released-cli", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" cli'),
-    Part("released-api", PRODUCT, 20, 600, 'Tests/Released/api.py "$BUILD"; Tests/Released/commands.py "$BOREALIS"',
-         computes=True),
     Part("released-0.1-clusters", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-52eb01a backups'),
-    Part("released-programs", CI, 60, 1200, 'Tests/Released/api_test.py; Tests/Released/programs.py "$BUILD"'),
+    Part("released-programs", CI, 30, 1200,
+         'Tests/Released/commands.py "$BOREALIS"; Tests/Released/programs.py "$BUILD"', computes=True,
+         reads_manual=True),
     Part("package", CI, 70, 1500,
          'Tests/EndToEnd/Package/first-hour.sh "$PACKAGE"',
          needs=("package", "etcd"), needs_root=True),
@@ -643,19 +640,14 @@ PARTS = [
     containers("image-versions", 900, "opentofu"),
     containers("kubernetes", 2200, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-levels", LONG, 120, 1500, 'Tests/Released/run.sh "$BOREALIS" levels', needs_root=True),
-    Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run"),
+    Part("released-client", LONG, 600, 3600, "Tests/Released/programs.py --package", reads_manual=True),
     Part("mysql-outside-upgrade", LONG, 800, 3600,
          "old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); for engine in mysql mariadb; do "
          f'{with_mysql("8.4")} {MYSQL_OUTSIDE} $engine upgrade --old "$old"; done',
          needs=("mysql", "mariadb", "mysql-clients")),
-    Part("mixed-releases", LONG, 900, 3600, upgrade("d8bf3f08", "mixed.py"), needs=("etcd",)),
-    Part("mixed-releases-0.4", LONG, 900, 3600, upgrade("6bff8be8", "mixed.py"), needs=("etcd",)),
-    Part("mixed-releases-0.2", LONG, 900, 3600, upgrade("335734a", "mixed.py"), needs=("etcd",)),
-    Part("rolling-upgrade", LONG, 700, 3600, upgrade("d8bf3f08", "commands.py"), needs=("etcd",)),
-    Part("rolling-upgrade-0.4", LONG, 700, 3600, upgrade("6bff8be8", "commands.py"), needs=("etcd",)),
-    Part("rolling-service", LONG, 800, 3600, upgrade("d8bf3f08", "rolling_service.py"),
-         needs=("aws", "etcd"), needs_root=True),
-    Part("rolling-service-0.4", LONG, 800, 3600, upgrade("6bff8be8", "rolling_service.py"),
+    Part("mixed-releases", LONG, 900, 3600, upgrade("mixed.py"), needs=("etcd",)),
+    Part("rolling-upgrade", LONG, 700, 3600, upgrade("commands.py"), needs=("etcd",)),
+    Part("rolling-service", LONG, 800, 3600, upgrade("rolling_service.py"),
          needs=("aws", "etcd"), needs_root=True),
 
     # Other distributions and architectures. The parts for Debian build the last commit, without uncommitted changes.
@@ -720,7 +712,7 @@ PARTS = [
            needs=("package", "guest"), needs_root=True)
       for name, seconds in (("cluster", 600), ("service", 700), ("machines", 1200))),
     *(Part(name, tier, 900, 7200,
-           'old=$(Tests/EndToEnd/Upgrade/build-release.sh 335734a); '
+           'old=$(Tests/EndToEnd/Upgrade/build-release.sh); '
            f'Tests/EndToEnd/Soak/soak.py "$BOREALIS" --released "$old" --engine {engine}', alone=INSTALLS,
            needs=("hosts",), needs_root=True)
       for name, tier, engine in (("maintenance-soak", LONG, "postgresql"), ("maintenance-sqlite", SOAK, "sqlite"))),

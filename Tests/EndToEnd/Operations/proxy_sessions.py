@@ -8,7 +8,6 @@ BOREALIS_PROXY_STEPS       The number of requests.
 BOREALIS_PROXY_WITHOUT     Kinds and carriers of proxy_grammar.py to leave out, with commas, to narrow down a failure.
 BOREALIS_PROXY_HISTORY     How many of a client's requests a failure shows.
 BOREALIS_PROXY_POSTGRESQL  The prefix of another PostgreSQL, or a version that install-dependencies.sh provides.
-BOREALIS_PROXY_RELEASE     The program of release 6bff8be8, for the scenario `known_faults`.
 """
 
 import collections
@@ -19,7 +18,7 @@ import random
 import re
 import shutil
 import subprocess
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
@@ -78,9 +77,9 @@ class Client:
 class Comparison:
     """`shares` is whether clients are expected to share server connections, and `width` of them send at a time."""
 
-    def __init__(self, *sides: Side, names: Iterable[str] = CHOSEN, shares: bool = True, width: int = 4) -> None:
+    def __init__(self, *sides: Side, shares: bool = True, width: int = 4) -> None:
         self.sides, self.place, self.shares, self.width = list(sides), sides[1].place, shares, width
-        self.grammar, self.random = Grammar(names), random.Random(SEED)
+        self.grammar, self.random = Grammar(CHOSEN), random.Random(SEED)
         self.counts: collections.Counter[str] = collections.Counter()
         self.clients: dict[int, Client] = {}
         self.has_new_writer = False
@@ -276,29 +275,5 @@ def endpoints(binary: str) -> None:
         Comparison(side(place, "direct"), side(place, "other"), shares=False).run()
 
 
-def known_faults(_: str) -> None:
-    """Checks the test itself: it finds each fault of release 6bff8be8, whose proxy scanned the text of statements."""
-    expect("BOREALIS_PROXY_RELEASE" in os.environ, "set BOREALIS_PROXY_RELEASE to the output of build-release.sh")
-    faults = {
-        "": ["settings", "roles", "statement"],
-        "A plan has another client's settings": ["plans", "statement"],
-        "A role that a function has set stays on the server connection": ["roles", "function"],
-        "A custom setting with a computed name is lost": ["custom", "computed"],
-    }
-    with Fleet(os.environ["BOREALIS_PROXY_RELEASE"], "postgresql") as fleet:
-        place = cluster(fleet)
-        address = small_proxy(place, CONNECTIONS)
-        for number, (fault, names) in enumerate(faults.items()):
-            sides = side(place, f"direct{number}"), side(place, f"pooled{number}", address)
-            try:
-                Comparison(*sides, names=names, width=1).run()
-            except Difference as difference:
-                # The first grammar has only what that release got right, so the others fail for their own reasons.
-                expect(fault, difference)
-                print(f"{fault}:", *str(difference).splitlines()[-4:], sep="\n  ")
-            else:
-                expect(not fault, f"this fault was not found: {fault}")
-
-
 if __name__ == "__main__":
-    run_scenarios(sessions, failovers, without_library, endpoints, known_faults, setup=without_account)
+    run_scenarios(sessions, failovers, without_library, endpoints, setup=without_account)

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 REPOSITORY = Path(__file__).resolve().parents[3]
-RELEASED_UNITS = "335734a:Plugins/Products/CommandLine/Package"
+DEBIAN, RELEASE = "Modules/Server/Debian", "b39eb18c"
 
 
 def output(*words: str | Path) -> str:
@@ -23,7 +23,7 @@ class Package(NamedTuple):
 
 
 def build(binary: str, folder: Path, is_released: bool) -> Package:
-    """Packs a program with the units of release 0.2.0, or with those of the working tree."""
+    """Packs a program with the units and scripts of release 0.6.0, or with those of the working tree."""
     release = output(binary, "--version").strip()
     root = folder / release
     units = root / "usr/lib/systemd/system"
@@ -31,15 +31,21 @@ def build(binary: str, folder: Path, is_released: bool) -> Package:
         directory.mkdir(parents=True)
     shutil.copy(binary, root / "usr/bin/borealis")
     if is_released:
-        for name in output("git", "-C", REPOSITORY, "ls-tree", "--name-only", RELEASED_UNITS).split():
-            if name.endswith((".service", ".target")):
-                (units / name).write_text(output("git", "-C", REPOSITORY, "show", f"{RELEASED_UNITS}/{name}"))
+        names = output("git", "-C", REPOSITORY, "ls-tree", "--name-only", f"{RELEASE}:{DEBIAN}").split()
     else:
-        for file in (REPOSITORY / "Modules/Server/Debian").iterdir():
-            if file.suffix in (".service", ".target"):
-                shutil.copy(file, units)
-            elif file.stem in ("postinst", "prerm", "postrm"):
-                Path(shutil.copy(file, root / "DEBIAN" / file.stem)).chmod(0o755)
+        names = [file.name for file in (REPOSITORY / DEBIAN).iterdir()]
+
+    def read(name: str) -> str:
+        if is_released:
+            return output("git", "-C", REPOSITORY, "show", f"{RELEASE}:{DEBIAN}/{name}")
+        return (REPOSITORY / DEBIAN / name).read_text()
+
+    for name in names:
+        if name.endswith((".service", ".target")):
+            (units / name).write_text(read(name))
+        elif (script := Path(name).stem) in ("postinst", "prerm", "postrm"):
+            (root / "DEBIAN" / script).write_text(read(name))
+            (root / "DEBIAN" / script).chmod(0o755)
     (root / "DEBIAN/control").write_text(
         f"Package: borealis\nVersion: {release}\nArchitecture: all\nMaintainer: Borealis <borealis@localhost>\n"
         "Description: Borealis for a test\n"

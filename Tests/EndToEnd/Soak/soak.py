@@ -75,7 +75,7 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, epilog=epilog, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("borealis", help="the current build")
     parser.add_argument("steps", nargs="*", default=DEFAULT_STEPS, help=f"default: {' '.join(DEFAULT_STEPS)}")
-    parser.add_argument("--released", help="release 0.2.0, from Tests/EndToEnd/Upgrade/build-release.sh 335734a")
+    parser.add_argument("--released", help="release 0.6.0, from Tests/EndToEnd/Upgrade/build-release.sh")
     parser.add_argument("--engine", choices=list(FAILOVER_SECONDS), help="default: one after the other")
     parser.add_argument("--image", type=Path, help="a folder in which the Debian system is kept from run to run")
     parser.add_argument("--check-times", action="store_true", help="also fail if a pause or the fencing is too long")

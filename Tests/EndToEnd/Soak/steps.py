@@ -12,8 +12,6 @@ from support.checks import expect
 from support.sessions import Refusal, session
 
 TARGET = "borealis-machine@orders.target"
-# The package keeps this copy of the newer program when release 0.2.0 is installed over it.
-ROLLBACK_PROGRAM = "/usr/lib/borealis/borealis"
 
 
 @dataclass
@@ -32,16 +30,16 @@ def hand_out(source: Container, name: str, machine: Container) -> str:
     return "/root/own.pem"
 
 
-def roll(machines: list[Container], package: Package, program: str = "borealis") -> dict[Container, str]:
+def roll(machines: list[Container], package: Package) -> dict[Container, str]:
     """Installs a package everywhere, and starts the upgrade on all machines at the same time."""
     for machine in machines:
         machine.install(package)
-    said = finish({machine: machine.spawn(program, "upgrade", DIRECTORY) for machine in machines})
+    said = finish({machine: machine.spawn("borealis", "upgrade", DIRECTORY) for machine in machines})
     for machine in machines:
-        release = machine.status().get("release", "0.2.0")
+        release = machine.status()["release"]
         expect(release == package.release, f"{machine.name} runs {release}: {said[machine]}")
         before = machine.processes()
-        expect("already runs" in machine.run(program, "upgrade", DIRECTORY), "a second run found work to do")
+        expect("already runs" in machine.run("borealis", "upgrade", DIRECTORY), "a second run found work to do")
         expect(machine.processes() == before, f"a second run restarted a service on {machine.name}")
     return said
 
@@ -83,17 +81,16 @@ def settle_cluster(trial: Trial) -> None:
     site = trial.site
     site.writer()
     for machine in site.machines:
-        if "release" in machine.status():
-            machine.run("borealis", "maintenance", DIRECTORY, "--wait", "10m")
+        machine.run("borealis", "maintenance", DIRECTORY, "--wait", "10m")
 
 
 def upgrade(trial: Trial) -> None:
-    """Upgrades all machines from release 0.2.0. The first run is killed when it has begun its restart."""
+    """Upgrades all machines from release 0.6.0. The first run is killed when it has begun its restart."""
     site, since = trial.site, time.time()
     first, second, _ = site.machines
     first.install(trial.new)
     refused = first.attempt("borealis", "upgrade", "finish", DIRECTORY)
-    expect(refused.returncode and "0.2.0" in refused.stdout, f"finish was not refused: {refused.stdout}")
+    expect(refused.returncode and trial.old.release in refused.stdout, f"finish was not refused: {refused.stdout}")
     first.run("borealis", "maintenance", DIRECTORY, "--wait", "10m")
     run = first.spawn("sh", "-c", f"echo $$; exec borealis upgrade {DIRECTORY}")
     pid = run.stdout.readline().strip()
@@ -107,21 +104,21 @@ def upgrade(trial: Trial) -> None:
     said = roll(site.others(first), trial.new)
     expect(any("upgrade finish" in text for text in said.values()), f"no run named the last step: {said}")
     expect_no_overlap(site.machines, since)
-    expect(first.status()["formatLevel"] == 1, "the format level rose before the upgrade was finished")
+    expect(first.status()["formatLevel"] == 4, "the format level rose before the upgrade was finished")
 
 
 def rollback(trial: Trial) -> None:
-    """Takes all machines back to release 0.2.0."""
+    """Takes all machines back to release 0.6.0."""
     since = time.time()
-    roll(trial.site.machines, trial.old, ROLLBACK_PROGRAM)
+    roll(trial.site.machines, trial.old)
     expect_no_overlap(trial.site.machines, since)
 
 
 def finish_upgrade(trial: Trial) -> None:
-    """Raises the format level, after which the package of release 0.2.0 is refused."""
+    """Raises the format level, after which the package of release 0.6.0 is refused."""
     site = trial.site
     site.machines[1].run("borealis", "upgrade", "finish", DIRECTORY)
-    site.until("all hosts have level 4", lambda: all(one.status()["formatLevel"] == 4 for one in site.machines))
+    site.until("all hosts have level 5", lambda: all(one.status()["formatLevel"] == 5 for one in site.machines))
     if trial.old:
         refused = site.machines[0].attempt("dpkg", "--install", str(trial.old.path))
         expect(refused.returncode and "format level" in refused.stdout, f"a downgrade was accepted: {refused.stdout}")
@@ -223,8 +220,7 @@ def shutdown(trial: Trial) -> None:
 def create_regions(trial: Trial, package: Package) -> None:
     site = trial.site
     eu, us = site.machines = [site.add(name, package) for name in ("eu", "us")]
-    role = "--application" if package is trial.old else "--host"
-    eu.run("borealis", "certs", "/root/keys", "--name", "orders", role, "eu", role, "us")
+    eu.run("borealis", "certs", "/root/keys", "--name", "orders", "--host", "eu", "--host", "us")
     origins = {eu: ["--name", "orders", "--engine", site.engine], us: ["--follow", f"{eu.address}:7500"]}
     for region, origin in origins.items():
         options = ["--region", region.name, "--listen", f"{region.address}:7500", "--replication", "single"]
@@ -253,20 +249,20 @@ def primary(trial: Trial) -> Container:
     return trial.site.until("both Regions agree on a primary", agreed)
 
 
-def roll_regions(trial: Trial, package: Package, program: str) -> None:
+def roll_regions(trial: Trial, package: Package) -> None:
     before = primary(trial)
-    roll(trial.site.machines, package, program)
+    roll(trial.site.machines, package)
     expect(primary(trial) is before, "the primary Region did not get its role back")
 
 
 def region_upgrade(trial: Trial) -> None:
-    """Upgrades both Regions from release 0.2.0."""
-    roll_regions(trial, trial.new, "borealis")
+    """Upgrades both Regions from release 0.6.0."""
+    roll_regions(trial, trial.new)
 
 
 def region_rollback(trial: Trial) -> None:
-    """Takes both Regions back to release 0.2.0."""
-    roll_regions(trial, trial.old, ROLLBACK_PROGRAM)
+    """Takes both Regions back to release 0.6.0."""
+    roll_regions(trial, trial.old)
 
 
 def switchover(trial: Trial) -> None:

@@ -1,18 +1,11 @@
 #!/bin/bash
-# build-release.sh COMMIT: builds the tool of a release from the git history, once, and prints the path of the binary.
+# build-release.sh: builds the tool of release 0.6.0 from the git history, once, and prints the path of the binary.
 #
 # The binary is kept in $BOREALIS_RELEASE_CACHE (default: .build-released). The build's output goes to standard error.
 set -euo pipefail
-commit=${1:?usage: build-release.sh COMMIT}
-# Each release gets the traits of its package. A test build optimizes only the storage path, and so compiles faster.
-case $commit in
-335734a) configuration=release is_test_build=0 traits=Etcd,Router,S3 ;;
-6bff8be8 | d8bf3f08) configuration=debug is_test_build=1 traits=API,Etcd,KeyServices,ModelServices,MySQL,Router,S3 ;;
-*)
-  echo "build-release.sh: '$commit' is not a release that the upgrade tests use; specify 335734a, 6bff8be8 or d8bf3f08" >&2
-  exit 1
-  ;;
-esac
+commit=b39eb18c
+# These are the traits of the release's package.
+traits=API,Etcd,KeyServices,ModelServices,MySQL,Router,S3
 root=$(cd "$(dirname "$0")/../../.." && pwd)
 swift=${SWIFT:-swift}
 # The binary links the toolchain's runtime, so each toolchain gets its own.
@@ -33,15 +26,14 @@ if [ ! -x "$binary" ]; then
   git -C "$root" archive "$commit" | tar -x -C "$folder/source"
   if [ -f "$root/Package.resolved" ]; then cp "$root/Package.resolved" "$folder/source"; fi
   # The Makefile exports the current commit, which must not become part of the release's version.
+  # A test build optimizes only the storage path, and so compiles faster.
   env -u BOREALIS_SUITES BOREALIS_COMMIT="$(git -C "$root" rev-list --count "$commit").$commit" \
-    BOREALIS_TEST_BUILD=$is_test_build SWIFT_DETERMINISTIC_HASHING=1 "$swift" build \
-    --package-path "$folder/source" -c $configuration --traits $traits --product borealis \
+    BOREALIS_TEST_BUILD=1 SWIFT_DETERMINISTIC_HASHING=1 "$swift" build \
+    --package-path "$folder/source" --traits $traits --product borealis \
     -debug-info-format none --disable-index-store >&2 9>&-
-  if [ -d "$folder/source/Plugins/AccessLibrary" ]; then
-    "$(command -v cc || echo clang)" -O2 -shared -fPIC -o "$folder/borealis_access.so" \
-      "$folder"/source/Plugins/AccessLibrary/*.c -ldl >&2
-  fi
-  mv "$folder/source/.build/$configuration/borealis" "$binary"
+  "$(command -v cc || echo clang)" -O2 -shared -fPIC -o "$folder/borealis_access.so" \
+    "$folder"/source/Plugins/AccessLibrary/*.c -ldl >&2
+  mv "$folder/source/.build/debug/borealis" "$binary"
   rm -rf "$folder/source"
 fi
 echo "$binary"

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Tests `borealis maintenance` and `borealis upgrade` under load, with a substitute for systemd.
 
-The clusters begin with an earlier release if one is given, and otherwise with the current build. A copy of the current
-build is the newly installed release. Tests/EndToEnd/Soak covers real packages, release 0.2.0 and systemd itself.
+The clusters begin with release 0.6.0 if that is given, and otherwise with the current build. A copy of the current
+build is the newly installed release. Tests/EndToEnd/Soak covers real packages and systemd itself.
 """
 
 import argparse
@@ -15,7 +15,8 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 from mixed import Build, global_status, primary_of, terminate
-from support.checks import expect
+from support import places
+from support.checks import contains, equal, expect
 from support.hosts import Fleet, Place
 from support.ledger import HostLedger
 from support.systemd import SYSTEMCTL, ends
@@ -138,6 +139,8 @@ def three_machines(binary: str, old: str) -> None:
         level = Build.at(binary).level
         finished = f"{'already runs' if Build.at(old).level == level else 'The cluster runs'} at format level {level}"
         fleet.whole()
+        if Build.at(old).level < level:
+            contains(check(previous).stdout, "upgrade finish")
         expect(finished in previous.ask("upgrade finish"), f"`upgrade finish` did not say '{finished}'")
         ledger.check()
 
@@ -173,14 +176,46 @@ def two_regions(binary: str, old: str) -> None:
         ledger.check()
 
 
+def check(place: Place) -> subprocess.CompletedProcess[str]:
+    words = [place.fleet.binary, "check", place.directory, "--min-free", "0%"]
+    return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=False)
+
+
+def format_levels(binary: str, old: str) -> None:
+    """Release 0.6.0 runs an upgraded cluster without any preparation until `upgrade finish`, and then refuses it."""
+    with Fleet(binary, "sqlite") as fleet:
+        equal(places.start(fleet.place("fresh")).status()["formatLevel"], 5)
+        place = fleet.place("shop")
+
+        def run_with(program: str, rows: int, level: int) -> None:
+            place.stop()
+            place.binary = program
+            equal(places.start(place).status()["formatLevel"], level)
+            statements = ["CREATE TABLE IF NOT EXISTS t (n)", "INSERT INTO t VALUES (1)", "SELECT count(*) FROM t"]
+            equal(places.sql(place, *statements), str(rows))
+
+        for rows, program in enumerate([old, binary, old, binary], 1):
+            run_with(program, rows, level=4)
+        fleet.until("the check passes", lambda: check(place).returncode == 0)
+        contains(check(place).stdout, "upgrade finish")
+        contains(place.ask("upgrade finish"), "format level 5")
+        fleet.until("the check recommends nothing", lambda: "upgrade finish" not in check(place).stdout)
+
+        place.stop()
+        words = [old, "up", place.directory]
+        refusal = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        expect(refusal.returncode > 0 and "format" in refusal.stderr, f"release 0.6.0 has not refused: {refusal}")
+        run_with(binary, rows=5, level=5)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("borealis")
-    parser.add_argument("old", nargs="?", help="release 0.4.0 or a later one, as printed by build-release.sh")
+    parser.add_argument("old", nargs="?", help="release 0.6.0, as printed by build-release.sh")
     options = parser.parse_args()
     binary, old = os.path.abspath(options.borealis), os.path.abspath(options.old or options.borealis)
     signal.signal(signal.SIGTERM, terminate)
-    for trial in (three_machines, two_regions):
+    for trial in [three_machines, two_regions, *([format_levels] if options.old else [])]:
         trial(binary, old)
         print(f"{trial.__name__}: passed", flush=True)
 

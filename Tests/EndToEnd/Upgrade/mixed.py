@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the current build together with an earlier release, under load, on three machines and in two Regions.
+"""Runs the current build together with release 0.6.0, under load, on three machines and in two Regions.
 
 The exit code is 1 if an acknowledged commit is lost, a process drops a message, or a status shows a wrong release.
 The engines run in parallel. With KEEP=1 in the environment, the directories and logs are kept after a success.
@@ -32,7 +32,7 @@ class Build(NamedTuple):
     @property
     def level(self) -> int:
         """The highest format level that the build supports."""
-        return {"0.2.0": 1, "0.3.0": 3}.get(self.release.split("+")[0], 4)  # Release 0.4.0 reports 0.3.0.
+        return 4 if self.release.startswith("0.6.0") else 5
 
     @staticmethod
     def at(path: str) -> "Build":
@@ -256,7 +256,7 @@ def terminate(*_: object) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("new", help="the current build of borealis")
-    parser.add_argument("old", help="release 0.2.0, 0.4.0 or a later one, as printed by build-release.sh")
+    parser.add_argument("old", help="release 0.6.0, as printed by build-release.sh")
     parser.add_argument("--engine", choices=ENGINES)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, terminate)

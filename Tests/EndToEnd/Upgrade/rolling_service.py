@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades a service of three machines from a release to the current build under writes, and rolls it back.
+"""Upgrades a service of three machines from release 0.6.0 under writes, rolls it back, and upgrades it for good.
 
 The exit code is 1 if an acknowledged commit or an answered request is lost, or if a machine keeps running the
 program that it should have left. Pauses are only printed. The script needs root, PostgreSQL, etcd and boto3.
@@ -16,13 +16,15 @@ import sys
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from support.checks import equal, expect
+from support.checks import contains, equal, expect
 from support.credentials import NO_ACCOUNT
 from support.ledger import StreamLedger, ledgers, report
 from support.login import POSTGRESQL
 from support.machines import Fleet, Machine, isolate, settle
 from support.system import run
-from support.waiting import wait_until
+from support.waiting import TIMEOUT, wait_until
+
+CLUSTERS = ("orders", "alone", "mixed", "unfinished")
 
 
 class InstalledFleet(Fleet):
@@ -87,6 +89,30 @@ def replace(fleet: InstalledFleet, machine: Machine, binary: Path, running: list
     report(f"{machine.name} runs {fleet.releases[machine.name]}, and {fleet.leader().name} leads", running)
 
 
+def replace_all(fleet: InstalledFleet, binary: Path, running: list[StreamLedger]) -> None:
+    last = fleet.leader()
+    for machine in sorted(fleet.machines.values(), key=lambda one: one is last):
+        replace(fleet, machine, binary, running)
+
+
+def attempt(machine: Machine, command: str, *options: str) -> subprocess.CompletedProcess[str]:
+    words = machine.command(machine.binary, *command.split(), machine.directory, *options)
+    return subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+
+
+def check(fleet: InstalledFleet) -> subprocess.CompletedProcess[str]:
+    return attempt(fleet.leader(), "check", "--min-free", "1GB", "--timeout", "60s")
+
+
+def levels(fleet: InstalledFleet, *clusters: str) -> set[int]:
+    """The format levels that the storage nodes of the clusters have stored."""
+    machines = fleet.machines.values()
+    files = [
+        file for one in machines for name in clusters for file in one.directory.glob(f"volumes/{name}-*/node.json")
+    ]
+    return {json.loads(file.read_text())["format"] for file in files}
+
+
 def lose_leader(fleet: InstalledFleet, running: list[StreamLedger]) -> None:
     lost = fleet.leader()
     lost.lose()
@@ -97,6 +123,7 @@ def lose_leader(fleet: InstalledFleet, running: list[StreamLedger]) -> None:
 
 
 def upgrade_and_roll_back(fleet: InstalledFleet, new: Path, old: Path) -> None:
+    """The rollback needs no preparation, because every cluster keeps the format level of release 0.6.0."""
     logins = [fleet.create("orders", instances=2, StorageEncrypted=True), fleet.create("alone")]
     with ledgers(*logins) as running:
         # The leader is upgraded last, so that it directs newer machines and then hands over to one.
@@ -104,23 +131,22 @@ def upgrade_and_roll_back(fleet: InstalledFleet, new: Path, old: Path) -> None:
         for machine in fleet.machines.values():
             if machine is not last:
                 replace(fleet, machine, new, running)
-        # This cluster must get a format level that has encryption, and that the release can open after the rollback.
         fleet.create("mixed", StorageEncrypted=True)
         upgraded = next(one for one in fleet.machines.values() if one is not last)
-        command = upgraded.command(upgraded.binary, "upgrade", "finish", upgraded.directory)
-        refusal = subprocess.run(command, capture_output=True, text=True, check=False).stderr
-        expect(f"nothing was changed: machine {last.name} runs release" in refusal, refusal)
+        contains(attempt(upgraded, "upgrade finish").stderr, f"nothing was changed: machine {last.name} runs release")
         lose_leader(fleet, running)
         replace(fleet, last, new, running)
+        unfinished = fleet.create("unfinished")
+        unfinished.sql("CREATE TABLE t AS SELECT 7 AS n")
+        equal(levels(fleet, *CLUSTERS), {4})
 
         saved = set(running[0].acknowledged)
         fleet.rds.create_db_cluster_snapshot(DBClusterIdentifier="orders", DBClusterSnapshotIdentifier="upgraded")
         snapshots = fleet.rds.describe_db_cluster_snapshots
         wait_until("the snapshot is complete", lambda: "creating" not in str(snapshots()["DBClusterSnapshots"]))
 
-        last = fleet.leader()
-        for machine in sorted(fleet.machines.values(), key=lambda one: one is last):
-            replace(fleet, machine, old, running)
+        replace_all(fleet, old, running)
+        unfinished.sees("UPDATE t SET n = 8 RETURNING n", "8")
     print(f"None of {sum(len(ledger.acknowledged) for ledger in running)} acknowledged commits is lost.", flush=True)
 
     # The release restores the backup that both programs have written.
@@ -129,12 +155,31 @@ def upgrade_and_roll_back(fleet: InstalledFleet, new: Path, old: Path) -> None:
     fleet.add_instance("copy", "copy-1")
     fleet.wait("copy")
     equal(saved - set(map(int, fleet.login("copy").sql("SELECT n FROM ledger").split())), set())
+    fleet.delete("copy")
+
+
+def upgrade_and_finish(fleet: InstalledFleet, new: Path) -> None:
+    """Existing and later clusters get the new format level, and keep it through the loss of the leader."""
+    with ledgers(fleet.login("mixed"), fleet.login("unfinished")) as running:
+        replace_all(fleet, new, running)
+        equal(levels(fleet, *CLUSTERS), {4})
+        passed = wait_until("the check passes", lambda: (done := check(fleet)).returncode == 0 and done, 1)
+        contains(passed.stdout, "upgrade finish")
+
+        finished = attempt(fleet.leader(), "upgrade finish")
+        contains(finished.stdout + finished.stderr, "have format level 5")
+        wait_until("all storage nodes have level 5", lambda: levels(fleet, *CLUSTERS) == {5})
+        wait_until("the check recommends nothing", lambda: "upgrade finish" not in check(fleet).stdout, 1)
+        lose_leader(fleet, running)
+        fleet.create("later")
+        equal(levels(fleet, *CLUSTERS, "later"), {5})
+    equal(fleet.login("unfinished").sql("SELECT n FROM t"), "8")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("new", type=Path, help="the current build of borealis, with borealis_access.so beside it")
-    parser.add_argument("old", type=Path, help="release 0.4.0 or a later one, as printed by build-release.sh")
+    parser.add_argument("old", type=Path, help="release 0.6.0, as printed by build-release.sh")
     options = parser.parse_args()
     isolate()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("The test was stopped."))
@@ -142,6 +187,7 @@ def main() -> None:
     fleet = InstalledFleet(old)
     with fleet:
         upgrade_and_roll_back(fleet, new, old)
+        upgrade_and_finish(fleet, new)
 
 
 if __name__ == "__main__":
