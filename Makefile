@@ -176,7 +176,7 @@ format:
 bench-sqlite: tool
 	.build/release/borealis-lab bench sqlite
 
-# Measures the API, the proxy, upgrades, monitoring and the optional SQL features at full size.
+# Measures the failovers and the resources of a service, and takes the screenshot of the console.
 bench-targets: run-on-package ; @:
 
 # Measures data that fits in memory, data that does not, 30 failovers, readers of 5 GiB, distant zones, limited

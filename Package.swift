@@ -523,7 +523,7 @@ let package = Package(
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisBackupSimulation", "BorealisControl", "BorealisDemo",
         "BorealisEncryption", "BorealisFileSystem", "BorealisMachines", "BorealisMount", "BorealisMySQL",
-        "BorealisPostgreSQL", "BorealisRADOS", "BorealisRouter", "BorealisSQLite", "BorealisService",
+        "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLite", "BorealisService",
         "BorealisSimulation", "BorealisSystem", "CBorealisBench", "CBorealisSQLite",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Testing/Laboratory", exclude: ["C"]),
@@ -636,7 +636,7 @@ let package = Package(
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/Base/CoreTests"),
     .testTarget(
       name: "CrashTests",
-      dependencies: ["BorealisCommandLine", "BorealisLaboratory", "BorealisMain", "BorealisTestSupport"],
+      dependencies: ["BorealisLaboratory", "BorealisTestSupport"],
       path: "Tests/Storage/CrashTests"),
     .testTarget(
       name: "EtcdTests",
@@ -664,6 +664,12 @@ let package = Package(
         "BorealisTestSupport", "BorealisVolume",
         .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
       ], path: "Tests/Plugins/GRDBTests"),
+    .testTarget(
+      name: "LaboratoryTests",
+      dependencies: [
+        "Borealis", "BorealisLaboratory", "BorealisMount", "BorealisPostgreSQL", "BorealisTestSupport",
+        .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
+      ], path: "Tests/Testing/LaboratoryTests"),
     .testTarget(
       name: "LifecycleTests",
       dependencies: [
@@ -716,7 +722,7 @@ let package = Package(
       name: "PostgreSQLTests",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisClusterModel", "BorealisCommandLine", "BorealisComputeEngine",
-        "BorealisConformance", "BorealisControl", "BorealisCore", "BorealisFileSystem", "BorealisLaboratory",
+        "BorealisConformance", "BorealisControl", "BorealisCore", "BorealisFileSystem",
         "BorealisMain", "BorealisMount", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
         "BorealisTestSupport",
       ], path: "Tests/Plugins/PostgreSQLTests"),
@@ -751,7 +757,7 @@ let package = Package(
       name: "ShellTests",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisCommandLine", "BorealisControl", "BorealisCore",
-        "BorealisLaboratory", "BorealisMain", "BorealisSQLShell", "BorealisSQLite", "BorealisService", "BorealisSystem",
+        "BorealisMain", "BorealisSQLShell", "BorealisSQLite", "BorealisService", "BorealisSystem",
         "CBorealisSQLite",
       ], path: "Tests/Library/ShellTests"),
     .testTarget(

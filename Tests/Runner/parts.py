@@ -169,6 +169,7 @@ PARTS = [
     Part("models-long", LONG, 210, 1800, tests=SLOW_MODELS, computes=True, width=1),
     Part("storage-backends", CORE, 30, 900, tests=targets("StorageBackend")),
     Part("volumes", CORE, 90, 900, tests=targets("VolumeHost", "Transport"), width=4),
+    Part("laboratory", PRODUCT, 15, 900, tests=targets("Laboratory"), width=1),
     Part("crash", PRODUCT, 60, 900, tests=targets("Crash")),
     Part("crash-long", LONG, 200, 1800, "env BOREALIS_KILLS=200", tests=r"^CrashTests\.CrashTests/killNine"),
     Part("sqlite", CORE, 110, 900, tests=targets("SQLite"), width=4),
@@ -372,8 +373,8 @@ PARTS = [
     Part("etcd-unit", LONG, 10, 600, "Tests/EndToEnd/Machines/etcd_unit.py", needs=("etcd",)),
     Part("maintenance", LONG, 60, 900, 'Tests/EndToEnd/Upgrade/commands.py "$BOREALIS"', needs=("etcd",)),
     Part("ceph-proofs", LONG, 200, 1800, f'{CEPH_TOOL} Tests/EndToEnd/Ceph/proofs.py "$BOREALIS"', needs=("ceph",)),
-    Part("benchmarks", LONG, 200, 1800, '"$LAB" bench sqlite --trial; "$LAB" bench postgresql --trial', alone=MEASURES,
-         builds=TOOL),
+    Part("benchmarks", LONG, 200, 1800, 'for kind in volume sqlite postgresql; do "$LAB" bench $kind --trial; done',
+         alone=MEASURES, builds=TOOL),
     Part("benchmarks-disks-zones", LONG, 180, 1200,
          '"$LAB" bench postgresql --only disks,majority-disks-limited,zones --trial', alone=MEASURES,
          needs_root=True, builds=TOOL),
@@ -482,7 +483,6 @@ PARTS = [
     Part("proxy-machines", LONG, 90, 1800, operations(proxy_cancels="hosts machines"),
          needs=("aws", "etcd"), needs_root=True),
     Part("proxy-suites", LONG, 500, 3600, operations(proxy_suites=""), needs=("aws", "driver-suites")),
-    Part("proxy-costs", BENCH, 150, 1800, operations(proxy_costs=""), alone=MEASURES, needs=("aws",)),
     Part("session-reports", PRODUCT, 5, 900,
          'Tests/EndToEnd/Operations/session_reports.py "$BUILD/borealis_access.so"'),
     Part("library-layout", CI, 3, 900, f"Tests/EndToEnd/Operations/library_layout.py {servers(*ALL_SERVERS)}",
@@ -549,10 +549,8 @@ PARTS = [
     Part("semantic-search", LONG, 30, 900, 'Examples/SemanticSearch/run.sh "$BUILD/SemanticSearch"', needs=("aws",)),
     Part("features-long", SOAK, 400, 3600, "env BOREALIS_STATEMENTS=100000 BOREALIS_ROUNDS=600",
          tests=targets("Feature"), width=2),
-    Part("feature-targets", BENCH, 900, 3600,
-         f'export BOREALIS_FULL_SIZE=1; {features(writers="", parallel_query="machines")}; '
-         '"$BUILD/SeveralWriters" 5; "$BUILD/ParallelScan" 1024', alone=MEASURES,
-         needs=("aws", "etcd"), needs_root=True),
+    Part("killed-writers-soak", SOAK, 700, 3600, f'export BOREALIS_FULL_SIZE=1; {features(writers="")}',
+         needs=("aws", "etcd")),
 
     # Encryption, logins and the audit trail.
     Part("security-units", PRODUCT, 15, 900, tests=targets("Security"), skip=KEY_SERVICES, width=2),
@@ -682,17 +680,14 @@ PARTS = [
          'machine_lost --engine $engine; '
          '/usr/bin/python3 Tests/EndToEnd/Machines/regions.py "$BOREALIS" --engine $engine '
          "--rounds 1; done", needs=("mysql", "mariadb", "mysql-clients", "etcd")),
-    Part("aws-targets", BENCH, 900, 3600, aws("targets.py"), alone=MEASURES, needs=("aws",)),
     Part("service-targets", BENCH, 900, 3600, aws("service_targets.py"), alone=MEASURES, needs=("aws", "etcd"),
          needs_root=True),
     Part("failover-times", BENCH, 400, 3600, aws("failover_times.py"), alone=MEASURES, needs=("aws", "etcd", "patroni"),
          needs_root=True),
-    Part("operations-targets", BENCH, 900, 3600,
+    Part("operations-soak", SOAK, 700, 3600,
          "export BOREALIS_FULL_SIZE=1; " + operations(
-             connection_proxy="failovers pause many_clients throughput", engine_versions="patch upgrade",
-             blue_green="switches", sizes="benchmark"), alone=MEASURES, needs=WITH_PROXY, needs_root=True),
-    Part("monitoring-targets", BENCH, 400, 3600, aws("targets.py", "", "Monitoring"), alone=MEASURES,
-         needs=("aws", "chromium")),
+             connection_proxy="failovers pause many_clients", engine_versions="patch upgrade", blue_green="switches"),
+         needs=WITH_PROXY, needs_root=True),
     Part("screenshot", BENCH, 45, 900, aws("screenshot.py", '"$BUILD/console.png"', "Monitoring"),
          needs=("aws", "chromium")),
     Part("hosts-all", LONG, 700, 3600, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" all', needs=("etcd",)),
@@ -716,6 +711,8 @@ PARTS = [
            f'Tests/EndToEnd/Soak/soak.py "$BOREALIS" --released "$old" --engine {engine}', alone=INSTALLS,
            needs=("hosts",), needs_root=True)
       for name, tier, engine in (("maintenance-soak", LONG, "postgresql"), ("maintenance-sqlite", SOAK, "sqlite"))),
+    Part("failover-soak", SOAK, 900, 7200, 'Tests/EndToEnd/Soak/soak.py "$BOREALIS" failovers --engine postgresql',
+         alone=INSTALLS, needs=("hosts",), needs_root=True),
     Part("mount-stress", LONG, 300, 1800, 'Tests/EndToEnd/mount-stress.sh "$BOREALIS"', needs=("stress",)),
 ]
 # fmt: on

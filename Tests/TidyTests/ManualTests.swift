@@ -5,7 +5,7 @@ import Testing
 @Suite struct ManualTests {
   private static let root = RepositoryTests.root
   /// Programs generate these pages, and only they may name dates and seeds.
-  private static let reports = ["Modules/Testing/PlantedBugs.md", "Modules/Testing/Soak.md"]
+  private static let reports = ["Modules/Testing/PlantedBugs.md"]
 
   /// Every Markdown page, by its path from the root.
   ///

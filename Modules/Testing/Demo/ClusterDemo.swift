@@ -4,21 +4,14 @@ import BorealisSystem
 
 /// A demo that runs a cluster on files under load, adds readers, and fails a storage node, a zone and the writer.
 public struct ClusterDemo {
-  private let directory: String
-  private let act: Double
+  /// The duration of each stage, in seconds.
+  private let act: Double = 2
 
   /// Creates a demo.
-  ///
-  /// - Parameters:
-  ///   - directory: The parent of a temporary directory, which is removed afterwards.
-  ///   - act: The duration of each stage, in seconds.
-  public init(directory: String = "/tmp", act: Double = 2) {
-    self.directory = directory
-    self.act = act
-  }
+  public init() {}
   /// Runs the demo, and returns whether the final verification found no problems.
   public func run() async throws -> Bool {
-    let work = try makeWorkDirectory(in: directory, "borealis-demo")
+    let work = try makeWorkDirectory(in: "/tmp", "borealis-demo")
     defer { try? FileManager.default.removeItem(atPath: work) }
     let cluster = try await Cluster.files("orders", at: work)
     let problems: [String]
@@ -119,8 +112,7 @@ public struct ClusterDemo {
       Try next:
         make tool                     build the command line tool in .build/release
         borealis up /tmp/orders       start your own cluster, and use it from another terminal
-        borealis demo-volume          watch the storage layer: copies, LSNs and epochs
-        borealis sim --seeds 100      run the storage code in the deterministic simulator
+        make sim SEEDS=100            run the storage code in the deterministic simulator
         ls Examples                   list the example programs in Swift
       """)
     return problems

@@ -7,7 +7,7 @@ final class ChildOfTool {
   private let output = Pipe()
   private var pending = Data()
 
-  /// Starts `borealis child <arguments>`.
+  /// Starts `borealis-lab child <arguments>`.
   init(_ arguments: [String]) throws {
     var program = Program.inheriting(SystemInfo.executable, ["child"] + arguments)
     program.files = (nil, output.fileHandleForWriting.fileDescriptor, STDERR_FILENO)

@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// A kind of fault that only the runs of `borealis sim --world` inject.
+/// A kind of fault that only the runs of `borealis-lab sim world` inject.
 struct WorldFault: Sendable {
   /// The kinds that take disks away without damaging any.
   static let losses: [String] = ["outage", "disk-loss", "operator"]

@@ -5,7 +5,7 @@ import BorealisStorageNode
 import BorealisVolume
 import BorealisWire
 
-/// The settings that only the runs of `borealis sim --world` have.
+/// The settings that only the runs of `borealis-lab sim world` have.
 package struct WorldSettings: Sendable {
   /// Whether the features and limits are those of a PostgreSQL cluster; only the volume's size and the times differ.
   package var hasProductionSettings: Bool = false
@@ -71,7 +71,7 @@ package struct WorldSettings: Sendable {
 }
 
 extension SimulationOptions {
-  /// Derives the options of `borealis sim --world`, in which no feature, limit or fault depends on another.
+  /// Derives the options of `borealis-lab sim world`, in which no feature, limit or fault depends on another.
   ///
   /// Every fourth seed, beginning with 1, has the settings of a PostgreSQL cluster.
   package init(worldSeed seed: UInt64) {

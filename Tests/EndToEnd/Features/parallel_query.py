@@ -17,7 +17,7 @@ from support.credentials import without_account
 from support.hosts import Fleet, Namespaces, Place
 from support.places import settle, sql, start
 from support.scenarios import run_scenarios
-from support.workload import IS_FULL_SIZE, SINGLE
+from support.workload import SINGLE
 
 REPORT = """SELECT count(*), round(sum(price * discount)) FROM items
 WHERE shipped >= '2024-01-01' AND shipped < '2025-01-01' AND discount BETWEEN 0.05 AND 0.07 AND quantity < 24"""
@@ -59,8 +59,7 @@ def machines(binary: str) -> None:
         start(
             place, "--name", "orders", "--bundle", f"{fleet.work}/keys/shop.pem", "--nodes", nodes, "--parallel-query"
         )
-        mebibytes = 1024 if IS_FULL_SIZE else 192
-        fill(place, mebibytes)
+        fill(place, 192)
         size = int(sql(place, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"))
         place.stop()
         start(place, "--metrics", "9187")

@@ -2,10 +2,8 @@
 """The connection proxy, with real drivers. Usage: connection_proxy.py BINARY [SCENARIO...]"""
 
 import asyncio
-import itertools
 import re
 import resource
-import statistics
 import subprocess
 import time
 from pathlib import Path
@@ -278,30 +276,6 @@ def many_clients(binary: str) -> None:
         asyncio.run(use())
 
 
-def throughput(binary: str) -> None:
-    """Prints the rates of pgbench through the writer endpoint and through the proxy, which take turns."""
-    with Fleet(binary, "postgresql") as fleet:
-        place = shop(fleet, *SINGLE, "--readers", "0")
-        addresses = {"direct": places.address(place), "proxy": add_proxy(place)}
-
-        def pgbench(address: str, *options: str) -> str:
-            url = f"postgresql://{USER}:{PASSWORD}@{address}/postgres?sslmode=disable"
-            return subprocess.run(["pgbench", *options, url], capture_output=True, text=True, check=True).stdout
-
-        sql(place, f"GRANT ALL ON SCHEMA public TO {USER}")
-        pgbench(addresses["direct"], "-i", "-s", "10")
-        for script, protocol in itertools.product(("select-only", "tpcb-like"), ("simple", "prepared")):
-            rates: dict[str, list[float]] = {name: [] for name in addresses}
-            options = ["-n", "-c", "8", "-j", "2", "-T", "10" if IS_FULL_SIZE else "1", "-b", script, "-M", protocol]
-            for _, (name, address) in itertools.product(range(3), addresses.items()):
-                rates[name].append(float(re.findall(r"tps = ([\d.]+)", pgbench(address, *options))[0]))
-            direct, pooled = (statistics.median(one) for one in rates.values())
-            print(
-                f"{script}, {protocol}: direct {direct:.0f}, proxy {pooled:.0f}, ratio {pooled / direct:.2f}",
-                flush=True,
-            )
-
-
 def hosts(binary: str) -> None:
     """Every host runs the proxy, and holds its clients when another host asks for a failover."""
     with Fleet(binary, "postgresql", backup="backup") as fleet:
@@ -332,7 +306,6 @@ if __name__ == "__main__":
         allow_list,
         pause,
         many_clients,
-        throughput,
         hosts,
         setup=without_account,
     )

@@ -1,15 +1,9 @@
 #!/usr/bin/env python3
-"""Container limits and instance sizes, in control groups made for the test. Usage: sizes.py BINARY [SCENARIO...]
-
-The scenario `benchmark` prints what the manual reports, and asserts no speed.
-"""
+"""Container limits and instance sizes, in control groups made for the test. Usage: sizes.py BINARY [SCENARIO...]"""
 
 import contextlib
 import os
-import re
-import statistics
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -85,10 +79,6 @@ def pgbench(place: Place, clients: int, seconds: int) -> subprocess.Popen[str]:
     return subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
 
 
-def rate(place: Place, clients: int, seconds: int = 5) -> float:
-    return float(re.findall(r"tps = ([\d.]+)", pgbench(place, clients, seconds).communicate()[0])[0])
-
-
 @contextlib.contextmanager
 def busy(place: Place, clients: int) -> Iterator[None]:
     with pgbench(place, clients, 3600) as process:
@@ -147,35 +137,5 @@ def enforced(binary: str) -> None:
         fleet.until("the status finds the limits in force", lambda: "sizes limit the CPU" in place.ask("status"))
 
 
-def benchmark(binary: str) -> None:
-    for is_delegated in (False, True):
-        with Fleet(binary, "postgresql") as fleet:
-            # Both clusters are in one group, as those of `borealis serve` are.
-            box = Container(fleet, "shared")
-            noisy = box.start(fleet, "noisy", "4 GiB, 0.5 processors", is_delegated=is_delegated)
-            quiet = box.start(fleet, "quiet", "local.medium", is_delegated=is_delegated)
-            ratios = []
-            for _ in range(3):
-                alone = rate(quiet, 1)
-                with busy(noisy, 8):
-                    ratios.append(rate(quiet, 1) / alone)
-            kind = "enforced" if is_delegated else "not enforced"
-            print(f"sizes {kind}: beside a noisy cluster, another keeps {statistics.median(ratios):.2f} of its rate")
-    with Fleet(binary, "postgresql") as fleet:
-        box = Container(fleet, "growing")
-        place = box.start(fleet, "shop", "serverless 0.5-8", is_delegated=True)
-        fleet.until("the idle instance is limited", lambda: box.processors() == 0.125)
-        with busy(place, 2):
-            begin, steps = time.monotonic(), [0.125]
-            while steps[-1] < 2 and time.monotonic() < begin + 30:
-                if (now := box.processors() or 0) > steps[-1]:
-                    steps.append(now)
-                    print(f"after {time.monotonic() - begin:.2f} s, the serverless instance has {now} CPUs")
-                time.sleep(0.005)
-        for acu in (1, 2, 4, 8):
-            place.ask("modify", "shop-1", "--class", f"serverless {acu}-{acu}")
-            print(f"{acu} ACU: {statistics.median(rate(place, 2, 3) for _ in range(3)):.0f} queries/s")
-
-
 if __name__ == "__main__":
-    run_scenarios(container, enforced, benchmark, setup=without_account)
+    run_scenarios(container, enforced, setup=without_account)

@@ -3,14 +3,16 @@
 set -euo pipefail
 unset SWIFT_BACKTRACE
 log=$(mktemp)
+load=$(mktemp)
 pid=
-trap '[ -z "$pid" ] || kill -KILL $pid; cat "$log"; rm "$log"' EXIT
+trap '[ -z "$pid" ] || kill -KILL $pid; cat "$log"; rm "$log" "$load"' EXIT
 
-# Both programs are linked in the same way, but only the simulator spends its time in Swift code.
-nm /usr/bin/borealis | grep -c StorageNodeHost
+# Replaying a load of two years with many scalers keeps the program in Swift code for minutes.
+{ echo time,processors; seq -f %.0f,1 1800000000 3600 1863072000; } >"$load"
+mapfile -t scalers < <(seq -f '--scaler=serverless 0.5-%.0f' 2 128)
 # A trace that begins in the C library ends there, because that has no frame pointers. So this can take several attempts.
 for seconds in $(seq 20); do
-  borealis sim --threads 1 --minutes 10 >"$log" 2>&1 &
+  borealis capacity "$load" "${scalers[@]}" >/dev/null 2>"$log" &
   pid=$!
   sleep "$seconds"
   # The kernel delivers a signal to the thread whose ID it was sent to. This is the one with the most CPU time.
@@ -23,6 +25,6 @@ for seconds in $(seq 20); do
   kill -KILL $pid
   wait $pid || pid=
   if grep -q "^Registers" "$log"; then exit 1; fi
-  if grep -q " Simulation\.run" "$log"; then exit 0; fi
+  if grep -q " Forecast\." "$log"; then exit 0; fi
 done
 exit 1

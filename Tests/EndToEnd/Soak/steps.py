@@ -1,6 +1,8 @@
 """The steps of the soak. Each one gets a healthy deployment under load, and does what the manual tells an operator."""
 
+import re
 import shutil
+import statistics
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -147,6 +149,28 @@ def reboot(trial: Trial) -> None:
         machine.run("borealis", "maintenance", DIRECTORY, "--wait", "10m")
         machine.run("borealis", "maintenance", DIRECTORY, "--release")
         expect_planned(site, epoch)
+
+
+def host_mebibytes(machine: Container) -> float:
+    """Returns the memory of the machine's host process, without files and the cache that it shares."""
+    pid = machine.run("systemctl", "show", "--value", "--property=MainPID", "borealis-host@orders.service").strip()
+    return int(re.findall(r"RssAnon:\s+(\d+)", machine.run("cat", f"/proc/{pid}/status"))[0]) / 1024
+
+
+def failovers(trial: Trial) -> None:
+    """The writer moves 60 times. The hosts' memory may grow by a quarter from the second 15 moves to the last 15."""
+    site, samples = trial.site, []
+    before = [machine.processes() for machine in site.machines]
+    for number in range(60):
+        successor = site.machines[(site.machines.index(site.writer()) + 1) % len(site.machines)]
+        successor.run("borealis", "failover", DIRECTORY, f"orders-{successor.name}-1")
+        settle_cluster(trial)
+        trial.ledger.check()
+        samples.append(sum(map(host_mebibytes, site.machines)))
+        print(f"after {number + 1} failovers, the hosts use {samples[-1]:.0f} MiB", flush=True)
+    expect([machine.processes() for machine in site.machines] == before, "a service has restarted")
+    early, late = statistics.median(samples[15:30]), statistics.median(samples[45:])
+    expect(late <= 1.25 * early, f"the memory of the hosts has grown from {early:.0f} to {late:.0f} MiB")
 
 
 def power_cut(trial: Trial) -> None:
@@ -305,6 +329,7 @@ DEPLOYMENTS = [
             "rollback": Step(rollback, 3, needs_release=True),
             "finish": Step(finish_upgrade, 3),
             "reboot": Step(reboot, 5),
+            "failovers": Step(failovers, 3),
             "replace": Step(replace, 5),
             "power-cut": Step(power_cut, None),
             "partition": Step(partition, None),

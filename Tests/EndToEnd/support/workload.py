@@ -24,7 +24,7 @@ from support.waiting import TIMEOUT
 
 USER, PASSWORD = "app", "app-password"
 SINGLE = ("--replication", "single")
-# The targets of the manual need larger runs than every commit can afford.
+# The soaks use more clients, data and faults than the other tiers can afford.
 IS_FULL_SIZE = os.environ.get("BOREALIS_FULL_SIZE") == "1"
 # Upgrades start from this version and not from the machine's own, because `pg_upgrade` fails if the source has received
 # a security update that changes the catalog and the pinned target has not.

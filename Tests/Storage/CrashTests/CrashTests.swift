@@ -2,7 +2,7 @@ import BorealisTestSupport
 import Foundation
 import Testing
 
-/// The harnesses are `borealis crash` and `borealis crash --sql`.
+/// The harnesses are `borealis-lab crash` and `borealis-lab crash --sql`.
 ///
 /// `BOREALIS_KILLS` sets the number of rounds.
 @Suite("Kill -9", .serialized)
@@ -80,14 +80,14 @@ struct CrashTests {
     return (process.terminationStatus, text)
   }
 
-  /// The tool stands beside the test bundle.
+  /// The laboratory is beside the test bundle.
   private func tool() throws -> URL {
     var folder = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().deletingLastPathComponent()
     for argument in CommandLine.arguments where argument.contains(".xctest") {
       folder = URL(fileURLWithPath: argument).deletingLastPathComponent()
     }
     for _ in 0..<6 {
-      let candidate = folder.appendingPathComponent("borealis")
+      let candidate = folder.appendingPathComponent("borealis-lab")
       if FileManager.default.isExecutableFile(atPath: candidate.path) { return candidate }
       folder.deleteLastPathComponent()
     }

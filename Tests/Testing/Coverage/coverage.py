@@ -24,19 +24,19 @@ RECORD = pathlib.Path(__file__).with_name("shares.json")
 TOLERANCE = 0.5
 # Seeds above 2^32 draw all the features of the campaigns whose small seeds keep an earlier meaning.
 FIRST_SEED = 1 << 40
-# The options of `borealis sim`, and the number of seeds.
+# The simulators of `borealis-lab sim`, and their numbers of seeds.
 CAMPAIGNS = {
-    "--world": 300,
-    "": 20,
-    "--backup": 20,
-    "--backup-damage": 20,
-    "--large-commits": 20,
-    "--machines": 10,
-    "--regions": 40,
-    "--moves": 3,
-    "--losses": 10,
-    "--damaged-pages": 10,
-    "--scrubs": 10,
+    "world": 300,
+    "pages": 20,
+    "backup": 20,
+    "backup-damage": 20,
+    "large-commits": 20,
+    "hosts": 10,
+    "regions": 40,
+    "moves": 3,
+    "losses": 10,
+    "damaged-pages": 10,
+    "scrubs": 10,
 }
 # Functions that decide about data, and that only large data or rare faults reach.
 REQUIRED = [
@@ -73,14 +73,14 @@ def toolchain(name: str) -> str:
 def run_campaigns(program: pathlib.Path, profiles: pathlib.Path) -> None:
     """Runs each campaign on one thread, because threads would lose increments of the counters."""
 
-    def run(option: str) -> None:
-        command = [str(program), "sim", *option.split(), "--threads", "1", "--seed", str(FIRST_SEED)]
-        command += ["--seeds", str(CAMPAIGNS[option])]
+    def run(name: str) -> None:
+        command = [str(program), "sim", name, "--threads", "1", "--seed", str(FIRST_SEED)]
+        command += ["--seeds", str(CAMPAIGNS[name])]
         environment = os.environ | {"LLVM_PROFILE_FILE": str(profiles / "%p.profraw")}
         result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
         if result.returncode != 0:
             sys.exit(f"{result.stdout}{result.stderr}\nThis campaign has failed: {' '.join(command)}")
-        print(f"{CAMPAIGNS[option]} seeds of '{' '.join(['sim', *option.split()])}' have passed.", flush=True)
+        print(f"{CAMPAIGNS[name]} seeds of 'sim {name}' have passed.", flush=True)
 
     shutil.rmtree(profiles, ignore_errors=True)
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:

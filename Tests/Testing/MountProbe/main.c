@@ -36,7 +36,7 @@ static uint64_t number(const char *text) { return strtoull(text, NULL, 10); }
 int main(int argc, char **argv) {
   if (argc >= 3) CHECK(chdir(argv[1]) == 0);
   if (argc < 3) {
-    fprintf(stderr, "probe DIRECTORY sequence|tree|file|crowd|many|check|shared|shared-model|bench ...\n");
+    fprintf(stderr, "probe DIRECTORY sequence|tree|file|crowd|many|check|shared|shared-model ...\n");
     return 2;
   }
   const char *what = argv[2];
@@ -48,7 +48,6 @@ int main(int argc, char **argv) {
   if (!strcmp(what, "check") && argc == 4) return probe_check(argv[3]);
   if (!strcmp(what, "shared") && argc == 4) return probe_shared(argv[3]);
   if (!strcmp(what, "shared-model") && argc == 4) return probe_shared_model(number(argv[3]));
-  if (!strcmp(what, "bench") && argc == 5) return probe_bench(argv[3], (int)number(argv[4]));
   fprintf(stderr, "probe: do not understand %s\n", what);
   return 2;
 }

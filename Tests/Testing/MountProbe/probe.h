@@ -38,7 +38,5 @@ int probe_check(const char *name);
 int probe_shared(const char *name);
 // Runs the model test of the shared memory's protocol with so many seeds.
 int probe_shared_model(uint64_t seeds);
-// Times of calls, in nanoseconds.
-int probe_bench(const char *path, int count);
 
 #endif

@@ -14,9 +14,9 @@ import Testing
     #expect(Simulation.run(SimulationOptions(seed: seed + 1)).digest != first.digest)
   }
 
-  /// The digests of `borealis sim` for these seeds, as they were printed where this was written.
+  /// The digests of `borealis-lab sim pages` for these seeds, as they were printed where this was written.
   ///
-  /// Any change of a machine or of the simulator changes them: write down what `sim --seeds 40` prints then. That they
+  /// Any change of a machine or of the simulator changes them: write down what it prints with `--seeds 40`. That they
   /// are the same here and there is what is tested: CI runs on another machine.
   @Test("the same seeds give the same digest on every machine")
   func digestOnEveryMachine() {

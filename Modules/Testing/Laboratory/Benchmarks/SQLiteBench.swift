@@ -12,12 +12,12 @@ final class SQLiteBench {
   let files: VolumeFileSystem
   let vfs: SQLiteVFS
 
-  init(in directory: String, cache: ByteCount = .mebibytes(64)) throws {
+  init(in directory: String) throws {
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
     self.directory = directory
     fleet = try StorageFleet.files(at: directory + "/volume")
     var options = VolumeOptions()
-    options.cacheBytes = cache
+    options.cacheBytes = .mebibytes(64)
     volume = try Volume.create(on: fleet, options: options)
     files = try VolumeFileSystem.format(on: volume)
     vfs = try SQLiteVFS(writer: files)
@@ -73,7 +73,7 @@ final class SQLiteBench {
   }
 }
 
-/// The benchmarks of `borealis bench sqlite`.
+/// The benchmarks of `borealis-lab bench sqlite`.
 enum SQLiteBenchmarks {
   static func commit(in directory: String, _ effort: Effort) throws -> [Measurement] {
     let bench = try SQLiteBench(in: directory)
@@ -89,9 +89,7 @@ enum SQLiteBenchmarks {
     // The databases alternate, so that changes in machine speed affect all equally.
     var seconds = [0.0, 0.0, 0.0]
     var latencies: [[UInt64]] = [[], [], []]
-    var limit: [UInt64] = []
     for round in 0..<6 {
-      limit += try CommitBenchmark.quorumLimit(in: bench.directory, commits: turn)
       // The order rotates, because the deferred disk work of one run slows down the next.
       for place in 0..<3 {
         let i = (round + place) % 3
@@ -110,15 +108,12 @@ enum SQLiteBenchmarks {
       try session.execute("PRAGMA synchronous = FULL")
       return session
     }
-    // A commit waits for four of six copies. The lower bound of its latency on this disk is therefore the time to write
-    // six plain files and wait for the first four syncs, which `quorumLimit` has measured.
-    let least = Latencies(limit).microseconds(0.5)
     func one(_ name: String, _ peer: Int, _ target: String) -> Measurement {
       Measurement(
         name: name, value: rates[0], unit: "1/s", peer: rates[peer], ratio: rates[0] / rates[peer], target: target,
         note: note(
-          "p50 %.0f us, p99 %.0f us; local file p50 %.0f us, p99 %.0f us; four of six fdatasyncs p50 %.0f us: p50 x %.1f",
-          p50[0], p99[0], p50[peer], p99[peer], least, p50[peer] / least))
+          "p50 %.0f us, p99 %.0f us; local file p50 %.0f us, p99 %.0f us",
+          p50[0], p99[0], p50[peer], p99[peer]))
     }
     return [
       one("commit-1-delete", 1, "ratio >= 3"), one("commit-1-wal", 2, "ratio >= 0.5"),

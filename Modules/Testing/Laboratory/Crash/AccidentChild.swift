@@ -7,7 +7,7 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// `borealis child accident-child`: runs a cluster under load, and injects a fault or verifies the data after one.
+/// `borealis-lab child accident-child`: runs a cluster under load, and injects a fault or verifies the data after one.
 ///
 /// It prints each step before starting it, and waits without a timeout. The parent process detects stalls.
 struct AccidentChild: ParsableCommand, Sendable {

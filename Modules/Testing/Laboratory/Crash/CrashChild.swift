@@ -4,7 +4,7 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// `borealis child crash-child`: recovers a volume, prints its contents, and then commits until it is killed.
+/// `borealis-lab child crash-child`: recovers a volume, prints its contents, and then commits until it is killed.
 ///
 /// It prints each acknowledged commit for the parent to verify.
 struct CrashChild: ParsableCommand {

@@ -3,7 +3,7 @@ import Borealis
 import BorealisDemo
 import Foundation
 
-/// `borealis crash`: kills a writing process again and again and checks that nothing acknowledged is lost.
+/// `borealis-lab crash`: kills a writing process again and again and checks that nothing acknowledged is lost.
 struct CrashCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "crash",
@@ -18,8 +18,8 @@ struct CrashCommand: ParsableCommand {
       hung-server requires PostgreSQL.
 
       Examples:
-        borealis crash --times 50
-        borealis crash --sql --times 20
+        borealis-lab crash --times 50
+        borealis-lab crash --sql --times 20
       """)
 
   @Flag(help: "Run SQL transactions instead of mini-transactions.") var sql = false

@@ -4,7 +4,7 @@ import BorealisSQLite
 import BorealisSystem
 import Foundation
 
-/// `borealis child sql-crash-child`: recovers and checks the volume, its file system and the databases.
+/// `borealis-lab child sql-crash-child`: recovers and checks the volume, its file system and the databases.
 ///
 /// It prints the recovered state, and then runs transactions and prints their acknowledgements until it is killed.
 struct SQLCrashChild: ParsableCommand {

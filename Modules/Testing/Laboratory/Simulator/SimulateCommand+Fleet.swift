@@ -2,13 +2,13 @@ import ArgumentParser
 import BorealisSimulation
 
 extension SimulateCommand {
-  /// Runs the campaign of `--moves`, `--damaged-pages`, `--losses` or `--scrubs`, one seed at a time.
+  /// Runs the campaign of `moves`, `damaged-pages`, `losses` or `scrubs`, one seed at a time.
   func simulateFleet(_ simulate: (SimulationOptions) -> SimulationReport) throws {
-    let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }
+    let goesOn = startCampaign()
     var (runs, failed, commits, changes) = (UInt64(0), 0, 0, 0)
-    let progress = CampaignProgress(total: minutes == nil ? seeds : nil)
-    while deadline.map({ ContinuousClock.now < $0 }) ?? (runs < seeds) {
-      let report = simulate(SimulationOptions(seed: seed &+ runs))
+    let progress = CampaignProgress(total: seedCount)
+    while goesOn(runs) {
+      let report = simulate(SimulationOptions(seed: firstSeed &+ runs))
       progress.add(passed: report.violations.isEmpty) { number in
         print("seed \(report.seed): FAILED \(report.violations[0])")
         failed = number

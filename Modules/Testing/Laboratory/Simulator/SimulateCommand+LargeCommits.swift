@@ -2,16 +2,15 @@ import ArgumentParser
 import BorealisFileSystem
 import BorealisSimulation
 
-// `borealis sim --large-commits`.
+// `borealis-lab sim large-commits`.
 extension SimulateCommand {
   func simulateLargeCommits() throws {
-    if plantedBugs { return try huntLargeCommitBugs() }
-    let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }
+    let goesOn = startCampaign()
     var (sum, runs, failed) = (LargeCommitSimulation.Report(), UInt64(0), 0)
-    while deadline.map({ ContinuousClock.now < $0 }) ?? (runs < seeds) {
-      let report = LargeCommitSimulation.run(seed: seed &+ runs)
+    while goesOn(runs) {
+      let report = LargeCommitSimulation.run(seed: firstSeed &+ runs)
       if let violation = report.violation {
-        print("seed \(seed &+ runs): \(violation)")
+        print("seed \(firstSeed &+ runs): FAILED \(violation)")
         failed += 1
       }
       sum.commits += report.commits
@@ -25,10 +24,10 @@ extension SimulateCommand {
         + "\(sum.failovers) failovers")
     if failed > 0 { throw ExitCode.failure }
   }
-  private func huntLargeCommitBugs() throws {
+  func huntLargeCommitBugs() throws {
     var isMissed = false
     for bug in LargeCommitBug.allCases {
-      let found = (1...UInt64(max(1, hunt))).lazy.compactMap { seed in
+      let found = (1...UInt64(huntedSeeds)).lazy.compactMap { seed in
         LargeCommitSimulation.run(seed: seed, bug: bug).violation.map { "seed \(seed): \($0)" }
       }.first
       print("\(bug): \(found ?? "NOT FOUND")")

@@ -3,9 +3,10 @@ import Borealis
 import BorealisSimulation
 import Foundation
 
-// `borealis sim --groups`.
+// `borealis-lab sim scale`.
 extension SimulateCommand {
-  func simulateScale(groups: Int) throws {
+  func simulateScale() throws {
+    let (groups, nodes): (Int, Int) = (groups ?? 13_108, nodes ?? 100)
     guard (2...65_536).contains(groups) else { throw ValidationError("--groups must be between 2 and 65536.") }
     guard (9...1000).contains(nodes) else { throw ValidationError("--nodes must be between 9 and 1000.") }
     let start = ContinuousClock.now
@@ -20,7 +21,7 @@ extension SimulateCommand {
     }
     report("creating \(groups) protection groups (\(ByteCount(UInt64(groups) * (10 << 30)))) on \(nodes) nodes")
     do {
-      let simulation = try ScaleSimulation(groups: groups, nodes: nodes, seed: seed)
+      let simulation = try ScaleSimulation(groups: groups, nodes: nodes, seed: firstSeed)
       report("idle: \(describe(simulation.measureIdle()))")
       let busy = try simulation.measureOneBusyGroup()
       report("100 commits/s to one group: \(describe(busy)); \(busy.otherMessages) messages/s are about other groups")

@@ -7,7 +7,7 @@ import Foundation
 final class ZoneLinks: Sendable {
   static let roundTripMilliseconds = 2.0
 
-  /// `borealis child relay`.
+  /// `borealis-lab child relay`.
   struct Relay: ParsableCommand {
     @Argument var port: UInt16
 
@@ -31,7 +31,7 @@ final class ZoneLinks: Sendable {
   /// Starts a relay to a loopback port, and returns the relay's port.
   func add(to port: UInt16, _ interruption: Interruption) async throws -> UInt16 {
     try await onThread(throwing: { [self] in
-      let relay = try FleetProcess(["child", "relay", "\(port)"])
+      let relay = try FleetProcess(["child", "relay", "\(port)"], program: SystemInfo.executable)
       relays.withLock { $0.append(relay) }
       return try relay.port(interruption)
     })

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
 
-/// `borealis bench mysql`.
+/// `borealis-lab bench mysql`.
 struct BenchMySQLCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "mysql", abstract: "Compare a MySQL or MariaDB cluster with servers on local directories.",

@@ -7,7 +7,7 @@
   import BorealisSystem
   import Foundation
 
-  /// The benchmarks of `borealis bench mysql`.
+  /// The benchmarks of `borealis-lab bench mysql`.
   struct MySQLBenchmarks: Sendable {
     let installation: MySQLInstallation
     let sysbenchPath: String

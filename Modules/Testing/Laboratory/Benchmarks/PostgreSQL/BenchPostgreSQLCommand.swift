@@ -2,7 +2,7 @@ import ArgumentParser
 import BorealisControl
 import Foundation
 
-/// `borealis bench postgresql`.
+/// `borealis-lab bench postgresql`.
 struct BenchPostgreSQLCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "postgresql", abstract: "Compare a PostgreSQL cluster with PostgreSQL on a local directory.",

@@ -25,8 +25,8 @@ struct BenchCluster: Sendable {
 
   /// Runs `body` with a new cluster, and then stops it and removes its files, even after an error.
   static func with<T: Sendable>(
-    _ interruption: Interruption, in directory: String, replication: any ReplicationPolicy = .standard, spares: Int = 0,
-    readers: Int = 0, size: InstanceClass = size, nodes: StorageNodeConfiguration = Storage.defaultNodes,
+    _ interruption: Interruption, in directory: String, replication: any ReplicationPolicy = .standard,
+    readers: Int = 0,
     parameters: [String: String] = [:], backup: Backup = Backup(), effort: Effort = .full,
     _ body: (BenchCluster) async throws -> T
   ) async throws -> T {
@@ -38,7 +38,7 @@ struct BenchCluster: Sendable {
     settings.parameters = parameters
     let engine = try PostgreSQLEngine(at: directory + "/servers", mounter: FUSEMounter(), options: settings)
     let configuration = ClusterConfiguration(name) {
-      Storage(.files(at: directory + "/volume"), replication: replication, spares: spares, nodes: nodes)
+      Storage(.files(at: directory + "/volume"), replication: replication)
       Engine(engine)
       Writer(.provisioned(size))
       Readers(readers, .provisioned(size))

@@ -120,7 +120,7 @@ extension PostgreSQLBenchmarks {
     try await load.prepare()
     // The checkpoint keeps the first failover from replaying the WAL that filling the tables has produced.
     try await cluster.writer.execute("CHECKPOINT")
-    let running = Task { await load.run(readers: 0) }
+    let running = Task { await load.run() }
     var outages: [Double] = []
     let result: Result<Void, any Error>
     do {

@@ -2,7 +2,7 @@ import Borealis
 import BorealisControl
 import Foundation
 
-/// The benchmarks of `borealis bench postgresql`.
+/// The benchmarks of `borealis-lab bench postgresql`.
 enum PostgreSQLBenchmarks {
   private static let clientCounts = [1, 8, 32]
   static let comparisonNames =

@@ -5,8 +5,8 @@ import Synchronization
 
 /// A workload that can run for hours without growing the database.
 ///
-/// Writing clients transfer money between accounts and record each transfer in a ledger, while other clients read the
-/// total balance. `audit` compares the ledger with the acknowledged transfers, and deletes the verified rows.
+/// Clients transfer money between accounts and record each transfer in a ledger. `audit` compares the ledger with the
+/// acknowledged transfers, and deletes the verified rows.
 final class TransferLoad: Sendable {
   private struct Client: Sendable {
     /// The number of the current or next transfer; all lower numbers have finished.
@@ -22,10 +22,6 @@ final class TransferLoad: Sendable {
   }
   /// The counts of all clients since the start.
   struct Totals: Sendable {
-    var acknowledged = 0
-    var refused = 0
-    var unknown = 0
-    var reads = 0
     var audited = 0
     /// The consistency violations found.
     var problems: [String] = []
@@ -61,11 +57,10 @@ final class TransferLoad: Sendable {
   }
 
   /// Runs until `stop`.
-  func run(readers: Int) async {
+  func run() async {
     let count = clients.withLock { $0.count }
     await withTaskGroup(of: Void.self) { group in
       for client in 0..<count { group.addTask { await self.transfer(client) } }
-      for _ in 0..<readers { group.addTask { await self.read() } }
     }
   }
 
@@ -90,14 +85,12 @@ final class TransferLoad: Sendable {
           clients[client].last = now
           clients[client].number = number + 1
         }
-        seen.withLock { $0.acknowledged += 1 }
       } catch {
         let isUnknown = (error as? SQLError)?.isOutcomeUnknown ?? true
         clients.withLock { clients in
           if isUnknown { clients[client].unknown.insert(number) }
           clients[client].number = number + 1
         }
-        seen.withLock { if isUnknown { $0.unknown += 1 } else { $0.refused += 1 } }
         try? await Task.sleep(for: .milliseconds(2))
       }
     }
@@ -106,19 +99,6 @@ final class TransferLoad: Sendable {
   private func transaction(_ client: Int, _ body: @escaping @Sendable (any SQLSession) throws -> Void) async throws {
     guard outside.isEmpty else { return try await outside[client].transaction(body) }
     try await cluster.writer.transaction(.write, body)
-  }
-
-  private func read() async {
-    while goesOn {
-      if let row = try? await cluster.reader.rows("SELECT sum(balance)::bigint, count(*) FROM accounts").first {
-        let found = (try? row.get(0, as: Int.self), try? row.get(1, as: Int.self))
-        seen.withLock { seen in
-          seen.reads += 1
-          if found != (0, accounts) { seen.problems.append("a reader saw \(row) instead of 0 and \(accounts)") }
-        }
-      }
-      try? await Task.sleep(for: .milliseconds(500))
-    }
   }
 
   // MARK: Pauses

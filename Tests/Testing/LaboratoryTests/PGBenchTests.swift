@@ -2,7 +2,7 @@ import Testing
 
 @testable import BorealisLaboratory
 
-/// What `borealis bench postgresql` reads of pgbench.
+/// What `borealis-lab bench postgresql` reads of pgbench.
 @Suite struct PGBenchTests {
   private static let summary = [
     "pgbench (15.20 (Debian 15.20-0+deb12u1))", "transaction type: <builtin: TPC-B (sort of)>", "scaling factor: 2",

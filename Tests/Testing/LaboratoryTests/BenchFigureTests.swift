@@ -3,7 +3,7 @@ import Testing
 
 @testable import BorealisLaboratory
 
-/// What the figures of `borealis bench postgresql` say.
+/// What the figures of `borealis-lab bench postgresql` say.
 @Suite struct BenchFigureTests {
   @Test func whatWritesHasTheWholeTimeAndWhatReadsShortTurns() {
     let writing = PostgreSQLBenchmarks.turns(of: .tpcb, seconds: 30)

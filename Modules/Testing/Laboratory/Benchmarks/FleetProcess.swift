@@ -55,15 +55,6 @@ final class FleetProcess: Sendable {
     return port
   }
 
-  /// Suspends the process and leaves its connections open, so that its peers receive no error.
-  func freeze() { child.signal(SIGSTOP) }
-  /// Suspends all descendants.
-  ///
-  /// Call `freeze` first. Otherwise the process could reap a descendant, and the signal could reach an unrelated
-  /// process that has reused the descendant's ID.
-  func freezeDescendants() {
-    _ = child.whileRunning { for pid in ProcessTree.descendants(of: $0) { _ = ProcessTree.signal(pid, SIGSTOP) } }
-  }
   /// Requests a graceful shutdown.
   func terminate() { child.signal(SIGTERM) }
   /// Sends SIGKILL to the process and its descendants, unless it exits within `milliseconds`.
