@@ -105,9 +105,3 @@ extension Message {
     }
   }
 }
-
-/// A transport that knows the format level of the cluster whose messages it carries.
-package protocol FormatLevelSource: Sendable {
-  /// The active format level, which can rise at any time.
-  var formatLevel: Int { get }
-}

@@ -10,7 +10,7 @@ import BorealisWire
 extension ClusterConfiguration {
   /// Returns the secrets of the engine's servers if they are to be encrypted.
   func secretFolder(of engine: any ComputeEngine) -> ServerSecrets? {
-    encryption?.keyName == nil ? nil : (engine as? any SecretKeepingEngine)?.secrets(of: identifier)
+    encryption?.keyName == nil ? nil : engine.unwrapped(as: (any SecretKeepingEngine).self)?.secrets(of: identifier)
   }
   /// Gives a restore or a clone of an encrypted backup the keys with which it reads that backup.
   mutating func inheritKeys(of source: BackupDestination) throws(BackupError) {
@@ -52,10 +52,10 @@ extension Cluster {
 
   /// Raises the format level of a volume whose storage nodes run in this process; blocks.
   package nonisolated func raiseFormatLevel() throws(MetadataStoreError) {
-    guard fleet.remote == nil, let store = fleet.metadataStore as? any UpgradableMetadataStore else {
+    guard fleet.remote == nil else {
       throw MetadataStoreError(.notFound, "the format level of this volume is not kept in its metadata")
     }
-    _ = try store.change(.raise(formatLevel: FormatLevel.supported))
+    _ = try fleet.metadataStore.change(.raise(formatLevel: FormatLevel.supported))
     archiving.raisedFormatLevel.withLock { $0 = FormatLevel.supported }
   }
 }

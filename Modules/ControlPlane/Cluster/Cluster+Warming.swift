@@ -12,12 +12,15 @@ extension Cluster {
     // The scaler of a serverless instance would mistake warming for demand.
     guard let bounds = members.first(where: { $0.run == run })?.scaler.bounds, bounds.lowerBound == bounds.upperBound
     else { return }
-    (host.engine(of: run) as? any CacheWarmingEngineInstance)?.warmCache(among: members.count { $0.role == .reader })
+    warmingEngine(of: run)?.warmCache(among: members.count { $0.role == .reader })
+  }
+  private func warmingEngine(of run: InstanceRun) -> (any CacheWarmingEngineInstance)? {
+    host.engine(of: run)?.unwrapped(as: (any CacheWarmingEngineInstance).self)
   }
   /// Updates the routing and posts an event for each reader that has begun or ended warming.
   func noteWarming() {
     for i in members.indices where members[i].role == .reader && members[i].state == .available {
-      let bytes = (members[i].run.flatMap(host.engine) as? any CacheWarmingEngineInstance)?.warmingBytes
+      let bytes = members[i].run.flatMap(warmingEngine)?.warmingBytes
       let (name, since) = (members[i].identifier, members[i].warmingSince)
       guard (bytes == nil) != (since == nil) else { continue }
       members[i].warmingSince = bytes == nil ? nil : SystemClock.now

@@ -158,7 +158,7 @@ extension ClusterConfiguration {
   }
 
   private func check(_ scaler: any CapacityScaler, _ setting: String, _ note: Note) {
-    if let problem = (scaler as? any ValidatingScaler)?.problem { return note(setting, problem.reason, problem.remedy) }
+    if let problem = scaler.problem { return note(setting, problem.reason, problem.remedy) }
     let initial = scaler.initial
     if !scaler.bounds.contains(initial) {
       note(
@@ -170,7 +170,7 @@ extension ClusterConfiguration {
   private func checkReaderScaling(_ note: Note) {
     guard let scaling = readerScaling else { return }
     let bounds = scaling.scaler.bounds
-    if let problem = (scaling.scaler as? any ValidatingScaler)?.problem {
+    if let problem = scaling.scaler.problem {
       note("readerScaling", problem.reason, problem.remedy)
     } else if bounds.lowerBound < 0 || bounds.upperBound > ClusterConfiguration.readersMax {
       note(

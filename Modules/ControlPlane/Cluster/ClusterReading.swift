@@ -80,7 +80,7 @@ extension Cluster {
       lagMilliseconds: lagMilliseconds(member, vdl: vdl), capacity: member.capacity,
       capacityMax: member.scaler.bounds.upperBound, usage: usage,
       externalReplication: report.externalReplication,
-      engine: member.run.flatMap(host.engine) as? any ActivityReportingEngineInstance)
+      engine: member.run.flatMap(host.engine)?.unwrapped(as: (any ActivityReportingEngineInstance).self))
   }
   /// For each storage node by name, the count and total duration of its acknowledgements and of its disk flushes.
   package var nodeTimings: [String: (acknowledgements: Timing, flushes: Timing)] {

@@ -31,7 +31,7 @@ extension ClusterStatus {
 extension Cluster {
   func describeResources() -> ClusterStatus.Resources {
     let obstacle =
-      engine is any SecretKeepingEngine
+      engine.unwrapped(as: (any SecretKeepingEngine).self) != nil
       ? ResourceGroup.obstacle ?? members.lazy.compactMap { self.report(of: $0).limitProblem }.first
       : "this engine has no server process that could be limited"
     return ClusterStatus.Resources(

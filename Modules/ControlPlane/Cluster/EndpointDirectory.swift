@@ -326,7 +326,7 @@ final class EndpointDirectory: Sendable {
   /// if no writer can start.
   private func awaitsFailover(among entries: [Entry], at now: Instant) -> Bool {
     guard let writer = entries.first(where: { $0.role == .writer }),
-      (writer.engine as? any ProcessEngineInstance)?.hasEnded == true
+      writer.engine.unwrapped(as: (any ProcessEngineInstance).self)?.hasEnded == true
     else { return false }
     return state.withLock { state in
       if state.failoverDue?.run != writer.run { state.failoverDue = (writer.run, now.advanced(byMilliseconds: 3000)) }

@@ -414,9 +414,8 @@ package final class LocalInstanceHost: InstanceHost {
     (report.address, report.statistics, report.lagMilliseconds) = (
       engine.address, engine.statistics, engine.lagMilliseconds
     )
-    report.restartReason = (engine as? any RestartRequestingEngineInstance)?.restartReason
-    report.externalReplication = (engine as? any ExternallyReplicatingEngineInstance)?.externalReplication
-    report.differences = (engine as? any ComparingEngineInstance)?.differences ?? []
+    (report.restartReason, report.differences) = (engine.restartReason, engine.differences)
+    report.externalReplication = engine.unwrapped(as: (any ExternallyReplicatingEngineInstance).self)?.externalReplication
     report.limitProblem = state.withLock { $0.resources[run.instance] }?.problem
     return report
   }

@@ -18,7 +18,7 @@ final class SecretReplica: Sendable {
 
   /// Creates the replica, or returns nil if the engine has no secrets.
   init?(of cluster: Cluster) {
-    guard let engine = cluster.configuration.engine as? any SecretKeepingEngine else { return nil }
+    guard let engine = cluster.configuration.engine?.unwrapped(as: (any SecretKeepingEngine).self) else { return nil }
     (self.cluster, self.engine, files) = (cluster, engine, engine.secrets(of: cluster.identifier))
   }
 

@@ -99,8 +99,6 @@ struct PostgreSQLAdapter: ServerAdapter {
   #endif
 }
 
-extension PostgreSQLEngine: RestrictedEngine {}
-
 // The connection strings and commands for a PostgreSQL cluster.
 extension ServerEngine {
   /// Returns the libpq connection string for a list of addresses.

@@ -23,6 +23,7 @@
 /// 9. Several sinks may use the same store at the same time, because commands, clones and other hosts open the backup
 ///    of a running cluster. Each sink shows the writes and deletes of the others as soon as those calls have returned,
 ///    so it must not rely on a cached listing, or remember that an object is present or absent.
+/// 10. `freeBytes` is positive while the sink has space for more objects, and nil if the space is unknown.
 public protocol BackupSink: Sendable {
   /// Stores an object of at most 64 MiB, which is durable when the call returns.
   func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError)
@@ -38,6 +39,11 @@ public protocol BackupSink: Sendable {
   ///
   /// The text of a condition must not change, because each text is reported once. The default is an empty array.
   var warnings: [String] { get }
+  /// Returns the number of bytes that can still be written, or nil (the default) if it is unknown.
+  ///
+  /// Implement it for a store that shares its space with other data, such as a disk. It is consulted only if
+  /// `capacity` is nil. The result can be negative if the sink must leave some space free.
+  func freeBytes() async -> Int64?
 }
 
 extension BackupSink {
@@ -45,14 +51,8 @@ extension BackupSink {
   public var capacity: UInt64? { nil }
   /// The sink has no warnings.
   public var warnings: [String] { [] }
-}
-
-/// A sink on a disk whose free space, unlike a `capacity`, also depends on other files.
-package protocol DiskBackupSink: BackupSink {
-  /// The number of bytes that can still be written, or nil if it is unknown.
-  ///
-  /// It is the disk's free space minus the space that the sink must leave free for other files, so it can be negative.
-  func freeBytes() async -> Int64?
+  /// The free space is unknown.
+  public func freeBytes() async -> Int64? { nil }
 }
 
 /// The name and size of an object, as returned by `BackupSink.list`.

@@ -18,6 +18,7 @@ package struct FolderSink: BackupSink {
     }
   }
   package func delete(_ name: String) async throws(BackupSinkError) { try await base.delete(folder + name) }
+  package func freeBytes() async -> Int64? { await base.freeBytes() }
 }
 
 extension BackupObject {

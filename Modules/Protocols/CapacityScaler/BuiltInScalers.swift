@@ -164,10 +164,16 @@ public enum BuiltInScalers {
 
   private typealias Number = LosslessStringConvertible & Comparable & Hashable & Sendable
 
-  private static func checked<Scaler: ValidatingScaler>(_ scaler: Scaler, _ text: String) throws(ScalerError) -> Scaler
-  {
-    if let problem = scaler.problem { throw ScalerError(description: "'\(text)' \(problem.reason); \(problem.remedy)") }
+  private static func checked<Scaler: CapacityScaler>(_ scaler: Scaler, _ text: String) throws(ScalerError) -> Scaler {
+    try refuse(scaler.problem, text)
     return scaler
+  }
+  private static func checked<Scaler: ReaderScaler>(_ scaler: Scaler, _ text: String) throws(ScalerError) -> Scaler {
+    try refuse(scaler.problem, text)
+    return scaler
+  }
+  private static func refuse(_ problem: (reason: String, remedy: String)?, _ text: String) throws(ScalerError) {
+    if let problem { throw ScalerError(description: "'\(text)' \(problem.reason); \(problem.remedy)") }
   }
   private static func leadText(_ lead: Duration?) -> String {
     guard let lead, lead != LoadHistory.defaultLead else { return "" }

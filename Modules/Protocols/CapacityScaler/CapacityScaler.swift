@@ -20,11 +20,16 @@ public import BorealisCore
 /// 3. Two calls with the same time and the same load return the same result.
 /// 4. The scaler never fails. It accepts any load, including values that are out of range, such as a CPU share above 1
 ///    or a negative number of connections.
+/// 5. `problem` is nil if the settings are valid. A configuration is invalid if one of its scalers has a problem.
 public protocol CapacityScaler: Sendable {
   /// The minimum and maximum capacity that the scaler ever returns, which must not change.
   var bounds: ClosedRange<InstanceCapacity> { get }
   /// The capacity with which an instance starts, which must have at least 64 MiB of memory.
   var initial: InstanceCapacity { get }
+  /// What is wrong with the scaler's settings and how to correct it, or nil (the default) if they are valid.
+  ///
+  /// The reason follows the name of the setting, as in "has a negative cooldown".
+  var problem: (reason: String, remedy: String)? { get }
   /// Returns the capacity that `instance` should have from now on.
   ///
   /// - Parameters:
@@ -43,17 +48,24 @@ public protocol CapacityScaler: Sendable {
 ///
 /// ## Contract
 ///
-/// 1. Rules 1, 3 and 4 of `CapacityScaler` apply.
+/// 1. Rules 1, 3, 4 and 5 of `CapacityScaler` apply.
 /// 2. Every result is within `bounds`, which is within 0...15. A cluster replaces any other result with the nearest
 ///    bound, and posts the warning `scalerOutOfBounds` once.
 public protocol ReaderScaler: Sendable {
   /// The minimum and maximum number of readers, which must not change.
   var bounds: ClosedRange<Int> { get }
+  /// What is wrong with the scaler's settings and how to correct it, or nil (the default) if they are valid.
+  ///
+  /// The reason follows the name of the setting, as in "has a negative cooldown".
+  var problem: (reason: String, remedy: String)? { get }
   /// Returns the total number of readers that the cluster should have from now on.
   mutating func readers(for cluster: ClusterLoad, now: Instant) -> Int
 }
 
 extension CapacityScaler {
+  /// Reports that the settings are valid.
+  public var problem: (reason: String, remedy: String)? { nil }
+
   /// Calls the scaler, and returns its result together with the nearest capacity within its bounds.
   package mutating func boundedCapacity(
     for instance: InstanceLoad, in cluster: ClusterLoad, now: Instant
@@ -67,6 +79,9 @@ extension CapacityScaler {
 }
 
 extension ReaderScaler {
+  /// Reports that the settings are valid.
+  public var problem: (reason: String, remedy: String)? { nil }
+
   /// Calls the scaler, and returns its result together with the nearest number within its bounds.
   package mutating func boundedReaders(for cluster: ClusterLoad, now: Instant) -> (requested: Int, allowed: Int) {
     let bounds = bounds

@@ -32,6 +32,7 @@ struct NamedScaler: CapacityScaler {
   var base: any CapacityScaler
   var bounds: ClosedRange<InstanceCapacity> { base.bounds }
   var initial: InstanceCapacity { base.initial }
+  var problem: (reason: String, remedy: String)? { base.problem }
   mutating func capacity(for instance: InstanceLoad, in cluster: ClusterLoad, now: Instant) -> InstanceCapacity {
     base.capacity(for: instance, in: cluster, now: now)
   }
@@ -41,5 +42,6 @@ struct NamedReaderScaler: ReaderScaler {
   let name: String
   var base: any ReaderScaler
   var bounds: ClosedRange<Int> { base.bounds }
+  var problem: (reason: String, remedy: String)? { base.problem }
   mutating func readers(for cluster: ClusterLoad, now: Instant) -> Int { base.readers(for: cluster, now: now) }
 }

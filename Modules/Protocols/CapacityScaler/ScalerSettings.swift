@@ -1,16 +1,5 @@
 import BorealisCore
 
-/// A built-in scaler that can check its own settings.
-package protocol ValidatingScaler {
-  /// What is wrong with the settings and how to correct it, or nil if they are valid.
-  var problem: (reason: String, remedy: String)? { get }
-}
-extension ServerlessScaler: ValidatingScaler {}
-extension PredictiveScaler: ValidatingScaler {}
-extension TargetTrackingScaler: ValidatingScaler {}
-extension PredictiveReaderScaler: ValidatingScaler {}
-extension StepReaderScaler: ValidatingScaler {}
-
 /// Checks the settings that all built-in reader scalers have.
 func readerScalingProblem(_ bounds: ClosedRange<Int>, cooldowns: [Duration]) -> (reason: String, remedy: String)? {
   if bounds.lowerBound < 0 || bounds.upperBound > 15 {

@@ -28,6 +28,8 @@ import BorealisVolumeHost
 ///    has no effect, or completes normally. The connection remains usable. If a wait cannot be interrupted, as for a
 ///    commit without a write quorum, the engine may close the connection instead. The error then has
 ///    `isOutcomeUnknown` if a commit is pending, and later calls wait or fail until that commit is settled.
+/// 10. `writerObstacle` is nil on a machine on which a writer can start. `differences` is empty and `restartReason` is
+///     nil for a healthy instance that shows the writer's data.
 ///
 /// `ComputeEngineConformance` tests this contract.
 public protocol ComputeEngine: Sendable {
@@ -37,11 +39,17 @@ public protocol ComputeEngine: Sendable {
   func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance
   /// Returns the path of the CA certificate with which clients verify the instances, or nil if they do not use TLS.
   func certificateAuthority(of cluster: String) -> String?
+  /// Returns why a writer would refuse to start on this machine, or nil if no reason is known; must not block.
+  ///
+  /// A failover prefers all hosts without an obstacle.
+  func writerObstacle(of cluster: String) -> String?
 }
 
 extension ComputeEngine {
   /// Returns nil, as suits an in-process engine.
   public func certificateAuthority(of cluster: String) -> String? { nil }
+  /// Returns nil, as suits an engine whose writer can run on every machine.
+  public func writerObstacle(of cluster: String) -> String? { nil }
 }
 
 /// The settings and the storage of a new instance.
@@ -146,6 +154,14 @@ public protocol EngineInstance: AnyObject, Sendable {
   var position: LSN? { get }
   /// The replica lag in milliseconds, or nil if the engine adds no lag to that of its storage.
   var lagMilliseconds: Double? { get }
+  /// One message for each table of a reader that is known to differ from the writer's; reading does not block.
+  ///
+  /// The reader endpoint does not route to the instance unless the list is empty.
+  var differences: [String] { get }
+  /// Why a reader should restart soon, such as a nearly full disk, or nil if it need not; reading does not block.
+  ///
+  /// The cluster can then restart its readers one at a time, before several of them are forced to restart at once.
+  var restartReason: String? { get }
   /// Waits until the instance shows all commits up to `lsn`, and returns false if the timeout expires first.
   func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool
   /// Checks that the engine responds.
@@ -192,6 +208,10 @@ extension EngineInstance {
   public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool { true }
   /// Reports that the engine adds no lag to that of its storage.
   public var lagMilliseconds: Double? { nil }
+  /// Reports no differences, as suits an engine whose readers use the writer's pages.
+  public var differences: [String] { [] }
+  /// Reports that no restart is needed.
+  public var restartReason: String? { nil }
   /// Does nothing, as suits an engine whose settings depend only on its current capacity.
   public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) {}
   /// Reports zero usage.

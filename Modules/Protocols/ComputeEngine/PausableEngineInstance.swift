@@ -14,7 +14,5 @@ package protocol PausableEngineInstance: EngineInstance {
 
 extension EngineInstance {
   /// This instance or an instance that it wraps, whichever is a `PausableEngineInstance`; nil if there is none.
-  package var pausable: (any PausableEngineInstance)? {
-    self as? any PausableEngineInstance ?? (self as? any WrappingEngineInstance)?.base.pausable
-  }
+  package var pausable: (any PausableEngineInstance)? { unwrapped(as: (any PausableEngineInstance).self) }
 }

@@ -18,6 +18,24 @@ extension WrappingEngine {
   }
   /// Forwards to `base`.
   public func certificateAuthority(of cluster: String) -> String? { base.certificateAuthority(of: cluster) }
+  /// Forwards to `base`.
+  public func writerObstacle(of cluster: String) -> String? { base.writerObstacle(of: cluster) }
+}
+
+extension ComputeEngine {
+  /// Returns this engine or one that it wraps, whichever is the first of the given type; nil if there is none.
+  package func unwrapped<Engine>(as type: Engine.Type) -> Engine? {
+    self as? Engine ?? (self as? any WrappingEngine)?.base.unwrapped(as: type)
+  }
+}
+
+extension EngineInstance {
+  /// Returns this instance or one that it wraps, whichever is the first of the given type; nil if there is none.
+  ///
+  /// Do not use it for calls that run SQL for a client, which would bypass the connections of a wrapper.
+  package func unwrapped<Instance>(as type: Instance.Type) -> Instance? {
+    self as? Instance ?? (self as? any WrappingEngineInstance)?.base.unwrapped(as: type)
+  }
 }
 
 /// An instance that forwards every call that it does not implement to another instance.
@@ -37,6 +55,10 @@ extension WrappingEngineInstance {
   public var position: LSN? { base.position }
   /// Forwards to `base`.
   public var lagMilliseconds: Double? { base.lagMilliseconds }
+  /// Forwards to `base`.
+  public var differences: [String] { base.differences }
+  /// Forwards to `base`.
+  public var restartReason: String? { base.restartReason }
   /// Forwards to `base`.
   public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
     await base.waitUntilVisible(lsn, timeoutMilliseconds: timeoutMilliseconds)

@@ -2,8 +2,8 @@ import BorealisCore
 
 /// A change of a volume's metadata.
 ///
-/// The built-in metadata stores all compute the result with `applied(to:in:)`, and each stores it atomically.
-package enum MetadataChange: Sendable {
+/// A store computes the result with `applied(to:in:)`, and stores it atomically.
+public enum MetadataChange: Sendable {
   /// Records a new volume.
   ///
   /// It replaces a volume whose creation is unfinished, and then increments the epoch, so that the earlier creator's
@@ -11,7 +11,9 @@ package enum MetadataChange: Sendable {
   case create(VolumeMetadata)
   /// Marks the volume's creation as finished, provided that the volume still has this epoch.
   case finish(VolumeEpoch)
+  /// Advances the epoch, provided that it is still `from`, to the next one or to `atLeast` if that is higher.
   case advance(from: VolumeEpoch, atLeast: VolumeEpoch)
+  /// Raises the format level, and never lowers it.
   case raise(formatLevel: Int)
   /// Adds nodes to those that have been declared lost.
   case exclude([NodeID])
@@ -20,7 +22,7 @@ package enum MetadataChange: Sendable {
   private static let recordBytesMax: Int = 4096
 
   /// Returns the metadata after this change; `place` is the store's location for error messages.
-  package func applied(to current: VolumeMetadata?, in place: String) throws(MetadataStoreError) -> VolumeMetadata {
+  public func applied(to current: VolumeMetadata?, in place: String) throws(MetadataStoreError) -> VolumeMetadata {
     switch self {
     case .create(var new):
       guard current?.isBeingCreated ?? true else {
@@ -65,12 +67,3 @@ package enum MetadataChange: Sendable {
     return current
   }
 }
-
-/// A metadata store that applies every kind of `MetadataChange`, as all built-in ones do.
-package protocol ChangeableMetadataStore: MetadataStore {
-  /// Applies a change atomically and durably, and returns the new metadata; blocks.
-  func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata
-}
-
-/// A metadata store in which the format level of an existing volume can be raised.
-package protocol UpgradableMetadataStore: ChangeableMetadataStore {}

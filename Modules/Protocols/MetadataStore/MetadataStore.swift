@@ -23,7 +23,7 @@ public struct VolumeMetadata: Sendable, Hashable {
   /// Nothing that needs a higher level is sent or stored for this volume.
   public var formatLevel = 1
   /// The storage nodes that an operator has declared lost, in ascending order.
-  package var lostNodes: [NodeID] = []
+  public var lostNodes: [NodeID] = []
 
   /// Creates metadata.
   public init(
@@ -51,6 +51,8 @@ public struct VolumeMetadata: Sendable, Hashable {
 ///    `atLeast`, if that is higher), and the others get `.conflict`.
 /// 2. A change is durable when its call returns.
 /// 3. Calls may block, and never run on Swift's cooperative pool.
+/// 4. `change` is atomic with respect to all other calls, and the store preserves every field of its result, including
+///    `formatLevel` and `lostNodes`. A store that cannot do that throws `.unsupported` and changes nothing.
 public protocol MetadataStore: Sendable {
   /// Returns the metadata, or nil if no volume has been created.
   func load() throws(MetadataStoreError) -> VolumeMetadata?
@@ -67,6 +69,12 @@ public protocol MetadataStore: Sendable {
   ///
   /// The default advances one epoch at a time, each with a compare-and-swap.
   func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch
+  /// Replaces the metadata with the result of `change.applied(to:in:)`, and returns that result.
+  ///
+  /// Borealis calls it to record lost storage nodes and to raise the format level. A store can implement the three
+  /// mandatory changes with it too. The default throws `.unsupported`, so only the storage nodes record lost nodes,
+  /// and a format level that is kept in the metadata cannot be raised.
+  func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata
 }
 
 extension MetadataStore {
@@ -75,6 +83,12 @@ extension MetadataStore {
     var epoch = try advanceEpoch(from: from)
     while epoch < atLeast { epoch = try advanceEpoch(from: epoch) }
     return epoch
+  }
+  /// Throws `.unsupported`.
+  public func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+    throw MetadataStoreError(
+      .unsupported, "\(Self.self) does not implement `change(_:)`",
+      advice: "implement that requirement of MetadataStore, with exactly its signature")
   }
 }
 
@@ -90,6 +104,8 @@ public struct MetadataStoreError: Error, Sendable, CustomStringConvertible {
     case corrupt
     /// There is no such volume.
     case notFound
+    /// The store does not implement `MetadataStore.change(_:)`.
+    case unsupported
   }
   /// The kind.
   public let code: Code

@@ -5,3 +5,15 @@ package protocol LocalFilesBackend: StorageBackend {
   /// Tells the backend whether the storage node will soon read back the log that it writes, so that caching it helps.
   func expectLogReads(_ isExpected: Bool)
 }
+
+extension StorageBackend {
+  /// This backend or one that it wraps, whichever stores its data in local files; nil if there is none.
+  package var localFiles: (any LocalFilesBackend)? {
+    self as? any LocalFilesBackend ?? (self as? any WrappingStorageBackend)?.base.localFiles
+  }
+}
+
+extension FaultyStorageBackend: LocalFilesBackend {
+  package var allocatedBytes: UInt64? { base.localFiles?.allocatedBytes }
+  package func expectLogReads(_ isExpected: Bool) { base.localFiles?.expectLogReads(isExpected) }
+}

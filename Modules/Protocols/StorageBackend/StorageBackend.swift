@@ -64,9 +64,9 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 ///
 /// ## Optional calls
 ///
-/// `findLoss` and `freeBytes` report the health of the storage. `readIfReady`, `queuesLogJobs`, `begin` and
-/// `leadership` form the fast path, which only reduces latency. The remaining rules apply to backends that implement
-/// these calls.
+/// `findLoss` and `freeBytes` report the health of the storage, and `readFromDevice` and `repairOwnData` let a scrub
+/// verify it. `readIfReady`, `queuesLogJobs`, `begin` and `leadership` form the fast path, which only reduces latency.
+/// The remaining rules apply to backends that implement these calls.
 ///
 /// 10. A job that `begin` accepts has the same outcome as with `perform`, which runs the job with the mandatory calls.
 ///     The outcome is reported exactly once, to the `LogLane` object that was passed to `begin`. `close` waits for
@@ -75,6 +75,9 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 ///     concurrently with every other call.
 /// 12. If `readIfReady` returns true, the buffer holds what `read` would have returned. The call never waits for a
 ///     device, and returns false after `close`.
+/// 13. On an intact device, `readFromDevice` returns what `read` returns for every range without unsynced changes.
+/// 14. `repairOwnData` never changes what `read` returns, and returns 0 on intact storage. Unlike the other throwing
+///     calls, it may return 0 after `close`.
 public protocol StorageBackend: Sendable {
   // MARK: Mandatory calls
 
@@ -109,6 +112,16 @@ public protocol StorageBackend: Sendable {
   ///
   /// The node reads it about once a second. The default is nil, with which `borealis check` does not check the space.
   var freeBytes: ByteCount? { get }
+  /// Reads like `read`, but bypasses all caches; a change that has not been synced may be missing.
+  ///
+  /// A scrub uses it to verify what a restart would find. The default calls `read`, so a cache can hide damage.
+  func readFromDevice(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageBackendError)
+  /// Verifies what the backend stores beside the node's data, and returns the number of blocks that it has rewritten.
+  ///
+  /// Each scrub calls it, so that damage to a header, for example, is repaired before a restart needs the header. The
+  /// default returns 0.
+  func repairOwnData() throws(StorageBackendError) -> Int
 
   // MARK: Optional fast path (see StorageBackend+FastPath.swift)
 
@@ -135,6 +148,12 @@ extension StorageBackend {
   public func findLoss() -> StorageBackendError? { nil }
   /// Reports that the free space is unknown.
   public var freeBytes: ByteCount? { nil }
+  /// Calls `read`.
+  public func readFromDevice(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) { try read(file, at: offset, into: buffer) }
+  /// Repairs nothing.
+  public func repairOwnData() throws(StorageBackendError) -> Int { 0 }
 }
 
 /// A failure of a storage backend, with the affected file and advice on what to do.

@@ -9,6 +9,9 @@ public import BorealisCore
 /// write and sync. A wrapper that need not see the log can keep the lower commit latency of the base's queue:
 ///
 ///     var queuesLogJobs: Bool { base.queuesLogJobs }
+///
+/// `readFromDevice` is not forwarded either, but calls the wrapper's `read`, because the wrapper may transform the
+/// bytes. Implement it with `base.readFromDevice`, so that a scrub bypasses the caches of the base.
 public protocol WrappingStorageBackend: StorageBackend {
   /// The wrapped backend.
   var base: any StorageBackend { get }
@@ -49,6 +52,8 @@ extension WrappingStorageBackend {
   public var freeBytes: ByteCount? { base.freeBytes }
   /// Forwards to `base`.
   public func findLoss() -> StorageBackendError? { base.findLoss() }
+  /// Forwards to `base`.
+  public func repairOwnData() throws(StorageBackendError) -> Int { try base.repairOwnData() }
   /// Forwards to `base`.
   public func close() { base.close() }
 }

@@ -31,6 +31,7 @@ extension MessageReceiver {
 /// 3. After `unregister` returns, calls that begin later deliver no further message to that receiver.
 /// 4. Messages to a peer that is not registered are dropped and counted.
 /// 5. `send` may be called from any thread, including from inside a delivery.
+/// 6. `activeFormatLevel` is either always nil, or a level that this release supports, which never decreases.
 public protocol Transport: Sendable {
   /// Delivers later messages for `peer` to `receiver`; replaces any earlier receiver of that peer.
   func register(_ peer: PeerID, _ receiver: any MessageReceiver)
@@ -52,9 +53,16 @@ public protocol Transport: Sendable {
   /// not already flushing, the calling thread writes and flushes their logs before it returns. This saves the commit a
   /// switch to the nodes' thread and back. The default only calls `body`.
   func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T
+  /// The format level that all peers support, or nil (the default) if they all run this release.
+  ///
+  /// The level can rise at any time. With nil, a new volume uses the newest formats, which a storage node of an
+  /// earlier release cannot read. A wrapper must therefore forward this property.
+  var activeFormatLevel: Int? { get }
 }
 
 extension Transport {
+  /// Reports that all peers run this release.
+  public var activeFormatLevel: Int? { nil }
   /// Returns true, because the state of peers is unknown by default.
   public func isListening(_ peer: PeerID) -> Bool { true }
   /// Calls `body`; the nodes flush their logs themselves.

@@ -94,8 +94,8 @@ extension BackupHistory {
 }
 
 extension BackupDestination {
-  /// The free space on the destination's disk, or nil if the destination is not on a disk or has its own size limit.
+  /// The free space of the destination, or nil if it is unknown or the destination has its own size limit.
   func freeBytes() async -> Int64? {
-    sink.capacity == nil ? await (unspooled.storedSink as? any DiskBackupSink)?.freeBytes() : nil
+    sink.capacity == nil ? await sink.freeBytes() : nil
   }
 }

@@ -57,6 +57,7 @@ struct HistorySink: BackupSink {
 
   var capacity: UInt64? { base.capacity }
   var warnings: [String] { base.warnings }
+  func freeBytes() async -> Int64? { await base.freeBytes() }
 
   /// Returns the sink for a name or a prefix, and the folder to remove from the name because that sink prepends it.
   ///

@@ -43,7 +43,7 @@ extension StorageFleet {
       try self.checkAreDown(lost)
       try self.record(lost)
       // If this fails, the next host that opens the volume copies the list from the storage machines.
-      if hostsRecord != nil { _ = try? (hostsStore as? any ChangeableMetadataStore)?.change(.exclude(lost)) }
+      if hostsRecord != nil { _ = try? hostsStore?.change(.exclude(lost)) }
     } isCopying: {
       let copies = self.reports(on: []).compactMap { report in report.statistics?.copy.map { (report.place.node, $0) } }
       let amounts = copies.map { [$0.1.copiedBytes, $0.1.remainingBytes] }
@@ -74,11 +74,14 @@ extension StorageFleet {
   /// truncation list has the declaration too.
   private func record(_ lost: [NodeID]) throws(VolumeError) {
     do throws(MetadataStoreError) {
-      _ = try (metadataStore as? any ChangeableMetadataStore)?.change(.exclude(lost))
+      _ = try metadataStore.change(.exclude(lost))
     } catch {
-      throw VolumeError(
-        .unavailable, operation: "open", detail: "the declaration could not be stored: \(error)",
-        advice: error.advice ?? "make the volume's metadata writable, and repeat the command")
+      // With a store that cannot list lost nodes, the records of the nodes have to suffice.
+      guard error.code == .unsupported else {
+        throw VolumeError(
+          .unavailable, operation: "open", detail: "the declaration could not be stored: \(error)",
+          advice: error.advice ?? "make the volume's metadata writable, and repeat the command")
+      }
     }
     if let remote { try remote.exclude(lost) } else { exclude(lost) }
   }
@@ -100,7 +103,7 @@ extension StorageFleet {
     let stored = (try? metadataStore.load()).flatMap { $0.volume == volume ? $0.lostNodes : nil }
     let lost = DeclaredLosses.excluded(metadata: stored ?? [], journals: [lostNodes])
     exclude(lost)
-    if let stored, stored != lost { _ = try? (metadataStore as? any ChangeableMetadataStore)?.change(.exclude(lost)) }
+    if let stored, stored != lost { _ = try? metadataStore.change(.exclude(lost)) }
   }
 
   /// The nodes of this process that have been declared lost.

@@ -25,7 +25,7 @@ struct FileInspection: Sendable {
       switch subject {
       case .backend:
         if let loss = backend.findLoss() { throw loss }
-        subject = .backend(repaired: try (backend as? any ScrubbableBackend)?.repairOwnData() ?? 0)
+        subject = .backend(repaired: try backend.repairOwnData())
       case .journal(var journal):
         try journal.readNext(bytes: bytes, from: backend)
         subject = .journal(journal)

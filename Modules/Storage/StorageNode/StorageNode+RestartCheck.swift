@@ -48,4 +48,6 @@ extension StorageNode {
 private struct UnsyncedBackend: WrappingStorageBackend {
   let base: any StorageBackend
   func sync(_ file: StorageFile) throws(StorageBackendError) {}
+  /// Leaves the repairs to the running node.
+  func repairOwnData() throws(StorageBackendError) -> Int { 0 }
 }

@@ -481,8 +481,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   ///
   /// Peers that run release 0.2.0 do not understand it.
   private static func carriesPageLists(_ transport: any Transport) -> Bool {
-    guard let source = transport as? any FormatLevelSource else { return transport is InProcessTransport }
-    return Format.messageKind.allows(PageList.requestKind, at: source.formatLevel)
+    guard let level = transport.activeFormatLevel else { return transport is InProcessTransport }
+    return Format.messageKind.allows(PageList.requestKind, at: level)
   }
 
   /// Checks the disk's free space and the node's files, and passes any voided commits to `onLostCommits`.
@@ -496,7 +496,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       node.updateSpace(freeBytes: free)
       return (node.damageCounts, node.readsLogBack)
     }
-    if let files = backend as? any LocalFilesBackend {
+    if let files = backend.localFiles {
       files.expectLogReads(readsLogBack)
       diskBytes.store(files.allocatedBytes ?? 0, ordering: .relaxed)
     }

@@ -67,7 +67,7 @@ package final class FilteredReads {
   init?(
     _ access: VolumeAccess, at readPoint: LSN, _ filter: some PageFilter, route: @escaping (PageID, Int) -> PageRoute?
   ) {
-    let level = (access.transport as? any FormatLevelSource)?.formatLevel ?? FormatLevel.supported
+    let level = access.transport.activeFormatLevel ?? FormatLevel.supported
     self.filter = FilteredRead(filter, wanted: 0)
     guard Format.messageKind.allows(FilteredRead.messageKind, at: level),
       self.filter.filter.count <= FilteredRead.filterBytesMax

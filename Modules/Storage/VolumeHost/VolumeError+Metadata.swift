@@ -10,6 +10,7 @@ extension VolumeError {
       case .notFound: .notFound
       case .corrupt: .damaged
       case .unavailable: .unavailable
+      case .unsupported: .invalidArgument
       }
     self.init(
       code, operation: operation, detail: error.code == .corrupt ? error.detail : "\(error)",

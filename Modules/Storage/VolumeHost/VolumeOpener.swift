@@ -38,7 +38,7 @@ struct VolumeOpener: Sendable {
     metadata.isBeingCreated = true
     // A new volume gets this release's highest format level, unless the transport knows the cluster's level. Such a
     // transport reaches storage nodes on other machines, which may run an earlier release without the newest formats.
-    if !(access.transport is any FormatLevelSource) { metadata.formatLevel = FormatLevel.supported }
+    if access.transport.activeFormatLevel == nil { metadata.formatLevel = FormatLevel.supported }
     let epoch: VolumeEpoch
     let first: GroupConfiguration
     do {
@@ -298,7 +298,7 @@ struct VolumeOpener: Sendable {
     configuration.sendWindowBytes = min(configuration.sendWindowBytes, access.limits.stagedBytes / 2)
     configuration.readAheadPages = ReadAheadThread.bytes / metadata.pageSize
     configuration.readTimeout = access.readTimeout ?? configuration.readTimeout
-    let level = max(metadata.formatLevel, (access.transport as? any FormatLevelSource)?.formatLevel ?? 0)
+    let level = max(metadata.formatLevel, access.transport.activeFormatLevel ?? 0)
     configuration.compressesImages = Format.recordHeader.allows(RecordHeader.versionCompressed, at: level)
     // Only the volumes of a global database have a gate, and copy deltas are not replicated between Regions.
     configuration.logsCopyDeltas =

@@ -307,3 +307,11 @@ extension SinkTrial {
     }
   }
 }
+
+extension SinkTrial {
+  func spaceIsReported() async throws {
+    let free: Int64? = await sink.freeBytes()
+    try await sink.write("v/a", bytes("v/a", 2 << 20))
+    try demand((free ?? 1) > 0, "`freeBytes` was \(free ?? 0) before a write succeeded; return nil if it is unknown")
+  }
+}

@@ -59,6 +59,7 @@ public enum BackupSinkConformance {
     Check(name: "8 many calls can be in progress") { try await $0.callsOverlap() },
     Check(name: "8 a cancelled call ends soon") { try await $0.cancelledCallsEnd() },
     Check(name: "9 two sinks on one store see each other's changes") { try await $0.sinksShareTheStore() },
+    Check(name: "10 a sink that accepts objects does not report that it is full") { try await $0.spaceIsReported() },
   ]
 }
 

@@ -32,6 +32,7 @@ public enum CapacityScalerConformance {
     Check(name: "2 every answer lies within the bounds, which stay", body: answersAreWithinBounds),
     Check(name: "3 asked twice at one moment it says the same", body: answersAreStable),
     Check(name: "4 a load out of range is taken as it comes", body: outOfRangeLoads),
+    Check(name: "5 the settings are valid") { try demandValidSettings($0.problem) },
   ]
 }
 
@@ -218,4 +219,8 @@ private func outOfRangeLoads(_ scaler: any CapacityScaler) throws {
   let load = InstanceLoad(instance: "i0", role: .writer, capacity: scaler.initial)
   let last = scaler.capacity(for: load, in: ClusterLoad(instances: [load]), now: Instant(nanoseconds: .max))
   try demand(bounds.contains(last), "returned \(last), outside \(bounds), for the latest possible instant")
+}
+
+func demandValidSettings(_ problem: (reason: String, remedy: String)?) throws {
+  if let problem { throw Finding("a cluster refuses the scaler, because it \(problem.reason); \(problem.remedy)") }
 }

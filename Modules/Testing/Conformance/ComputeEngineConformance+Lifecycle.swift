@@ -72,6 +72,17 @@ extension ComputeEngineConformance {
         return try await health(trial, writer.instance) == .fenced
       }
     },
+    Check(name: "10 a healthy engine reports no obstacle, difference or reason to restart") { trial in
+      let writer = try await trial.startWithTable()
+      let reader = try await trial.startReader(of: writer)
+      if let obstacle = trial.engine.writerObstacle(of: "check") {
+        throw Finding("a writer has started despite the obstacle '\(obstacle)'")
+      }
+      for instance in [writer.instance, reader.instance] {
+        let complaints: [String] = instance.differences + [instance.restartReason].compactMap(\.self)
+        try demand(complaints.isEmpty, "a new \(instance.role) reports \(complaints)")
+      }
+    },
     Check(name: "6 terminate ends the instance at once and for good") { trial in
       let writer = try await trial.startWithTable()
       let connection = try await writer.instance.connect()

@@ -9,7 +9,8 @@ import Synchronization
 ///     @Test(arguments: MetadataStoreConformance.checks)
 ///     func conforms(check: MetadataStoreConformance.Check) throws { try check.run { MyStore(at: emptyPlace) } }
 ///
-/// The checks block, and cannot simulate a power loss.
+/// The checks block, and cannot simulate a power loss. A store that does not implement `change(_:)` passes those of
+/// item 4.
 public enum MetadataStoreConformance {
   /// Opens the store under test, which is empty when a check begins.
   ///
@@ -39,6 +40,8 @@ public enum MetadataStoreConformance {
     Check(name: "1 an epoch advances from the present one alone, as far as is asked", body: advances),
     Check(name: "1 no two callers get one epoch", body: racesHaveOneWinner),
     Check(name: "2 what a call has returned is there after reopening", body: resultsSurviveReopening),
+    Check(name: "4 lost nodes and the format level are preserved, or refused", body: preservesChanges),
+    Check(name: "4 concurrent changes do not undo each other", body: changesAreAtomic),
   ]
 }
 
@@ -119,4 +122,53 @@ private func resultsSurviveReopening(_ open: MetadataStoreConformance.Open) thro
     let found = try opened.load()
     try demand(found?.epoch == epoch && found?.isBeingCreated == false, "another opening finds an older state")
   }
+}
+
+extension MetadataStore {
+  /// Applies a change, and returns nil if the store does not support it.
+  fileprivate func changeIfSupported(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata? {
+    do { return try self.change(change) } catch {
+      guard error.code == .unsupported else { throw error }
+      return nil
+    }
+  }
+}
+
+private func preservesChanges(_ open: MetadataStoreConformance.Open) throws {
+  let store: any MetadataStore = try open()
+  var expected: VolumeMetadata = metadata()
+  try store.create(expected)
+  let changes: [MetadataChange] = [
+    .exclude([NodeID(4), NodeID(1)]), .raise(formatLevel: 2), .exclude([NodeID(2), NodeID(4)]), .raise(formatLevel: 1),
+  ]
+  for change in changes {
+    if let result = try store.changeIfSupported(change) {
+      expected = try change.applied(to: expected, in: "the store")
+      try demand(result == expected, "\(change) returns \(result), not \(expected)")
+    }
+    try demand(try open().load() == expected, "another opening does not find \(expected) after \(change)")
+    expected.epoch = try store.advanceEpoch(from: expected.epoch)
+    try demand(try open().load() == expected, "a new epoch has undone \(change)")
+  }
+}
+
+private func changesAreAtomic(_ open: @escaping MetadataStoreConformance.Open) throws {
+  try open().create(metadata())
+  let done = Mutex<(nodes: [NodeID], epochs: [VolumeEpoch])>(([], []))
+  try onThreads(4) { thread in
+    let store: any MetadataStore = try open()
+    for step in 0..<5 {
+      let node = NodeID(UInt32(thread * 5 + step))
+      do throws(MetadataStoreError) {
+        if try store.changeIfSupported(.exclude([node])) != nil { done.withLock { $0.nodes.append(node) } }
+        let epoch: VolumeEpoch = try store.advanceEpoch(from: try store.load()?.epoch ?? .zero)
+        done.withLock { $0.epochs.append(epoch) }
+      } catch { if error.code != .conflict { throw error } }
+    }
+  }
+  let (nodes, epochs) = done.withLock { $0 }
+  guard let found = try open().load() else { throw Finding("the volume has disappeared") }
+  try demand(nodes.allSatisfy(found.lostNodes.contains), "a node that was recorded as lost is no longer listed")
+  try demand(
+    Set(epochs).count == epochs.count && epochs.allSatisfy { $0 <= found.epoch }, "a change has taken the epoch back")
 }

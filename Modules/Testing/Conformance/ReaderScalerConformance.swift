@@ -30,6 +30,7 @@ public enum ReaderScalerConformance {
     Check(name: "1 the same value and arguments give the same answers", body: answersRepeat),
     Check(name: "1 asked twice at one moment it says the same", body: answersAreStable),
     Check(name: "1 a load out of range is taken as it comes", body: outOfRangeLoads),
+    Check(name: "1 the settings are valid") { try demandValidSettings($0.problem) },
     Check(name: "2 the bounds lie within 0...15", body: boundsArePossible),
     Check(name: "2 every answer lies within the bounds, which stay", body: answersAreWithinBounds),
   ]

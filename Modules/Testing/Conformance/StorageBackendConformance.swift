@@ -57,7 +57,7 @@ public enum StorageBackendConformance {
   }
 
   /// All checks.
-  public static let checks: [Check] = contents + durability + space + lifetime + queue
+  public static let checks: [Check] = contents + durability + space + lifetime + queue + scrub
 }
 
 /// The storage that a backend uses during conformance checks, such as a directory, a disk or an in-memory object.

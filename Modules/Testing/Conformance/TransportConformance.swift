@@ -54,6 +54,7 @@ public enum TransportConformance {
     Check(name: "3 nothing is delivered to a receiver that was unregistered or replaced") { try $0.deliveryEnds() },
     Check(name: "4 messages without a recipient are dropped and counted") { try $0.dropsAreCounted() },
     Check(name: "5 many threads send, and deliveries answer") { try $0.deliveriesAnswer() },
+    Check(name: "6 the format level is supported, and does not decrease") { try $0.levelIsSupported() },
   ]
 }
 
@@ -147,6 +148,18 @@ private struct TransportTrial: Sendable {
     }
     let counted = near.statistics
     try demand(counted.messages > 0 && counted.bytes == 3 * counted.messages, "what was sent is counted as \(counted)")
+  }
+
+  func levelIsSupported() throws {
+    let before: [Int?] = [near.activeFormatLevel, far.activeFormatLevel]
+    try messagesArrive()
+    for (old, new) in zip(before, [near.activeFormatLevel, far.activeFormatLevel]) {
+      try demand((old == nil) == (new == nil), "the format level is known only at times")
+      guard let old, let new else { continue }
+      try demand(
+        FormatLevel.first <= old && old <= new && new <= FormatLevel.supported,
+        "the format level was \(old) and then \(new); it must not decrease, or exceed \(FormatLevel.supported)")
+    }
   }
 
   func deliveriesAnswer() throws {

@@ -162,8 +162,9 @@ public final class DirectoryBackupSink: BackupSink {
   }
 }
 
-extension DirectoryBackupSink: DiskBackupSink {
-  package func freeBytes() async -> Int64? {
+extension DirectoryBackupSink {
+  /// Returns the free space of the disk, minus the space that must remain free.
+  public func freeBytes() async -> Int64? {
     await onThread { self.tree.disk().map { Int64(clamping: $0.free) - Int64(clamping: self.keepingFree) } }
   }
 }

@@ -30,6 +30,8 @@ public final class EncryptedBackupSink: KeyedBackupSink {
   public var capacity: UInt64? { base.capacity }
   /// The warnings of the wrapped sink.
   public var warnings: [String] { base.warnings }
+  /// Returns the free space of the wrapped sink.
+  public func freeBytes() async -> Int64? { await base.freeBytes() }
 
   package func maintainKey() async throws(BackupSinkError) -> Bool {
     if try await keys.maintain(isForced: false) { return true }

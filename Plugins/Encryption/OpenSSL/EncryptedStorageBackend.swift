@@ -168,23 +168,24 @@ private final class PlaintextLane: LogLane {
   func goOn() { lane.goOn() }
 }
 
-extension EncryptedStorageBackend: ScrubbableBackend {
-  package func readFromDevice(
+extension EncryptedStorageBackend {
+  /// Reads from the wrapped backend's device, and decrypts.
+  public func readFromDevice(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(StorageBackendError) {
     try read(file, at: offset, into: buffer, from: base.uncached)
   }
   /// Rewrites the damaged copies of the key envelope, without which a start cannot decrypt anything.
-  package func repairOwnData() throws(StorageBackendError) -> Int {
+  public func repairOwnData() throws(StorageBackendError) -> Int {
     let repaired: Int = try envelope.withLock { envelope throws(StorageBackendError) in
       guard let envelope else { return 0 }
       return try NodeKeyHeader(backend: base.uncached).repair(envelope)
     }
-    return try repaired + ((base as? any ScrubbableBackend)?.repairOwnData() ?? 0)
+    return try repaired + base.repairOwnData()
   }
 }
 
 extension EncryptedStorageBackend: LocalFilesBackend {
-  package var allocatedBytes: UInt64? { (base as? any LocalFilesBackend)?.allocatedBytes }
-  package func expectLogReads(_ isExpected: Bool) { (base as? any LocalFilesBackend)?.expectLogReads(isExpected) }
+  package var allocatedBytes: UInt64? { base.localFiles?.allocatedBytes }
+  package func expectLogReads(_ isExpected: Bool) { base.localFiles?.expectLogReads(isExpected) }
 }

@@ -36,7 +36,7 @@
       onError: @escaping @Sendable (RouterError) -> Void
     ) {
       self.kernel = kernel
-      engine = cluster.configuration.engine as? any KeepaliveSource
+      engine = cluster.configuration.engine?.unwrapped(as: (any KeepaliveSource).self)
       let table = RouteTable()
       self.table = table
       self.limits = limits

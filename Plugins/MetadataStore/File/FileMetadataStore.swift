@@ -7,7 +7,7 @@ import BorealisSystem
 ///
 /// The file is replaced atomically and durably under a lock file. It consists of `name value` lines; the last line is
 /// `crc32c`, with the hexadecimal checksum of all preceding bytes.
-public final class FileMetadataStore: MetadataStore, UpgradableMetadataStore {
+public final class FileMetadataStore: MetadataStore {
   private let directory: String
   private var path: String { directory + "/volume.meta" }
   /// The metadata that was last read or written, from which a deleted file is restored.
@@ -42,7 +42,8 @@ public final class FileMetadataStore: MetadataStore, UpgradableMetadataStore {
     try change(.advance(from: from, atLeast: atLeast)).epoch
   }
 
-  package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+  /// Durably applies a change under the lock file, and returns the new metadata.
+  public func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
     try locked { () throws(MetadataStoreError) in
       let new = try change.applied(to: try load(), in: path)
       try replace(new)

@@ -235,8 +235,9 @@ extension FileStorageBackend: LocalFilesBackend {
   package func expectLogReads(_ isExpected: Bool) { files[Int(StorageFile.log.rawValue)].expectReads(isExpected) }
 }
 
-extension FileStorageBackend: ScrubbableBackend {
-  package func readFromDevice(
+extension FileStorageBackend {
+  /// Reads without the page cache, if the file system allows that.
+  public func readFromDevice(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(StorageBackendError) {
     try begin("read", file)

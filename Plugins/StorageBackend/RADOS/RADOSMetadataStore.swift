@@ -8,7 +8,7 @@
   ///
   /// Every call blocks, and each of its requests to Ceph times out after `RADOSOptions.answerLimit`. A successful
   /// change is durable. After `.unavailable`, a change may or may not have been applied.
-  public final class RADOSMetadataStore: MetadataStore, UpgradableMetadataStore {
+  public final class RADOSMetadataStore: MetadataStore {
     private let objects: RADOSObjects
     static let object = "volume.meta"
     /// The maximum number of compare-and-swap attempts.
@@ -55,7 +55,7 @@
     }
 
     /// Applies the change with a compare-and-swap, and retries after a conflict.
-    package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+    public func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
       for _ in 0..<Self.attemptsMax {
         let (bytes, found) = try read()
         let new = try change.applied(to: found, in: place)

@@ -11,7 +11,7 @@
   /// `.inputOutput`, and no further change by this process reaches the pool.
   ///
   /// Use `StorageLocation.rados(pool:name:zonePools:)` to store a whole volume in Ceph.
-  public final class RADOSStorageBackend: StorageBackend, ScrubbableBackend {
+  public final class RADOSStorageBackend: StorageBackend {
     private let objects: RADOSObjects
     private let lock: RADOSLock
     private let header: NodeHeader
@@ -93,7 +93,8 @@
     ) throws(StorageBackendError) {
       try call("read", file) { striped throws(RADOSFailure) in try striped.read(at: offset, into: buffer) }
     }
-    package func readFromDevice(
+    /// Reads from Ceph, without the cache and the buffered writes.
+    public func readFromDevice(
       _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
     ) throws(StorageBackendError) {
       try call("read", file) { striped throws(RADOSFailure) in try striped.readUncached(at: offset, into: buffer) }

@@ -104,6 +104,8 @@ public final class TCPTransport: Transport {
   ///
   /// Storage protocol messages that need a higher level are not sent.
   package var formatLevel: Int { exchange.formatLevel }
+  /// The active format level, which is never nil.
+  public var activeFormatLevel: Int? { formatLevel }
   /// Raises the active format level, and refuses processes that do not support it from now on.
   package func raiseFormatLevel(to level: Int) { exchange.raiseFormatLevel(to: level) }
   /// The process behind each connected peer.
@@ -248,5 +250,3 @@ extension PeerID {
   /// Whether this is the ID of a writer, which consists of the top bit and the volume epoch in the low 32 bits.
   package var isWriter: Bool { value >> 32 == 1 << 31 }
 }
-
-extension TCPTransport: FormatLevelSource {}

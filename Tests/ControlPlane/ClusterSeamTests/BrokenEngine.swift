@@ -9,6 +9,7 @@ enum EngineFlaw: String, CaseIterable, Sendable {
   case ignoresPromotion, keepsOldStorage, keepsConnections, dropsConnections
   case claimsHealth, hangs, survivesTerminate, stopCutsOff, oneAtATime, blocksThePool
   case countsParametersAsTheyCome, takesNullForWhatIsMissing, advisesToRunCancelledStatements
+  case inventsAnObstacle, inventsDifferences, alwaysWantsARestart
 
   /// The check that has to see it.
   var check: String {
@@ -33,6 +34,8 @@ enum EngineFlaw: String, CaseIterable, Sendable {
     case .countsParametersAsTheyCome: "8 a value belongs to the parameter of its number"
     case .takesNullForWhatIsMissing: "8 a value that is missing is an error"
     case .advisesToRunCancelledStatements: "9 a cancelled task ends its statement, and the connection goes on"
+    case .inventsAnObstacle, .inventsDifferences, .alwaysWantsARestart:
+      "10 a healthy engine reports no obstacle, difference or reason to restart"
     }
   }
   /// Short where the check has to wait until it gives up.
@@ -50,6 +53,7 @@ struct BrokenEngine: ComputeEngine {
   private let base = SQLiteEngine()
   init(_ flaw: EngineFlaw?) { self.flaw = flaw }
   var name: String { "broken" }
+  func writerObstacle(of cluster: String) -> String? { flaw == .inventsAnObstacle ? "it sorts differently" : nil }
 
   func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
     if flaw == .keepsStorageOfAFailedStart, start.instance == "late" {
@@ -82,6 +86,8 @@ final class BrokenInstance: EngineInstance {
   var role: InstanceRole { base.role }
   var address: EngineAddress? { base.address }
   var statistics: EngineStatistics { base.statistics }
+  var differences: [String] { flaw == .inventsDifferences ? ["table t differs"] : [] }
+  var restartReason: String? { flaw == .alwaysWantsARestart ? "its disk is full" : nil }
   var wasTerminated: Bool { state.withLock { $0.wasTerminated } }
 
   func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {

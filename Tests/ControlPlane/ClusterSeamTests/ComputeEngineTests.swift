@@ -23,7 +23,7 @@ import Testing
 
   @Test func theSuiteCoversTheContractAndEveryCheckRejectsSomething() {
     let names = ComputeEngineConformance.checks.map(\.name)
-    for number in 1...9 { #expect(names.contains { $0.hasPrefix("\(number) ") }, "no check for contract \(number)") }
+    for number in 1...10 { #expect(names.contains { $0.hasPrefix("\(number) ") }, "no check for contract \(number)") }
     #expect(Set(names) == Set(EngineFlaw.allCases.map(\.check)) && Set(names).count == names.count)
   }
 }

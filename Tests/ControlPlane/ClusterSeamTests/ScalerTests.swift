@@ -51,6 +51,13 @@ import Testing
     #expect(rejected(.believesAnything) == ["4 a load out of range is taken as it comes"])
     #expect(rejectedReaders(.believesAnything) == ["1 a load out of range is taken as it comes"])
     #expect(rejectedReaders(.startsOutside) == ["2 the bounds lie within 0...15"])
+    #expect(rejected(.rejectsItsSettings) == ["5 the settings are valid"])
+    #expect(rejectedReaders(.rejectsItsSettings) == ["1 the settings are valid"])
+  }
+  @Test func aClusterRefusesACustomScalerWithAProblem() {
+    let configuration = ClusterConfiguration("orders") { Writer(BrokenScaler(.rejectsItsSettings)) }
+    let error = #expect(throws: (any Error).self) { try configuration.validate() }
+    #expect(error.map { "\($0)".contains("is wrong") } == true)
   }
   @Test func everyCheckRejectsSomething() {
     #expect(Set(Flaw.allCases.flatMap { rejected($0) }) == Set(CapacityScalerConformance.checks.map(\.name)))
@@ -61,6 +68,9 @@ import Testing
 /// What is wrong with a scaler.
 private enum Flaw: CaseIterable {
   case none, rollsDice, sharesState, startsOutside, answersOutside, movesBounds, stepsWithEachQuestion, believesAnything
+  case rejectsItsSettings
+
+  var problem: (reason: String, remedy: String)? { self == .rejectsItsSettings ? ("is wrong", "correct it") : nil }
 }
 private final class SharedCount: Sendable {
   let count = Mutex(0)
@@ -77,6 +87,7 @@ private struct BrokenScaler: CapacityScaler {
   private var asked = 0
   private let shared = SharedCount()
   init(_ flaw: Flaw) { self.flaw = flaw }
+  var problem: (reason: String, remedy: String)? { flaw.problem }
   var initial: InstanceCapacity { InstanceCapacity(acu: flaw == .startsOutside ? 0.5 : 1) }
   var bounds: ClosedRange<InstanceCapacity> {
     InstanceCapacity(acu: 1)...InstanceCapacity(acu: flaw == .movesBounds && asked > 100 ? 9 : 8)
@@ -85,7 +96,7 @@ private struct BrokenScaler: CapacityScaler {
     asked += 1
     let share = load.processorShare.isNaN ? 0 : min(1, max(0, load.processorShare))
     switch flaw {
-    case .none, .startsOutside, .movesBounds: return InstanceCapacity(acu: 1 + (share * 14).rounded() / 2)
+    case .none, .startsOutside, .movesBounds, .rejectsItsSettings: return InstanceCapacity(acu: 1 + (share * 14).rounded() / 2)
     case .rollsDice: return InstanceCapacity(acu: Double(Int.random(in: 1...8)))
     // 2000 is a multiple of the four questions that one moment has: it says the same when it is asked again at once.
     case .sharesState: return InstanceCapacity(acu: shared.next() > 2000 ? 2 : 1)
@@ -104,6 +115,7 @@ private struct BrokenReaderScaler: ReaderScaler {
   private var asked = 0
   private let shared = SharedCount()
   init(_ flaw: Flaw) { self.flaw = flaw }
+  var problem: (reason: String, remedy: String)? { flaw.problem }
   var bounds: ClosedRange<Int> {
     if flaw == .startsOutside { return 0...16 }
     return 0...(flaw == .movesBounds && asked > 100 ? 9 : 8)
@@ -111,7 +123,7 @@ private struct BrokenReaderScaler: ReaderScaler {
   mutating func readers(for cluster: ClusterLoad, now: Instant) -> Int {
     asked += 1
     switch flaw {
-    case .none, .startsOutside, .movesBounds: return min(8, cluster.instances.count)
+    case .none, .startsOutside, .movesBounds, .rejectsItsSettings: return min(8, cluster.instances.count)
     case .rollsDice: return Int.random(in: 0...8)
     case .sharesState: return shared.next() > 2000 ? 2 : 1
     case .answersOutside: return cluster.instances.count

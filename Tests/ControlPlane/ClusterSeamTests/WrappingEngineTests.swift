@@ -29,4 +29,10 @@ import Testing
     #expect(engine.name == "sqlite")
     try await check.run(engine)
   }
+
+  @Test(arguments: [EngineFlaw.inventsAnObstacle, .inventsDifferences, .alwaysWantsARestart])
+  func theReportsOfTheBaseAreForwarded(flaw: EngineFlaw) async throws {
+    let check = try #require(ComputeEngineConformance.checks.first { $0.name == flaw.check })
+    await #expect(throws: ConformanceFailure.self) { try await check.run(Engine(base: BrokenEngine(flaw))) }
+  }
 }

@@ -17,12 +17,18 @@ private struct EngineWithSecrets: SecretKeepingEngine {
   func accepts(password: String, at address: EngineAddress, of cluster: String) -> Bool? { nil }
 }
 
+private struct Wrapper: WrappingEngine {
+  let base: any ComputeEngine
+}
+
 @Suite struct MissingSecretsTests {
   private func startHost(_ name: String, on machines: TestMachines) async throws -> ClusterHost {
     var options = ClusterHost.Options(name, nodes: machines.addresses)
     options.failover = ClusterHost.FailoverOptions(listening: "127.0.0.1:0", store: machines.store)
     var configuration = ClusterConfiguration("orders") { Writer() }
-    configuration.engine = EngineWithSecrets(directory: machines.directory + "/" + name)
+    // The secrets must be found behind a wrapper too.
+    let engine = EngineWithSecrets(directory: machines.directory + "/" + name)
+    configuration.engine = name == "one" ? engine as any ComputeEngine : Wrapper(base: engine)
     let host = try await ClusterHost.start(configuration, options)
     machines.atEnd { await host.stop() }
     return host

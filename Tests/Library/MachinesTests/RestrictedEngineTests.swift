@@ -5,7 +5,7 @@ import Testing
 
 @testable import BorealisMachines
 
-private struct UnsuitableEngine: ComputeEngine, RestrictedEngine {
+private struct UnsuitableEngine: ComputeEngine {
   var name: String { SQLiteEngine().name }
 
   func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {

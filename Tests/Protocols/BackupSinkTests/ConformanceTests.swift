@@ -21,6 +21,20 @@ import Testing
     try await check.run { sink }
   }
 
+  @Test func theFreeSpacePassesThroughWrappers() async {
+    let spool = SpoolingBackupSink(near: AlteredSink(free: 1), far: FaultyBackupSink(AlteredSink(free: 7)))
+    #expect(await FolderSink(base: spool, folder: "a/").freeBytes() == 7)
+    await spool.close()
+  }
+
+  @Test func aDirectoryReportsTheSpaceOfItsDisk() async throws {
+    let scratch = Scratch()
+    let sink: any BackupSink = DirectoryBackupSink(at: scratch.path, capacity: 1 << 30, keepingFree: 1)
+    try await sink.write("a", [1])
+    #expect(await sink.freeBytes() != nil)
+    withExtendedLifetime(scratch) {}
+  }
+
   /// The far sink is slow, so that the checks meet objects on both sides and on their way.
   ///
   /// Check 9 does not apply, because only one spool at a time may use the near sink.
@@ -59,12 +73,14 @@ enum Defect: String, CaseIterable {
   case takesOneCallAtATime = "8 many calls can be in progress"
   case hangsWhenCancelled = "8 a cancelled call ends soon"
   case listsOnlyWhenOpened = "9 two sinks on one store see each other's changes"
+  case reportsUnknownSpaceAsZero = "10 a sink that accepts objects does not report that it is full"
 
   var sink: AlteredSink {
     var sink = AlteredSink()
     let count = Guarded(0)
     switch self {
     case .forgets, .listsOnlyWhenOpened: break
+    case .reportsUnknownSpaceAsZero: sink.free = 0
     case .listsLate: sink.onList = { Array(try await $0.list($1, after: $2, limit: $3).dropLast()) }
     case .tears:
       // The half stays until somebody has looked, so that the test does not depend on the machine's speed.

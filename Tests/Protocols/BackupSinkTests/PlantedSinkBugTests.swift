@@ -31,7 +31,8 @@ import Testing
   }
 
   @Test func aSinkSkipsAnObjectThatItHasWrittenBefore() async throws {
-    let (store, check) = (InMemoryBackupSink(), try #require(BackupSinkConformance.checks.last))
+    let store = InMemoryBackupSink()
+    let check = try #require(BackupSinkConformance.checks.first { $0.name.hasPrefix("9 ") })
     let failure = await #expect(throws: ConformanceFailure.self) {
       try await check.run {
         let written = Guarded<Set<String>>([])

@@ -44,7 +44,9 @@ struct AlteredSink: BackupSink {
     try await $0.list($1, after: $2, limit: $3)
   }
   var onDelete: @Sendable (Base, String) async throws -> Void = { try await $0.delete($1) }
+  var free: Int64?
 
+  func freeBytes() async -> Int64? { free }
   func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
     try await typed { try await onWrite(base, name, bytes) }
   }

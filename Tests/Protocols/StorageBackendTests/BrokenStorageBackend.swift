@@ -17,6 +17,7 @@ enum Flaw: String, CaseIterable, Sendable {
   case swallowsQueuedJobs, forgetsQueuedJobsWhenClosed
   case isReadyWithHalf
   case ignoresShortWrites, releasesAt32BitOffsets, omitsGoOn, takesTruncationForLoss, isReadyWithReleasedBytes
+  case readsAnotherFileFromTheDevice, repairsIntactData, repairErases
 
   /// The check that has to see it.
   var check: String {
@@ -52,6 +53,8 @@ enum Flaw: String, CaseIterable, Sendable {
     case .forgetsQueuedJobsWhenClosed: "10 closing waits for queued jobs"
     case .takesTruncationForLoss: "11 intact storage reports no loss"
     case .isReadyWithHalf, .isReadyWithReleasedBytes: "12 what is ready is what a read gives"
+    case .readsAnotherFileFromTheDevice: "13 the device has what was synced"
+    case .repairsIntactData, .repairErases: "14 intact storage needs no repair"
     }
   }
 }
@@ -143,6 +146,15 @@ final class BrokenStorageBackend: StorageBackend {
     guard flaw == .takesTruncationForLoss, let size = try? base.size(of: .log).value else { return nil }
     place.remembering { $0.largestLog = max($0.largestLog, size) }
     return place.remembering { $0.largestLog > size } ? StorageBackendError(.lost, operation: "check", file: .log) : nil
+  }
+  func readFromDevice(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) {
+    try read(flaw == .readsAnotherFileFromTheDevice ? .log : file, at: offset, into: buffer)
+  }
+  func repairOwnData() throws(StorageBackendError) -> Int {
+    if flaw == .repairErases { try base.put(.journalA, at: 0, [0]) }
+    return flaw == .repairsIntactData ? 1 : 0
   }
   func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
     switch flaw {

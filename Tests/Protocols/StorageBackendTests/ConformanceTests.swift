@@ -50,7 +50,7 @@ import Testing
 
   @Test func theSuiteCoversTheContract() {
     let names = StorageBackendConformance.checks.map(\.name)
-    for number in 1...9 { #expect(names.contains { $0.hasPrefix("\(number) ") }, "no check for contract \(number)") }
+    for number in 1...14 { #expect(names.contains { $0.hasPrefix("\(number) ") }, "no check for contract \(number)") }
     #expect(Set(names).count == names.count)
     // Together the four places above do everything that any check needs.
     #expect(Set(faultyMemoryPlace().abilities) == Set(StorageBackendConformance.Ability.allCases))

@@ -1,4 +1,6 @@
+import BorealisFileStorageBackend
 import BorealisStorageBackend
+import BorealisTestSupport
 import Testing
 
 /// A storage node calls a wrapper's `write` and `sync` for exactly those jobs that the wrapper does not queue.
@@ -20,6 +22,32 @@ import Testing
   private struct Forwarding: WrappingStorageBackend {
     let base: any StorageBackend
     var queuesLogJobs: Bool { base.queuesLogJobs }
+  }
+
+  /// Empty storage whose device has ones everywhere, and which always repairs three blocks.
+  private struct Device: WrappingStorageBackend {
+    let base: any StorageBackend = InMemoryStorageBackend()
+    func readFromDevice(
+      _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+    ) throws(StorageBackendError) { buffer.initializeMemory(as: UInt8.self, repeating: 1) }
+    func repairOwnData() throws(StorageBackendError) -> Int { 3 }
+  }
+
+  @Test func theCallsOfAScrubPassThroughWrappers() throws {
+    let (plain, faulty) = (Plain(base: Device()), FaultyStorageBackend(Device()))
+    let wrappers: [any StorageBackend] = [plain, faulty]
+    #expect(try wrappers.map { try $0.repairOwnData() } == [3, 3])
+    // A `WrappingStorageBackend` may transform the bytes, so a scrub must not bypass its `read`.
+    #expect(try wrappers.map { try $0.uncached.bytes(.log, at: 0, count: 1) } == [[0], [1]])
+  }
+
+  @Test func theDiskSpaceOfWrappedFilesIsMeasured() throws {
+    let directory = try TemporaryDirectory()
+    let files = try FileStorageBackend(directory: directory.path)
+    defer { files.close() }
+    #expect(Plain(base: FaultyStorageBackend(files)).localFiles?.allocatedBytes != nil)
+    #expect(Plain(base: InMemoryStorageBackend()).localFiles == nil)
+    withExtendedLifetime(directory) {}
   }
 
   @Test(arguments: [false, true]) func theQueueIsForwardedOnlyOnRequest(isRequested: Bool) {

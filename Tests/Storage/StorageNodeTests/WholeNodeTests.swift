@@ -6,7 +6,7 @@ import Testing
 @testable import BorealisStorageNode
 
 /// A device with unreadable sectors, below a cache that still has the intact contents of some damaged sectors.
-private struct CachedDevice: WrappingStorageBackend, ScrubbableBackend {
+private struct CachedDevice: WrappingStorageBackend {
   /// A sector with these contents is unreadable, and therefore becomes readable again when it is overwritten.
   static let unreadable: [UInt8] = [UInt8](repeating: 0xEE, count: 512)
   let base: any StorageBackend

@@ -58,11 +58,11 @@ import Testing
     #expect(isCopyDelta == (level >= 4))
   }
 
-  private final class FixedLevel: Transport, FormatLevelSource {
+  private final class FixedLevel: Transport {
     let base: any Transport
-    let formatLevel: Int
+    let activeFormatLevel: Int?
 
-    init(_ level: Int, base: any Transport) { (formatLevel, self.base) = (level, base) }
+    init(_ level: Int, base: any Transport) { (activeFormatLevel, self.base) = (level, base) }
     var statistics: TransportStatistics { base.statistics }
     func register(_ peer: PeerID, _ receiver: any MessageReceiver) { base.register(peer, receiver) }
     func unregister(_ peer: PeerID) { base.unregister(peer) }

@@ -53,8 +53,7 @@ final class LocalCaches: Sendable {
 extension ClusterConfiguration {
   /// Returns the directory with the local files of the engine's servers, or nil if it has none.
   fileprivate func serverFolder(of engine: any ComputeEngine) -> String? {
-    if let wrapping = engine as? any WrappingEngine { return serverFolder(of: wrapping.base) }
-    return (engine as? any SecretKeepingEngine)?.secrets(of: identifier).folder.path
+    engine.unwrapped(as: (any SecretKeepingEngine).self)?.secrets(of: identifier).folder.path
   }
   fileprivate func localCacheDirectory(of engine: any ComputeEngine) -> String? {
     localCache.directory ?? serverFolder(of: engine) ?? localCache.clusterDirectory

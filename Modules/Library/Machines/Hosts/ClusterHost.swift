@@ -165,7 +165,7 @@ public final class ClusterHost: Sendable {
     }
     let identifier = configuration.identifier
     // The readers of a server engine need its secrets, which an application does not receive.
-    let needsSecrets = configuration.engine is any SecretKeepingEngine
+    let needsSecrets = configuration.engine?.unwrapped(as: (any SecretKeepingEngine).self) != nil
     let link = try await onThread(throwing: { () throws(ClusterError) in
       do throws(MachinesError) {
         return try NodeLink(

@@ -3,7 +3,7 @@ import Borealis
 /// Wraps a metadata store that may lose its contents, and restores them from the storage machines.
 ///
 /// The machines store the metadata with which the volume was created, and report the epochs that they have promised.
-struct NodeBackedMetadataStore: ChangeableMetadataStore {
+struct NodeBackedMetadataStore: MetadataStore {
   private let store: any MetadataStore
   private let link: NodeLink
 
@@ -35,14 +35,7 @@ struct NodeBackedMetadataStore: ChangeableMetadataStore {
     if metadata.lostNodes != stored.lostNodes { _ = try? change(.exclude(metadata.lostNodes)) }
     return metadata
   }
-  /// Changes the store; a custom store cannot list lost nodes, which only the machines record then.
-  func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
-    if let store = store as? any ChangeableMetadataStore { return try store.change(change) }
-    guard case .exclude = change else {
-      throw MetadataStoreError(.unavailable, "the store does not support this change")
-    }
-    return try change.applied(to: try store.load(), in: "the metadata store")
-  }
+  func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata { try store.change(change) }
   func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) {
     // If the volume exists, loading restores its metadata, so that the creation fails with a conflict.
     _ = try load()

@@ -207,7 +207,7 @@ actor RoleDriver {
     let (engineFailed, replica) = (controller.hasEngineFailed, routing.replica)
     let history = controller.state == .following ? nil : routing.history
     let configuration = cluster.configuration
-    let obstacle = (configuration.engine as? any RestrictedEngine)?.writerObstacle(of: configuration.identifier)
+    let obstacle = configuration.engine?.writerObstacle(of: configuration.identifier)
     // With a tier beyond the valid ones, the failover controllers of every release prefer all other hosts.
     let tier = obstacle == nil ? tier : PromotionTier.range.upperBound + 1
     let hasChanged = host.state.withLock { state in

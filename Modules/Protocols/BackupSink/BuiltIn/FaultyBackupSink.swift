@@ -40,6 +40,8 @@ public final class FaultyBackupSink: BackupSink {
   public var capacity: UInt64? { base.capacity }
   /// The warnings of the wrapped sink.
   public var warnings: [String] { base.warnings }
+  /// Returns the free space of the wrapped sink.
+  public func freeBytes() async -> Int64? { await base.freeBytes() }
 
   /// Writes, as far as the fault allows.
   public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {

@@ -25,6 +25,8 @@ public final class SpoolingBackupSink: BackupSink {
   /// The warnings of `far`, and warnings about objects that were discarded because `far` already had different contents
   /// under the same name.
   public var warnings: [String] { spool.far.warnings + spool.warnings }
+  /// Returns the free space of `far`.
+  public func freeBytes() async -> Int64? { await spool.far.freeBytes() }
   /// The number of bytes that `far` does not have yet.
   ///
   /// Objects that an earlier process left in `near` are counted only after the spool has listed them.

@@ -2,7 +2,7 @@ import BorealisCore
 import Synchronization
 
 /// A metadata store in memory, for tests and for volumes that do not outlive their process.
-public final class InMemoryMetadataStore: MetadataStore, ChangeableMetadataStore {
+public final class InMemoryMetadataStore: MetadataStore {
   private let metadata = Mutex<VolumeMetadata?>(nil)
 
   /// Creates an empty metadata store.
@@ -27,7 +27,8 @@ public final class InMemoryMetadataStore: MetadataStore, ChangeableMetadataStore
     try change(.advance(from: from, atLeast: atLeast)).epoch
   }
 
-  package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+  /// Applies a change atomically, and returns the new metadata.
+  public func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
     try metadata.withLock { current throws(MetadataStoreError) in
       let new = try change.applied(to: current, in: "memory")
       current = new

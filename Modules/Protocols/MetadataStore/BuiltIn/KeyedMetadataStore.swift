@@ -7,7 +7,7 @@ public import BorealisCore
 /// and fails with `.conflict`. The exception is `create` with `isBeingCreated` set: a volume in that state may be
 /// replaced, so the retry records it again with the next epoch. In either case an epoch can go unused, but is never
 /// issued twice.
-public struct KeyedMetadataStore: MetadataStore, ChangeableMetadataStore {
+public struct KeyedMetadataStore: MetadataStore {
   private let store: any ClusterStore
   private let key: String
 
@@ -33,7 +33,8 @@ public struct KeyedMetadataStore: MetadataStore, ChangeableMetadataStore {
     guard let text = try store.value(of: key) else { return (nil, nil) }
     return (text, try VolumeMetadata(CheckedRecord(Array(text.utf8), at: "the key \(key)")))
   }
-  package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+  /// Applies a change atomically, and returns the new metadata.
+  public func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
     while true {
       let (text, current) = try read()
       let new = try change.applied(to: current, in: "the key \(key)")

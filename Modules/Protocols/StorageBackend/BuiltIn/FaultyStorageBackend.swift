@@ -36,10 +36,19 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
   /// Reads from the base, unless a fault applies.
   public func read(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) { try read(file, at: offset, into: buffer, fromDevice: false) }
+  /// Reads from the base's device, unless a fault of reads applies.
+  public func readFromDevice(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) { try read(file, at: offset, into: buffer, fromDevice: true) }
+  private func read(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer, fromDevice: Bool
   ) throws(StorageBackendError) {
     try perform(.read, file, bytes: buffer.count) { (_, effect) throws(StorageBackendError) in
       if effect == .lie {
         buffer.initializeMemory(as: UInt8.self, repeating: 0)
+      } else if fromDevice {
+        try base.readFromDevice(file, at: offset, into: buffer)
       } else {
         try base.read(file, at: offset, into: buffer)
       }
@@ -123,6 +132,11 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       return StorageBackendError(.lost, operation: "look", file: nil, detail: "set lost")
     }
     return base.findLoss()
+  }
+  /// Lets the base repair its own data, unless the wrapper is closed.
+  public func repairOwnData() throws(StorageBackendError) -> Int {
+    if control.withLock({ $0.isClosed }) { return 0 }
+    return try base.repairOwnData()
   }
   /// Makes every later operation on a file throw `.closed` until `reopen`.
   ///

@@ -27,7 +27,7 @@ struct ArchiverContext: Sendable {
   /// Whether new log files and base backups are compressed.
   var compresses: Bool { settings.compresses && Format.layerFoot.allows(2, at: formatLevel) }
   var formatLevel: Int {
-    let machines = (volume.access.transport as? any FormatLevelSource)?.formatLevel ?? FormatLevel.first
+    let machines = volume.access.transport.activeFormatLevel ?? FormatLevel.first
     return max(machines, volume.metadata.formatLevel, settings.raisedFormatLevel.withLock { $0 })
   }
   /// The time at which the retention period begins, which a recent jump of the clock has not advanced.

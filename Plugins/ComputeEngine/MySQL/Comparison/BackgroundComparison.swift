@@ -218,7 +218,7 @@
     }
   }
 
-  extension MySQLEngineInstance: ComparingEngineInstance {
+  extension MySQLEngineInstance {
     var differences: [String] { state.attachment?.comparison?.differences ?? [] }
   }
 #endif

@@ -89,7 +89,7 @@ extension PostgreSQLEngine {
   /// Returns the recorded version that the last start of a server has found, whether or not it succeeded.
   package func collationVersion(of cluster: String) -> String? { collations.withLock { $0[cluster]?.record?.version } }
   /// Returns why a writer would refuse to start here, according to the last start of a server.
-  package func writerObstacle(of cluster: String) -> String? {
+  public func writerObstacle(of cluster: String) -> String? {
     guard let seen = collations.withLock({ $0[cluster] }),
       case .refuse(let reason) = Collation.decide(
         seen.record, installed: seen.installed, requested: parameters.current[Collation.versionParameter],

@@ -312,6 +312,7 @@ extension PostgreSQLEngineInstance: EndReportingEngineInstance, ProcessEngineIns
   }
 }
 
-extension PostgreSQLEngineInstance: RestartRequestingEngineInstance {
-  package var restartReason: String? { state.attachment?.database.maintenance?.restartReason }
+extension PostgreSQLEngineInstance {
+  /// Why a reader should restart soon, or nil if it need not.
+  public var restartReason: String? { state.attachment?.database.maintenance?.restartReason }
 }

@@ -64,7 +64,7 @@
     }
     /// Returns the pooler of an engine, which is SQLite if `engine` is nil.
     static func pooler(of engine: (any ComputeEngine)?) throws(ProxyError) -> any ConnectionProxy {
-      guard let proxy = (engine as? any PoolingEngine)?.connectionProxy else {
+      guard let proxy = engine?.unwrapped(as: (any PoolingEngine).self)?.connectionProxy else {
         do { try Feature.proxy.check(engine: engine?.name ?? "sqlite") } catch {
           throw ProxyError(.notInstalled, "\(error)")
         }
