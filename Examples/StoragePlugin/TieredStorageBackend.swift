@@ -3,7 +3,7 @@ import Borealis
 /// A storage backend that keeps the log and the journals on a small, fast device and the pages on a large, slow one.
 ///
 /// A commit waits only for the log, so commit latency depends on the fast device alone. The backend implements the
-/// eight mandatory calls of `StorageBackend` and the two optional health checks, but none of the optional calls that
+/// eight mandatory calls of `StorageBackend` and the four optional health checks, but none of the optional calls that
 /// only improve performance.
 struct TieredStorageBackend: StorageBackend {
   let fast: any StorageBackend
@@ -67,6 +67,10 @@ struct TieredStorageBackend: StorageBackend {
 
   var freeBytes: ByteCount? { [fast.freeBytes, slow.freeBytes].compactMap(\.self).min() }
   func findLoss() -> StorageBackendError? { fast.findLoss() ?? slow.findLoss() }
+  func readFromDevice(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) { try tier(of: file).readFromDevice(file, at: offset, into: buffer) }
+  func repairOwnData() throws(StorageBackendError) -> Int { try fast.repairOwnData() + slow.repairOwnData() }
 }
 
 extension StorageLocation {

@@ -415,7 +415,8 @@ package final class LocalInstanceHost: InstanceHost {
       engine.address, engine.statistics, engine.lagMilliseconds
     )
     (report.restartReason, report.differences) = (engine.restartReason, engine.differences)
-    report.externalReplication = engine.unwrapped(as: (any ExternallyReplicatingEngineInstance).self)?.externalReplication
+    report.externalReplication =
+      engine.unwrapped(as: (any ExternallyReplicatingEngineInstance).self)?.externalReplication
     report.limitProblem = state.withLock { $0.resources[run.instance] }?.problem
     return report
   }

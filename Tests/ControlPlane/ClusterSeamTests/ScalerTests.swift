@@ -96,7 +96,8 @@ private struct BrokenScaler: CapacityScaler {
     asked += 1
     let share = load.processorShare.isNaN ? 0 : min(1, max(0, load.processorShare))
     switch flaw {
-    case .none, .startsOutside, .movesBounds, .rejectsItsSettings: return InstanceCapacity(acu: 1 + (share * 14).rounded() / 2)
+    case .none, .startsOutside, .movesBounds, .rejectsItsSettings:
+      return InstanceCapacity(acu: 1 + (share * 14).rounded() / 2)
     case .rollsDice: return InstanceCapacity(acu: Double(Int.random(in: 1...8)))
     // 2000 is a multiple of the four questions that one moment has: it says the same when it is asked again at once.
     case .sharesState: return InstanceCapacity(acu: shared.next() > 2000 ? 2 : 1)

@@ -57,7 +57,8 @@ import Testing
   @Test func theBuiltInStoresImplementTheOptionalChanges() throws {
     try withTemporaryDirectory { path in
       let stores: [any MetadataStore] = [
-        InMemoryMetadataStore(), KeyedMetadataStore(InMemoryClusterStore(), key: "a"), FileMetadataStore(directory: path),
+        InMemoryMetadataStore(), KeyedMetadataStore(InMemoryClusterStore(), key: "a"),
+        FileMetadataStore(directory: path),
       ]
       for store in stores {
         let error = #expect(throws: MetadataStoreError.self) { try store.change(.exclude([NodeID(1)])) }
@@ -69,7 +70,8 @@ import Testing
 
 final class BrokenTransport: Transport {
   enum Flaw: CaseIterable {
-    case sendsOnlyTheFirst, cutsLongMessages, sendsToAll, neverUnregisters, countsNoDrops, holdsALock, reportsNoLevelAsZero
+    case sendsOnlyTheFirst, cutsLongMessages, sendsToAll, neverUnregisters, countsNoDrops, holdsALock,
+      reportsNoLevelAsZero
   }
   private let flaw: Flaw
   private let base = InProcessTransport()
