@@ -216,7 +216,8 @@ let package = Package(
       name: "BorealisBackup",
       dependencies: [
         "BorealisArchive", "BorealisBackupSink", "BorealisClusterModel", "BorealisCore", "BorealisKeyProvider",
-        "BorealisMetadataStore", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
+        "BorealisMetadataStore", "BorealisParsing", "BorealisSystem", "BorealisTransport", "BorealisVolume",
+        "BorealisVolumeHost",
         "BorealisWire",
       ], path: "Modules/Storage/Backup"),
     .target(
@@ -339,7 +340,7 @@ let package = Package(
     .target(
       name: "BorealisS3",
       dependencies: [
-        "BorealisBackup", "BorealisBackupSink", "BorealisCrypto", "BorealisSystem", "CBorealisS3",
+        "BorealisBackup", "BorealisBackupSink", "BorealisCrypto", "BorealisParsing", "BorealisSystem", "CBorealisS3",
       ],
       path: "Plugins/BackupSink/S3", exclude: ["C"]),
     .target(
@@ -361,7 +362,8 @@ let package = Package(
     .target(
       name: "BorealisTCP",
       dependencies: [
-        "BorealisCore", "BorealisCrypto", "BorealisSystem", "BorealisTransport", "BorealisWire", "CBorealisRelease",
+        "BorealisCore", "BorealisCrypto", "BorealisParsing", "BorealisSystem", "BorealisTransport", "BorealisWire",
+        "CBorealisRelease",
         "CBorealisTCP",
       ],
       path: "Plugins/Transport/TCP", exclude: ["C"]),
@@ -426,7 +428,7 @@ let package = Package(
     // MARK: Integrations with other libraries
 
     .target(
-      name: "BorealisFoundation", dependencies: ["BorealisCluster", "BorealisComputeEngine"],
+      name: "BorealisFoundation", dependencies: ["BorealisCluster", "BorealisComputeEngine", "BorealisParsing"],
       path: "Plugins/Integrations/Foundation"),
     .target(
       name: "BorealisGRDB",
@@ -471,7 +473,8 @@ let package = Package(
       path: "Modules/Library/Machines"),
     .target(name: "BorealisTesting", dependencies: ["Borealis"], path: "Modules/Library/Testing"),
     .target(
-      name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Modules/Library/SQLShell"),
+      name: "BorealisSQLShell", dependencies: ["BorealisParsing", "BorealisSQLite", "CBorealisSQLite"],
+      path: "Modules/Library/SQLShell"),
     .target(
       name: "BorealisClusterDirectory",
       dependencies: [

@@ -1,4 +1,7 @@
 /// A file of the time zone database, in the format TZif of RFC 8536, version 2 or later.
+///
+/// Foundation's `TimeZone` cannot replace it. On Linux it ignores the system's database and uses a copy that is as old
+/// as the toolchain, so it is wrong by an hour for every zone whose rules have changed since.
 struct TimeZoneFile: Sendable {
   typealias Offset = TimeZoneRules.Offset
   private static let headerBytes = 44
@@ -66,7 +69,7 @@ private struct RecurringRule: Sendable {
 
   func offset(at moment: Int) -> TimeZoneRules.Offset {
     guard let daylight else { return standard }
-    let year = CalendarDate(containing: moment + standard.seconds).year
+    let year = CalendarTime(moment + standard.seconds).year
     let (begin, end) = (daylight.begin(year) - standard.seconds, daylight.end(year) - daylight.offset.seconds)
     let isDaylight = begin < end ? begin <= moment && moment < end : moment < end || begin <= moment
     return isDaylight ? daylight.offset : standard
@@ -91,16 +94,16 @@ private struct RecurringRule: Sendable {
     case ("M", 3):
       // The numbers are the month, the week of the month (5 is the last one) and the day of the week.
       return { year in
-        var day = CalendarDate(year: year, month: numbers[0], day: 1)
+        var day = CalendarTime(year: year, month: numbers[0], day: 1)
         day.day += (numbers[2] - day.weekday + 7) % 7 + 7 * (numbers[1] - 1)
-        if !day.exists { day.day -= 7 }
-        return day.start + time
+        if day.seconds == nil { day.day -= 7 }
+        return day.startOfDay + time
       }
     case ("J", 1):
       // These days are counted from 1, without February 29.
       let (month, day) = numbers[0] < 60 ? (1, numbers[0]) : (3, numbers[0] - 59)
-      return { CalendarDate(year: $0, month: month, day: day).start + time }
-    case (_, 1): return { CalendarDate(year: $0, month: 1, day: numbers[0] + 1).start + time }
+      return { CalendarTime(year: $0, month: month, day: day).startOfDay + time }
+    case (_, 1): return { CalendarTime(year: $0, month: 1, day: numbers[0] + 1).startOfDay + time }
     default: return nil
     }
   }

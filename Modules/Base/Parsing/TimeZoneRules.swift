@@ -23,6 +23,8 @@ package struct TimeZoneRules: Hashable, Sendable {
   package init(name: String, offset: @escaping @Sendable (Int) -> Offset) { (self.name, self.offset) = (name, offset) }
 
   /// The time zone of this process as the C library defines it, from `TZ` or `/etc/localtime`.
+  ///
+  /// `TimeZone.current` takes a path or a POSIX rule in `TZ` for UTC, and reverses the sign of `UTC+3`.
   package static let local = TimeZoneRules(name: "local") { moment in
     var (time, fields) = (time_t(moment), tm())
     tzset()
@@ -30,8 +32,9 @@ package struct TimeZoneRules: Hashable, Sendable {
     // The offset is computed from the local date and time, because `tm_gmtoff` omits the leap seconds in zones that
     // count them.
     let clock = Int(fields.tm_hour) * 3600 + Int(fields.tm_min) * 60 + Int(fields.tm_sec)
+    let day = CalendarTime(year: Int(fields.tm_year) + 1900, month: Int(fields.tm_mon) + 1, day: Int(fields.tm_mday))
     return Offset(
-      seconds: CalendarDate(fields).start + clock - moment,
+      seconds: day.startOfDay + clock - moment,
       abbreviation: fields.tm_zone.map { String(cString: $0) } ?? "")
   }
 

@@ -33,24 +33,26 @@ struct TimestampFields {
     guard let month = values[.month], let day = values[.day] else {
       let isPartial = [Field.year, .month, .day, .weekday].contains { values[$0] != nil }
       guard let today, values[.clock] != nil, !isPartial else { return nil }
-      return CalendarDate(containing: today).start - (values[.daysAgo] ?? 0) * 86_400 + clock
+      return CalendarTime(today).startOfDay - (values[.daysAgo] ?? 0) * 86_400 + clock
     }
-    guard values[.daysAgo] == nil, let year = values[.year] ?? today.map({ CalendarDate(containing: $0).year }) else {
+    guard values[.daysAgo] == nil, let year = values[.year] ?? today.map({ CalendarTime($0).year }) else {
       return nil
     }
-    var date = CalendarDate(year: year, month: month, day: day)
+    var date = CalendarTime(year: year, month: month, day: day)
     if values[.year] == nil, let today {
       // Timestamps in logs often omit the year, so it is inferred. That requires a time of day, because "Dec 26" alone
       // could also mean December 2026.
       guard values[.clock] != nil else { return nil }
       // A date that would begin more than a day in the future is taken to be in the previous year.
-      if date.start > today + 86_400 { date.year -= 1 }
+      if date.startOfDay > today + 86_400 { date.year -= 1 }
     }
-    guard date.exists else { throw TimestampError(description: "the calendar has no such day; check the date") }
+    guard let start = date.seconds else {
+      throw TimestampError(description: "the calendar has no such day; check the date")
+    }
     guard values[.weekday].map({ $0 == date.weekday }) ?? true else {
       throw TimestampError(description: "the day of the week does not match the date; check the date")
     }
-    return date.start + clock
+    return start + clock
   }
 
   private mutating func set(_ field: Field, _ value: Int?) -> Bool {

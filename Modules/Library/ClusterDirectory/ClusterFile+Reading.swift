@@ -1,6 +1,5 @@
 import Borealis
 import BorealisParsing
-import BorealisSQLShell
 import Foundation
 
 // Parses `cluster.json`, and reports each error with its line. Unknown keys are errors, because the cluster would
@@ -18,9 +17,7 @@ extension ClusterFile {
 
   /// Reads the contents of the file at `path`.
   static func read(_ data: Data, path: String) throws(ControlError) -> ClusterFile {
-    guard let text = ScriptText.decode(data) else {
-      throw ControlError("\(path) is not valid UTF-8; save it with that encoding")
-    }
+    guard let text = TextFile.text(data) else { throw ControlError("\(path) \(TextFile.refusal)") }
     let root: JSONValue
     do throws(JSONValue.Failure) { root = try JSONValue(parsing: Array(text.utf8)) } catch {
       throw ControlError("\(path) is not valid JSON, line \(error.line): \(error.reason)")

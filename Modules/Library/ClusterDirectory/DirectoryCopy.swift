@@ -1,5 +1,5 @@
 import Borealis
-import BorealisSQLShell
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
@@ -37,7 +37,7 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
 
   /// Returns the text of a directory's `cluster.json`, or nil if it is missing or is not text.
   static func cluster(in directory: String) -> String? {
-    FileManager.default.contents(atPath: ClusterFile.path(in: directory)).flatMap(ScriptText.decode)
+    FileManager.default.contents(atPath: ClusterFile.path(in: directory)).flatMap { TextFile.text($0) }
   }
   private static func servers(of file: ClusterFile, in directory: String) -> ServerSecrets {
     ServerSecrets(in: file.serverFolder(in: directory))

@@ -1,6 +1,5 @@
 import Borealis
 import BorealisParsing
-import BorealisSQLShell
 import Foundation
 
 // Reads and writes a price book, the JSON file with the prices for cost estimates. Unknown keys are refused, because a
@@ -15,15 +14,14 @@ extension PriceBook {
   ///
   /// - Throws: An error if the file is unreadable or invalid, with the line of the mistake where that is known.
   package static func load(from path: String) throws(ControlError) -> PriceBook {
-    guard let data = try? FileHandle(forReadingAtPath: path)?.read(upToCount: 1 << 20),
-      let text = ScriptText.decode(data)
-    else {
+    guard let data = try? FileHandle(forReadingAtPath: path)?.read(upToCount: 1 << 20) else {
       throw ControlError(
         """
         cannot read \(path) as a text file; `borealis cost --print-prices` prints a price book that you can use \
         as a template
         """)
     }
+    guard let text = TextFile.text(data) else { throw ControlError("\(path) \(TextFile.refusal)") }
     let root: JSONValue
     do throws(JSONValue.Failure) { root = try JSONValue(parsing: Array(text.utf8)) } catch {
       throw ControlError("\(path) is not valid JSON, line \(error.line): \(error.reason)")

@@ -1,3 +1,5 @@
+import BorealisParsing
+
 /// Reads comma-separated values (RFC 4180) from text that arrives in parts.
 ///
 /// Lines end with LF, CR LF or CR. Quoted values can contain separators, line ends and doubled quotes. Empty lines are
@@ -89,7 +91,7 @@ struct CSVReader {
     if at == bytes.count { return nil }
     let end = try recordEnd()
     guard String(validating: bytes[at..<end], as: UTF8.self) != nil else {
-      throw ShellError("line \(line) is not valid UTF-8; save the file as \"CSV UTF-8\", or convert it with iconv")
+      throw ShellError("line \(line) \(TextFile.refusal)")
     }
     var record = Record(fields: [], line: line)
     while true {

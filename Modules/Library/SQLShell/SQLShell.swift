@@ -1,3 +1,4 @@
+import BorealisParsing
 import BorealisSQLite
 
 /// A SQL shell, which sends statements to an executor, formats the results, and runs dot commands itself.
@@ -132,8 +133,7 @@ public final class SQLShell {
     }
     return true
   }
-  static let notUTF8 = ShellError(
-    "the input is not valid UTF-8; convert it with iconv, or use .import on the original database")
+  static let notUTF8 = ShellError("the input \(TextFile.refusal), or use .import on the original database")
   /// Returns the text of a dot command, or nil for SQL.
   private static func command(_ line: String) -> String? {
     let text = line.drop { $0 == " " || $0 == "\t" }

@@ -15,6 +15,9 @@ public struct ScriptLines {
   /// Creates a splitter with no input.
   public init() {}
 
+  /// Whether the input is in an unsupported encoding; its last line is then invalid UTF-8, and the rest is dropped.
+  package var isRefused: Bool { text.isRefused }
+
   /// Adds the next bytes of the file.
   public mutating func add(_ part: [UInt8]) { append(text.add(part, isLast: false)) }
   /// Marks the end of the input, so that the remainder is a line.

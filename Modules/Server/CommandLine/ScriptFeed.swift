@@ -1,4 +1,6 @@
 import ArgumentParser
+import BorealisClusterDirectory
+import BorealisParsing
 import BorealisService
 import BorealisSQLShell
 import Foundation
@@ -28,7 +30,7 @@ struct MySQLFeed: ParsableCommand {
   }
 }
 
-/// Passes a script with any encoding and line endings to a client program such as psql.
+/// Passes a script in UTF-8 or UTF-16 with any line endings to a client program such as psql.
 ///
 /// `borealis sql` runs this code in a separate process, the feed, whose output is piped to the client. `borealis sql`
 /// forwards SIGTERM and SIGHUP to the client and not to the feed. If a signal ended the feed in the middle of a
@@ -53,6 +55,7 @@ private enum ScriptFeed {
       var out: [UInt8] = []
       while let line = lines.next() { out += translate(line) }
       guard Self.write(out) else { return false }
+      guard !lines.isRefused else { throw ControlError("the input \(TextFile.refusal)") }
     }
     return true
   }

@@ -59,7 +59,7 @@
     /// The point in time in the form `2026-12-21T14:03:09.871Z`, which `borealis` and the AWS CLI accept.
     func timestamp() throws(ControlError) -> String {
       guard let time, time / 1000 <= UInt32.max else { throw ControlError("Choose a point in time.") }
-      let seconds = TimestampFormatter.dateAndTime(Int(time / 1000), offset: 0).replacing(" ", with: "T")
+      let seconds = TimestampFormatter.dateAndTime(Int(time / 1000), separator: "T")
       return "\(seconds).\(String(1000 + time % 1000).dropFirst())Z"
     }
     /// Returns a field that holds a name, or throws if a command could take it for an option or a path.

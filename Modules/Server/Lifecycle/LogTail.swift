@@ -1,4 +1,5 @@
 import BorealisClusterDirectory
+import BorealisParsing
 import BorealisService
 import BorealisSystem
 
@@ -78,14 +79,9 @@ package struct LogTail: Sendable {
   /// Reads a time in UTC such as `2026-12-28 01:25:44.123`, `2026-12-28T01:25:44Z` or `2026-12-28  1:25:44`.
   package static func time(atStartOf line: String) -> Double? {
     guard line.utf8.starts(with: "20".utf8) else { return nil }
-    let fields = line.utf8.prefix(19).split { $0 &- 48 > 9 }.compactMap { Int32(Substring($0)) }
-    guard fields.count == 6, fields[0] < 2100, (1...12).contains(fields[1]), fields[2...].allSatisfy({ $0 < 62 }) else {
-      return nil
-    }
+    let fields = line.utf8.prefix(19).split { $0 &- 48 > 9 }.compactMap { Int(Substring($0)) }
+    guard let time = CalendarTime(fields: fields), time.year < 2100, let seconds = time.seconds else { return nil }
     let fraction = line.utf8.dropFirst(19).prefix(10).prefix { $0 == 46 || $0 &- 48 <= 9 }
-    var time = tm()
-    (time.tm_year, time.tm_mon, time.tm_mday) = (fields[0] - 1900, fields[1] - 1, fields[2])
-    (time.tm_hour, time.tm_min, time.tm_sec) = (fields[3], fields[4], fields[5])
-    return Double(timegm(&time)) + (Double("0\(Substring(fraction))") ?? 0)
+    return Double(seconds) + (Double("0\(Substring(fraction))") ?? 0)
   }
 }

@@ -2,6 +2,7 @@ import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
 import BorealisKeyProvider
+import BorealisParsing
 import BorealisSystem
 
 /// A destination for backups: a sink, and the address that clones and restored volumes use to find it again.
@@ -127,11 +128,7 @@ public struct RestorePoint: Hashable, Sendable, Codable, CustomStringConvertible
 
 /// Formats a time in nanoseconds since 1970 as `2026-12-21 14:03:09.871 UTC`, rounded down.
 package func utc(_ time: UInt64) -> String {
-  var (seconds, t) = (time_t(time / 1_000_000_000), tm())
-  gmtime_r(&seconds, &t)
-  func padded(_ number: some BinaryInteger, _ digits: Int = 2) -> String { String("000\(number)".suffix(digits)) }
-  return "\(t.tm_year + 1900)-\(padded(t.tm_mon + 1))-\(padded(t.tm_mday)) \(padded(t.tm_hour)):\(padded(t.tm_min)):"
-    + "\(padded(t.tm_sec)).\(padded(time / 1_000_000 % 1000, 3)) UTC"
+  TimestampFormatter.dateAndTime(microseconds: Int(time / 1000)).dropLast(3) + " UTC"
 }
 
 extension Duration {

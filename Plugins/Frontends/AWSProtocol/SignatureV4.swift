@@ -1,5 +1,6 @@
 #if API
   import BorealisCrypto
+  import BorealisParsing
   import BorealisSystem
   import Foundation
   import NIOHTTP1
@@ -51,7 +52,7 @@
       guard signedHeaders.count <= 64, Set(signedHeaders.map { $0.lowercased() }).count == signedHeaders.count else {
         throw Self.incomplete("SignedHeaders must list at most 64 headers, and each of them once.")
       }
-      guard let time = WireTime.seconds(basic: stamp), stamp.prefix(8) == scope[0] else {
+      guard let time = BasicTimestamp.seconds(stamp).map({ Double($0) }), stamp.prefix(8) == scope[0] else {
         throw Self.incomplete("X-Amz-Date must have the form 20260131T120000Z, with the day that Credential names.")
       }
       guard abs(time - now) <= Self.skewSecondsMax else {

@@ -1,3 +1,4 @@
+import BorealisParsing
 import BorealisSystem
 import CBorealisTCP
 
@@ -39,12 +40,7 @@ package struct Certificate: Hashable, Sendable {
     return days > 0 ? "expires within \(Int(days)) day\(days == 1 ? "" : "s")" : "has expired"
   }
   /// Formats seconds since 1970 as a date and time in UTC.
-  package static func date(_ seconds: Int64) -> String {
-    var (moment, parts, text) = (time_t(seconds), tm(), [CChar](repeating: 0, count: 64))
-    gmtime_r(&moment, &parts)
-    strftime(&text, 64, "%Y-%m-%d %H:%M:%S UTC", &parts)
-    return String(terminated: text)
-  }
+  package static func date(_ seconds: Int64) -> String { TimestampFormatter.dateAndTime(Int(seconds)) + " UTC" }
 }
 
 /// The text format of keys, certificates and revocation lists.

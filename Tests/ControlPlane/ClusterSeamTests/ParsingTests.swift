@@ -21,6 +21,28 @@ import Testing
     }
   }
 
+  @Test(arguments: [
+    ("2016-12-31 23:59:60", 1_483_228_800), ("1582-10-10", -12_219_724_800),
+    ("0044-03-15 00:53:28+00:53:28 BC", -63_517_824_000), ("2038-01-19T03:14:08.999999999Z", 2_147_483_648),
+  ])
+  func timestampsAreExact(text: String, seconds: Int) { #expect(ISOTimestamp(text)?.seconds == seconds) }
+  @Test(arguments: ["1500-02-29", "2100-02-29", "2026-04-31", "2026-01-01 10:00Zx", "2026-01-01 10:00+24", "2026-1-1"])
+  func otherTimestampsAreRefused(text: String) { #expect(ISOTimestamp(text) == nil) }
+  @Test func stampsOfSignaturesHaveOneForm() {
+    #expect(BasicTimestamp.text(1_369_353_600) == "20130524T000000Z")
+    #expect(BasicTimestamp.seconds("20240229T235959Z") == 1_709_251_199)
+    for text in ["20260230T120000Z", "20260131T120000", "20260131T240000Z", "20260131T120000Zx", "2026-01-31T1200Z"] {
+      #expect(BasicTimestamp.seconds(text) == nil, "\(text)")
+    }
+  }
+
+  @Test func textFilesNeedAMarkToBeUTF16() {
+    let files: [[UInt8]] = [[65], [0xEF, 0xBB, 0xBF, 65], [0xFF, 0xFE, 65, 0], [0xFE, 0xFF, 0, 65]]
+    #expect(files.map { TextFile.text($0) } == ["A", "A", "A", "A"])
+    let others: [[UInt8]] = [[65, 0], [0, 65], [0xE9], [0xFF, 0xFE, 65, 0, 66], [0xFF, 0xFE, 0, 0xD8]]
+    #expect(others.compactMap { TextFile.text($0) } == [])
+  }
+
   /// The test changes `TZ`, so it runs in a process of its own.
   @Test func namedZonesAgreeWithTheCLibrary() async {
     await #expect(processExitsWith: .success) { try ParsingTests.compareZones() }

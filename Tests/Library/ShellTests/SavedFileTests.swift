@@ -23,7 +23,6 @@ struct SavedFile: CustomTestStringConvertible, Sendable {
       SavedFile(testDescription: "by an old Mac", data: Data(text.replacing("\n", with: "\r").utf8)),
       SavedFile(testDescription: "by PowerShell", data: utf16(windows, .utf16LittleEndian, [0xFF, 0xFE])),
       SavedFile(testDescription: "as UTF-16, the other way round", data: utf16(text, .utf16BigEndian, [0xFE, 0xFF])),
-      SavedFile(testDescription: "as UTF-16 without a mark", data: utf16(text, .utf16LittleEndian, [])),
       SavedFile(testDescription: "without the last line end", data: Data(text.dropLast().utf8)),
       SavedFile(testDescription: "with empty lines around it", data: Data(("\n\n" + text + "\n\n\n").utf8)),
     ]
@@ -95,6 +94,31 @@ struct SavedFile: CustomTestStringConvertible, Sendable {
         !terminal.isFine && terminal.errors.contains("line 2") && terminal.errors.contains("UTF-8"),
         "\(terminal.errors)")
     }
+  }
+  @Test(arguments: [String.Encoding.utf16LittleEndian, .utf16BigEndian])
+  func utf16WithoutAMarkIsRefusedWithTheRemedy(encoding: String.Encoding) throws {
+    let data = try #require("CREATE TABLE t (a);\nSELECT 1;\n".data(using: encoding))
+    try inFolder(SavedFile(testDescription: "", data: data)) { path in
+      for command in [".read \(path)", ".import \(path) items"] {
+        let session = try SQLiteSession(localFile: ":memory:")
+        let terminal = Terminal(SessionExecutor(session))
+        terminal.run(command)
+        #expect(!terminal.isFine && terminal.errors.contains("byte-order mark; save it as UTF-8"), "\(terminal.errors)")
+        #expect(try session.query("SELECT * FROM sqlite_master").isEmpty)
+      }
+      let folder = (path as NSString).deletingLastPathComponent
+      try data.write(to: URL(fileURLWithPath: ClusterFile.path(in: folder)))
+      let error = #expect(throws: ControlError.self) { try ClusterFile.load(from: folder) }
+      #expect(error?.description.contains("byte-order mark; save it as UTF-8") == true)
+    }
+  }
+  @Test(arguments: SavedFile.variants(of: "SELECT 'tea';\nSELECT '日本 🎉';\n"))
+  func aScriptMayArriveByteByByte(file: SavedFile) {
+    var (lines, found) = (ScriptLines(), [String]())
+    for byte in file.data { lines.add([byte]) }
+    lines.end()
+    while let line = lines.next() { found.append(String(decoding: line, as: UTF8.self).filter { !$0.isNewline }) }
+    #expect(found.filter { !$0.isEmpty } == ["SELECT 'tea';", "SELECT '日本 🎉';"])
   }
 
   private static let values = "id,name,note\n1,\"tea, green\",日本\n2,\"it \"\"is\"\"\",\n"

@@ -48,6 +48,20 @@ import Testing
   @Test(arguments: ["", "2026", "2026-13-01", "2026-02-29", "2026-01-01 24:00", "2026-01-01 10:00:00 CET", "infinity"])
   func whatIsNoDateIsRefused(text: String) { #expect(Date(sqlValue: .text(text)) == nil) }
 
+  /// These texts are stored in databases. Foundation's own calendar gives other days before October 15, 1582.
+  @Test(
+    arguments: [
+      (0, "1970-01-01 00:00:00.000000Z"), (-0.5, "1969-12-31 23:59:59.500000Z"),
+      (951_825_600.25, "2000-02-29 12:00:00.250000Z"), (4_107_542_400, "2100-03-01 00:00:00.000000Z"),
+      (-12_219_292_801, "1582-10-14 23:59:59.000000Z"), (-62_135_596_800, "0001-01-01 00:00:00.000000Z"),
+      (-62_135_596_801, "0000-12-31 23:59:59.000000Z"), (-3e11, "-7537-05-18 18:40:00.000000Z"),
+      (253_402_300_799, "9999-12-31 23:59:59.000000Z"), (1e12, "33658-09-27 01:46:40.000000Z"),
+    ] as [(Double, String)])
+  func datesKeepTheirStoredText(seconds: Double, text: String) {
+    #expect(Date(timeIntervalSince1970: seconds).sqlValue == .text(text))
+    #expect(Date(sqlValue: .text(text))?.timeIntervalSince1970 == seconds)
+  }
+
   @Test func textsOfDatesCompareAsTheDates() {
     var generator = SystemRandomNumberGenerator()
     let dates = (0..<1000).map { _ in

@@ -1,4 +1,5 @@
 import BorealisCrypto
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
@@ -43,7 +44,7 @@ struct LoginToken {
     let scope = fields["X-Amz-Credential"]?.split(separator: "/").map(String.init) ?? []
     guard fields["Action"] == "connect", fields["X-Amz-Algorithm"] == RequestSigning.algorithm,
       fields["X-Amz-SignedHeaders"] == "host", scope.count == 5, scope[3...] == ["rds-db", "aws4_request"],
-      let stamp = fields["X-Amz-Date"], stamp.prefix(8) == scope[1], let signed = Self.seconds(of: stamp),
+      let stamp = fields["X-Amz-Date"], stamp.prefix(8) == scope[1], let signed = BasicTimestamp.seconds(stamp),
       let lifetime = fields["X-Amz-Expires"].flatMap({ Int($0) }), lifetime > 0
     else { throw Refusal(reason: "the token is not one for a database login") }
     guard let key = keys[scope[0]] else { throw Refusal(reason: "the token's access key is unknown") }
@@ -75,17 +76,5 @@ struct LoginToken {
         scope: scope, secret: secret)
       return Array(signature.utf8)
     }
-  }
-  private static func seconds(of stamp: String) -> Int? {
-    guard stamp.wholeMatch(of: /[0-9]{8}T[0-9]{6}Z/) != nil else { return nil }
-    func number(_ start: Int, _ count: Int = 2) -> Int32 { Int32(stamp.dropFirst(start).prefix(count)) ?? 0 }
-    var parts = tm()
-    parts.tm_year = number(0, 4) - 1900
-    parts.tm_mon = number(4) - 1
-    parts.tm_mday = number(6)
-    parts.tm_hour = number(9)
-    parts.tm_min = number(11)
-    parts.tm_sec = number(13)
-    return timegm(&parts)
   }
 }

@@ -1,6 +1,7 @@
 #if API
   import BorealisAWSProtocol
   import BorealisDatabaseServer
+  import BorealisParsing
   import BorealisSystem
 
   /// Converts the result of a statement to the output of the Data API, with the options of a request.
@@ -100,22 +101,9 @@
 
     /// Converts a time such as `2024-01-31 12:00:00.5+05:30` to UTC, without a zone.
     private static func inUTC(_ text: String) -> String? {
-      guard let sign = text.lastIndex(where: { $0 == "+" || $0 == "-" }) else { return nil }
-      let local = text[..<sign].prefix { $0 != "." }
-      let fields = local.split { "- :".contains($0) }.compactMap { Int32($0) }
-      let zone = text[sign...].dropFirst().split(separator: ":").map { Int16($0) }
-      guard fields.count == 6, !zone.contains(nil) else { return nil }
-      var time = tm()
-      (time.tm_year, time.tm_mon, time.tm_mday) = (fields[0] - 1900, fields[1] - 1, fields[2])
-      (time.tm_hour, time.tm_min, time.tm_sec) = (fields[3], fields[4], fields[5])
-      let offset = zip(zone, [3600, 60, 1]).reduce(0) { $0 + Int($1.0 ?? 0) * $1.1 }
-      var seconds = timegm(&time) + (text[sign] == "+" ? -offset : offset)
-      guard gmtime_r(&seconds, &time) != nil else { return nil }
-      func padded(_ number: Int32, _ width: Int = 2) -> String {
-        String(repeating: "0", count: max(0, width - String(number).count)) + String(number)
-      }
-      return "\(padded(time.tm_year + 1900, 4))-\(padded(time.tm_mon + 1))-\(padded(time.tm_mday)) "
-        + "\(padded(time.tm_hour)):\(padded(time.tm_min)):\(padded(time.tm_sec))\(text[local.endIndex..<sign])"
+      // A year before 1 would become negative, so such a time is left as it is.
+      guard !text.hasSuffix(" BC"), let time = ISOTimestamp(text) else { return nil }
+      return TimestampFormatter.dateAndTime(time.seconds) + time.fraction
     }
 
     private func fields(_ values: [AWSValue], of columns: [UserResult.Column]) -> AWSValue {

@@ -94,7 +94,7 @@
         "instanceID": .string(instance.identifier),
         "instanceResourceID": .string(instance.id), "numVCPUs": AWSValue(sample.processors), "processList": .list(own),
       ]
-      message["timestamp"] = .string(TimestampFormatter.dateAndTime(time, offset: 0).replacing(" ", with: "T") + "Z")
+      message["timestamp"] = .string(TimestampFormatter.dateAndTime(time, separator: "T") + "Z")
       message["uptime"] = "\(seconds / 86_400) days, \(TimestampFormatter.dateAndTime(seconds, offset: 0).suffix(8))"
       message["cpuUtilization"] = .object(
         sample.cpuPercent.merging(["total": sample.busyPercent]) { $1 }.mapValues(rounded))

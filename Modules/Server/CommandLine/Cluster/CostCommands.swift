@@ -2,7 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
-import BorealisSQLShell
+import BorealisParsing
 import BorealisService
 import BorealisSystem
 import Foundation
@@ -147,8 +147,8 @@ struct CapacityCommand: ParsableCommand {
     let size = (try? FileManager.default.attributesOfItem(atPath: trace))?[.size] as? Int ?? 0
     guard size <= Self.bytesMax else { throw ControlError("\(trace) is larger than 1 GiB; use a shorter trace") }
     if size > 32 << 20 { printToStderr("reading a load trace of \(ByteCount(UInt64(size)))") }
-    guard let text = ScriptText.decode((try? file.read(upToCount: Self.bytesMax)) ?? Data()) else {
-      throw ControlError("\(trace) is not UTF-8 or UTF-16 text; save it as CSV")
+    guard let text = TextFile.text((try? file.read(upToCount: Self.bytesMax)) ?? Data()) else {
+      throw ControlError("\(trace) \(TextFile.refusal)")
     }
     var notes: [String] = []
     defer { for note in notes { printToStderr(printable("note: \(trace): \(note)")) } }

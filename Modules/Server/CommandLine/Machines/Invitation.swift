@@ -2,7 +2,7 @@ import BorealisLifecycle
 import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
-import BorealisSQLShell
+import BorealisParsing
 import BorealisService
 import Foundation
 
@@ -167,7 +167,8 @@ struct Invitation: Codable, Equatable {
   /// Reads an invitation file, tolerating the changes of encoding and white space that editors and mail programs make.
   static func read(_ path: String) throws(ControlError) -> (invitation: Invitation, bundle: String) {
     let data = FileHandle(forReadingAtPath: path).flatMap { try? $0.read(upToCount: 1 << 20) }
-    guard let text = data.flatMap(ScriptText.decode) else { throw ControlError("\(path) cannot be read") }
+    guard let data else { throw ControlError("\(path) cannot be read") }
+    guard let text = TextFile.text(data) else { throw ControlError("\(path) \(TextFile.refusal)") }
     let lines = text.split(whereSeparator: \.isNewline).map { $0.trimmingCharacters(in: .whitespaces) }
     guard let head = lines.firstIndex(where: { $0.hasPrefix(mark) }),
       let invitation = try? JSONDecoder().decode(Invitation.self, from: Data(lines[head].dropFirst(mark.count).utf8)),

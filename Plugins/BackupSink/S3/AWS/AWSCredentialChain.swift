@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisParsing
   import BorealisSystem
   import Foundation
 
@@ -178,15 +179,8 @@
   extension Date {
     /// Parses a time such as `2026-12-21T14:03:09.871Z`, whose zone may also be an offset, `UTC` or absent.
     init?(aws text: String) {
-      let numbers = text.prefix(19).split { !$0.isNumber }.compactMap { Int32($0) }
-      let zone = text.dropFirst(19).drop { $0 == "." || $0.isNumber }.filter { $0 != ":" }
-      guard numbers.count == 6, let offset = ["", "Z", "UTC"].contains(zone) ? 0 : zone.count == 5 ? Int(zone) : nil
-      else { return nil }
-      var parts = tm()
-      (parts.tm_year, parts.tm_mon, parts.tm_mday) = (numbers[0] - 1900, numbers[1] - 1, numbers[2])
-      (parts.tm_hour, parts.tm_min, parts.tm_sec) = (numbers[3], numbers[4], numbers[5])
-      let ahead: Int = offset / 100 * 3600 + offset % 100 * 60
-      self.init(timeIntervalSince1970: TimeInterval(Int(timegm(&parts)) - ahead))
+      guard let time = ISOTimestamp(text.hasSuffix("UTC") ? String(text.dropLast(3)) : text) else { return nil }
+      self.init(timeIntervalSince1970: TimeInterval(time.seconds))
     }
   }
 #endif

@@ -1,4 +1,5 @@
 #if S3
+  import BorealisParsing
   import BorealisSystem
   import Foundation
 
@@ -83,8 +84,10 @@
 
     /// The shared files, for an error message.
     var describedFiles: String {
-      files.map(\.path).map { Files.exists($0) && access($0, R_OK) != 0 ? "\($0) (not readable by this user)" : $0 }
-        .joined(separator: " or ")
+      files.map(\.path).map { path -> String in
+        if Files.exists(path), access(path, R_OK) != 0 { return "\(path) (not readable by this user)" }
+        return TextFile.text(Files.bytes(of: path)) == nil ? "\(path) (which \(TextFile.refusal))" : path
+      }.joined(separator: " or ")
     }
 
     /// The sections of a file; a setting that is indented below `s3 =` is called `s3.NAME`.
@@ -92,7 +95,9 @@
       var sections: [String: [String: String]] = [:]
       var section = ""
       var group: (name: String, indent: Int)?
-      for raw in text(Files.bytes(of: path)).split(whereSeparator: \.isNewline) {
+      // A comment in another encoding must not hide the keys, because other credentials would then be used instead.
+      let bytes: [UInt8] = Files.bytes(of: path)
+      for raw in (TextFile.text(bytes) ?? String(decoding: bytes, as: UTF8.self)).split(whereSeparator: \.isNewline) {
         let comment = raw.indices.first { i in
           "#;".contains(raw[i]) && (i == raw.startIndex || raw[raw.index(before: i)].isWhitespace)
         }
@@ -119,18 +124,6 @@
 
     private static func unquoted(_ text: Substring) -> String {
       text.trimmingCharacters(in: .whitespaces).trimmingCharacters(in: ["\"", "'"])
-    }
-
-    /// Decodes UTF-8 with or without a byte order mark, or UTF-16 with one.
-    private static func text(_ bytes: [UInt8]) -> String {
-      if bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF]) {
-        let low = bytes[0] == 0xFF ? 0 : 1
-        let units = stride(from: 2, to: bytes.count - 1, by: 2).map { i -> UInt16 in
-          UInt16(bytes[i + low]) | UInt16(bytes[i + 1 - low]) << 8
-        }
-        return String(decoding: units, as: UTF16.self)
-      }
-      return String(decoding: bytes.dropFirst(bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0), as: UTF8.self)
     }
   }
 #endif

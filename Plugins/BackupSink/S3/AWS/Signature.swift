@@ -1,5 +1,6 @@
 #if S3
   import BorealisCrypto
+  import BorealisParsing
   import BorealisSystem
   import CBorealisS3
 
@@ -36,13 +37,7 @@
     }
 
     /// The time as 20130524T000000Z.
-    private var stamp: String {
-      var (seconds, parts) = (time_t(time), tm())
-      gmtime_r(&seconds, &parts)
-      func two(_ number: Int32) -> String { (number < 10 ? "0" : "") + String(number) }
-      let day = String(parts.tm_year + 1900) + two(parts.tm_mon + 1) + two(parts.tm_mday)
-      return "\(day)T\(two(parts.tm_hour))\(two(parts.tm_min))\(two(parts.tm_sec))Z"
-    }
+    private var stamp: String { BasicTimestamp.text(time) }
 
     /// Returns the value of `Content-MD5`, or nil if the system forbids MD5.
     static func contentMD5(_ body: [UInt8]) -> String? {
