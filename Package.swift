@@ -306,6 +306,12 @@ let package = Package(
       dependencies: [
         "BorealisSystem", .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Plugins/Support/Keepalive"),
+    .systemLibrary(
+      name: "CBorealisCurl", path: "Plugins/Support/HTTPClient/C", pkgConfig: crypto,
+      providers: [.apt(["libcurl4-openssl-dev", "libssl-dev"]), .brew(["openssl@3"])]),
+    .target(
+      name: "BorealisHTTPClient", dependencies: ["BorealisSystem", "CBorealisCurl"], path: "Plugins/Support/HTTPClient",
+      exclude: ["C"], cSettings: [.define("BOREALIS_ETCD", .when(traits: ["Etcd"]))]),
 
     // MARK: Plugins, by the protocol that they implement
 
@@ -325,24 +331,19 @@ let package = Package(
     .target(
       name: "BorealisFileMetadataStore", dependencies: ["BorealisCore", "BorealisMetadataStore", "BorealisSystem"],
       path: "Plugins/MetadataStore/File"),
-    .systemLibrary(
-      name: "CBorealisEtcd", path: "Plugins/MetadataStore/Etcd/C", pkgConfig: crypto,
-      providers: [.apt(["libcurl4-openssl-dev", "libssl-dev"]), .brew(["openssl@3"])]),
     .target(
-      name: "BorealisEtcd", dependencies: ["BorealisMetadataStore", "BorealisSystem", "CBorealisEtcd"],
-      path: "Plugins/MetadataStore/Etcd", exclude: ["C"]),
+      name: "BorealisEtcd", dependencies: ["BorealisHTTPClient", "BorealisMetadataStore", "BorealisSystem"],
+      path: "Plugins/MetadataStore/Etcd"),
     .target(
       name: "BorealisDirectoryBackupSink", dependencies: ["BorealisBackupSink", "BorealisSystem"],
       path: "Plugins/BackupSink/Directory"),
-    .systemLibrary(
-      name: "CBorealisS3", path: "Plugins/BackupSink/S3/C", pkgConfig: crypto,
-      providers: [.apt(["libcurl4-openssl-dev", "libssl-dev"]), .brew(["openssl@3"])]),
     .target(
       name: "BorealisS3",
       dependencies: [
-        "BorealisBackup", "BorealisBackupSink", "BorealisCrypto", "BorealisParsing", "BorealisSystem", "CBorealisS3",
+        "BorealisBackup", "BorealisBackupSink", "BorealisCrypto", "BorealisHTTPClient", "BorealisParsing",
+        "BorealisSystem", "CBorealisCrypto",
       ],
-      path: "Plugins/BackupSink/S3", exclude: ["C"]),
+      path: "Plugins/BackupSink/S3"),
     .target(
       name: "BorealisEncryption",
       dependencies: [

@@ -69,7 +69,8 @@ is_usable() { # is_usable HEADER
     echo "Swift 6.3 is missing. Install it from swift.org, and put 'swift' on the PATH." >&2
     exit 1
   }
-  errors=$(LC_ALL=C "$compiler" -E -x c -o /dev/null "$root/Plugins/$1" 2>&1) && return
+  # The command is built with the trait Etcd, for which Package.swift defines this macro.
+  errors=$(LC_ALL=C "$compiler" -DBOREALIS_ETCD -E -x c -o /dev/null "$root/Plugins/$1" 2>&1) && return
   errors=$(sed -n 's/.*error: \(#error \)\{0,1\}"\(Borealis needs .*\)"$/\2/p' <<<"$errors")
   [ -n "$errors" ] || return 1
   echo "$errors. This system has an older version; Documentation/Start/Install.md lists suitable systems." >&2
@@ -432,7 +433,7 @@ for group in "$@"; do
     library libpq libpq-dev ComputeEngine/PostgreSQL/C/shim.h
     library "MariaDB Connector/C" libmariadb-dev ComputeEngine/MySQL/C/shim.h
     library OpenSSL libssl-dev Support/Crypto/C/ciphers.h
-    library libcurl libcurl4-openssl-dev MetadataStore/Etcd/C/shim.h
+    library libcurl libcurl4-openssl-dev Support/HTTPClient/C/shim.h
     # The libraries come first, so that nothing else is installed on a system on which one of them is too old.
     if [ "$(id -u)" = 0 ] && has apt-get; then install_packages; fi
     compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || compgen -G '/usr/pgsql-*/bin/postgres' >/dev/null ||

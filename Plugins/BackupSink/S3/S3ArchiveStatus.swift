@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisHTTPClient
   import BorealisSystem
   import Foundation
 

@@ -1,6 +1,7 @@
 #if S3
   import BorealisBackupSink
   import BorealisCrypto
+  import BorealisHTTPClient
   import Foundation
 
   extension S3BackupSink {

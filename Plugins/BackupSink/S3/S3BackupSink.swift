@@ -1,5 +1,6 @@
 #if S3
   public import BorealisBackupSink
+  import BorealisHTTPClient
   public import Foundation
   import Synchronization
 

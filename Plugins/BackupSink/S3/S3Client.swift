@@ -1,6 +1,7 @@
 #if S3
   import BorealisBackupSink
   import BorealisCrypto
+  import BorealisHTTPClient
   import BorealisSystem
   import Synchronization
 
@@ -26,7 +27,7 @@
     private let credentials: AWSCredentialCache
     /// The seconds by which the store's clock is ahead of ours, as of the last request rejected for clock skew.
     private let clockOffset = Atomic(0)
-    private let idle = Mutex<[HTTPConnection]>([])
+    private let idle = Mutex<[HTTPClient]>([])
     private let limiter: ConcurrencyLimiter
 
     package init(_ options: S3BackupSink.Options) throws(BackupSinkError) {
@@ -93,7 +94,7 @@
     ) async throws(BackupSinkError) -> HTTPResponse {
       try await limiter.pass(for: name) { () throws(BackupSinkError) in
         guard !Task.isCancelled else { throw .cancelled(name) }
-        guard let connection = idle.withLock({ $0.popLast() }) ?? HTTPConnection(bodyBytesMax: BackupObject.sizeMax)
+        guard let connection = idle.withLock({ $0.popLast() }) ?? HTTPClient(bodyBytesMax: BackupObject.sizeMax)
         else { throw BackupSinkError(.unavailable, name, "could not initialize libcurl") }
         let result = await withTaskCancellationHandler {
           // The transfer blocks, and signing hashes the whole body, so both run outside the cooperative thread pool.

@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisHTTPClient
 
   /// A response with which the store refuses a request.
   struct S3Refusal {

@@ -1,20 +1,14 @@
 #if Etcd
+  import BorealisHTTPClient
   import BorealisMetadataStore
   import BorealisSystem
   import Foundation
 
   /// The validated endpoints of an etcd cluster, and the credentials for mutual TLS.
   struct EtcdAccess: Equatable, Sendable {
-    /// The parts of a bundle, each as PEM.
-    struct Credentials: Equatable, Sendable {
-      let key: String
-      let certificate: String
-      let authority: String
-    }
-
     /// The endpoints, each in the form `scheme://host:port`.
     private(set) var addresses: [String]
-    let credentials: Credentials?
+    let credentials: HTTPIdentity?
 
     init(endpoints: [String], bundle: String?) throws(MetadataStoreError) {
       addresses = try Self.addresses(of: endpoints, usesTLS: bundle != nil)
@@ -48,7 +42,7 @@
     }
 
     /// Splits a bundle into its parts, because libcurl would trust every certificate in it as a CA, even the client's.
-    private static func credentials(at path: String) throws(MetadataStoreError) -> Credentials {
+    private static func credentials(at path: String) throws(MetadataStoreError) -> HTTPIdentity {
       guard let text = Files.text(of: path) else {
         throw MetadataStoreError(.unavailable, "could not read the etcd certificate bundle \(path)")
       }
@@ -61,7 +55,7 @@
           .unavailable, "\(path) is not a valid etcd certificate bundle",
           advice: "provide a PEM file with the unencrypted client key, the client certificate and the CA certificate")
       }
-      return Credentials(key: key, certificate: certificates[0], authority: certificates.dropFirst().joined())
+      return HTTPIdentity(key: key, certificate: certificates[0], authority: certificates.dropFirst().joined())
     }
   }
 #endif

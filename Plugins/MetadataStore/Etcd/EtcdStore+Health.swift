@@ -76,7 +76,7 @@
       while probes.contains(where: { $0.step != .done }), let (index, result) = connections.nextOutcome(before: end) {
         var failure: String?
         if case .failure(let error) = result { failure = error.reason }
-        probes[index].receive(connections.lastBody(from: index), failure: failure)
+        probes[index].receive(connections.lastBody, failure: failure)
         if let request = probes[index].request { connections.send(request, to: index) }
       }
       return Self.members(probes, at: access.addresses)

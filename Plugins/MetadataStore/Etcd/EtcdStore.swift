@@ -1,4 +1,5 @@
 #if Etcd
+  import BorealisHTTPClient
   public import BorealisMetadataStore
   import BorealisSystem
   import Foundation
@@ -43,7 +44,7 @@
     public init(endpoints: [String], bundle: String? = nil) throws(MetadataStoreError) {
       let version = bundle.flatMap(Files.version)
       (self.bundle, loaded) = (bundle, Guarded((try EtcdAccess(endpoints: endpoints, bundle: bundle), version)))
-      _ = EtcdConnections.isReady
+      _ = HTTPClient.isReady
     }
 
     /// The current endpoints and credentials; if the bundle becomes unreadable, the previous credentials stay in use.

@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisHTTPClient
   import BorealisSystem
   import Foundation
 
@@ -33,9 +34,9 @@
         throw .credentials("a token for \(service) contains a line break or a special character")
       }
       let outcome = Guarded<Result<HTTPResponse, HTTPFailure>?>(nil)
-      // `HTTPConnection.perform` leaves SIGPIPE blocked on its thread, so it runs on a temporary one.
+      // `HTTPClient.perform` leaves SIGPIPE blocked on its thread, so it runs on a temporary one.
       WorkerThread {
-        let result = HTTPConnection(bodyBytesMax: 1 << 20)?.perform(request, options)
+        let result = HTTPClient(bodyBytesMax: 1 << 20)?.perform(request, options)
         outcome.withLock { $0 = result }
       }.join()
       switch outcome.withLock({ $0 }) {

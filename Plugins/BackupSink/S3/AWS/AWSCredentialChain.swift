@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisHTTPClient
   import BorealisParsing
   import BorealisSystem
   import Foundation

@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisHTTPClient
   import BorealisSystem
   import Foundation
 
@@ -76,7 +77,7 @@
       for scope: (service: String, region: String)?
     ) async throws(BackupSinkError) -> (status: Int, body: [UInt8]) {
       let url = try AWSCredentialChain(AWSSettings([:]), defaultRegion: "").url(path, at: endpoint, of: "the service")
-      guard let connection = HTTPConnection(bodyBytesMax: 128 << 20) else {
+      guard let connection = HTTPClient(bodyBytesMax: 128 << 20) else {
         throw BackupSinkError(.unavailable, "", "could not initialize libcurl")
       }
       let outcome = await withTaskCancellationHandler {

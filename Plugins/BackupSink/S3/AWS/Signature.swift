@@ -2,7 +2,7 @@
   import BorealisCrypto
   import BorealisParsing
   import BorealisSystem
-  import CBorealisS3
+  import CBorealisCrypto
 
   /// Signs requests with AWS Signature Version 4.
   ///
