@@ -504,7 +504,11 @@ for group in "$@"; do
     ;;
   chromium) program chromium chromium; [ -d /usr/share/fonts/truetype/dejavu ] || packages+=(fonts-dejavu-core) ;;
   prometheus) program prometheus prometheus ;;
-  package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
+  package)
+    program dpkg-shlibdeps dpkg-dev
+    program systemd-analyze systemd
+    program xml2-config libxml2-dev
+    ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
   headers) install_headers amd64; install_headers arm64 ;;
   zig) install_zig ;;

@@ -164,7 +164,7 @@ enum TidyRules {
   /// What every file may import without declaring it.
   static let systemModules = ["Swift", "Synchronization", "_Concurrency"]
   /// What every file outside the state machines may import besides.
-  static let foundationModules = ["Foundation", "FoundationEssentials"]
+  static let foundationModules = ["Foundation", "FoundationEssentials", "FoundationXML"]
   /// What plugins and tests may import besides.
   static let outerModules = ["Testing", "XCTest", "Dispatch", "PackageDescription"]
   /// The one file that imports the C library by its name.

@@ -8,7 +8,7 @@ mkdir -p "$(dirname "${2:?usage: link.sh BUILD BINARY}")"
 swiftc=$(dirname "$(realpath "$(command -v "${SWIFT:-swift}")")")/swiftc
 # Objects name the libraries that the shared Foundation comes with; the archives need these, too.
 foundation=(-lFoundationInternationalization -lFoundationEssentials -lCoreFoundation)
-foundation+=(-l_FoundationICU -l_FoundationCShims -l_FoundationCollections -lstdc++)
+foundation+=(-l_FoundationICU -l_FoundationCShims -l_FoundationCollections -lstdc++ -l_CFXMLInterface -lxml2)
 traces=$(dirname "$2")/stack_traces.o
 "$(dirname "$swiftc")/clang" -O2 -Wall -Werror -fPIC -c -o "$traces" "$(dirname "$0")/stack_traces.c"
 cp "$(dirname "$swiftc")/../libexec/swift/linux/swift-backtrace-static" "$(dirname "$2")/swift-backtrace"

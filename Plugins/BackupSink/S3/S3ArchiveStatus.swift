@@ -33,16 +33,17 @@
     /// repeated.
     ///
     /// If so, `listingHeaders` requests that status from now on.
-    func needsRestoreStatus(_ entries: [XMLText]) -> Bool {
+    func needsRestoreStatus(_ entries: [ParsedXML]) -> Bool {
       guard entries.contains(where: Self.isGlacier) else { return false }
       state.withLock { $0.hasSeenGlacier = true }
       return true
     }
-    private static func isGlacier(_ entry: XMLText) -> Bool {
+    private static func isGlacier(_ entry: ParsedXML) -> Bool {
       ["GLACIER", "DEEP_ARCHIVE"].contains(entry["StorageClass"] ?? "")
     }
 
-    func isArchived(_ name: String, listedAs entry: XMLText, _ client: S3Client) async throws(BackupSinkError) -> Bool {
+    func isArchived(_ name: String, listedAs entry: ParsedXML, _ client: S3Client) async throws(BackupSinkError) -> Bool
+    {
       // `IsRestoreInProgress` is "false" once a restore has finished, and is absent if none was requested.
       var isArchived = Self.isGlacier(entry) && entry["IsRestoreInProgress"] != "false"
       if entry["StorageClass"] == "INTELLIGENT_TIERING", let written = entry["LastModified"].flatMap(Date.init(aws:)),

@@ -111,7 +111,8 @@
         return []
       }
       var request = S3Client.Request("GET")
-      request.query = ["list-type": "2", "prefix": client.address.folder + prefix]
+      // The keys of other programs can contain control characters, which XML cannot represent without this encoding.
+      request.query = ["list-type": "2", "encoding-type": "url", "prefix": client.address.folder + prefix]
       if let after, after >= prefix {
         // Some stores reject a start key that does not begin with the prefix, so such a key is never sent. If it sorts
         // before the prefix, it excludes no name. If it sorts after the prefix, it excludes all names.
@@ -149,17 +150,21 @@
     /// Accepting such a page would make existing backups appear to be deleted.
     private func page(
       in response: HTTPResponse, _ prefix: String, after: String
-    ) throws(BackupSinkError) -> (entries: [(object: BackupObject, xml: XMLText)], next: String?) {
+    ) throws(BackupSinkError) -> (entries: [(object: BackupObject, xml: ParsedXML)], next: String?) {
       func badResponse(_ what: String) -> BackupSinkError {
         BackupSinkError(.unavailable, prefix, "\(client.address.url) returned \(what)")
       }
-      guard let list = XMLText(response.body[...]).all("ListBucketResult").first else {
+      guard let list = ParsedXML(response.body).all("ListBucketResult").first else {
         throw badResponse("a response that is not an object listing; check that it is an S3 endpoint")
       }
       let folder = client.address.folder.utf8
-      var entries: [(object: BackupObject, xml: XMLText)] = []
+      var entries: [(object: BackupObject, xml: ParsedXML)] = []
+      let isEncoded: Bool = list["EncodingType"] == "url"
+      func decoded(_ key: String) -> String {
+        isEncoded ? key.replacing("+", with: " ").removingPercentEncoding ?? key : key
+      }
       for entry in list.all("Contents") {
-        guard let key = entry["Key"], let size = entry["Size"].flatMap({ Int($0) }), size >= 0,
+        guard let key = entry["Key"].map(decoded), let size = entry["Size"].flatMap({ Int($0) }), size >= 0,
           key.utf8.starts(with: Array(folder) + prefix.utf8)
         else { throw badResponse("a listing with entries outside the requested prefix") }
         let name = String(decoding: key.utf8.dropFirst(folder.count), as: UTF8.self)

@@ -1,6 +1,7 @@
 #if S3
   import BorealisBackupSink
   import BorealisHTTPClient
+  import BorealisSystem
 
   /// A response with which the store refuses a request.
   struct S3Refusal {
@@ -14,7 +15,7 @@
     ]
 
     let response: HTTPResponse
-    private let document: XMLText?
+    private let document: ParsedXML?
     /// The store's error code, or an empty string if it has sent none.
     private let errorCode: String
 
@@ -27,8 +28,8 @@
       // interpret a 404.
       if request.method == "HEAD", response.status == 404 { return nil }
       // Some stores send the status 200 before they have finished, and then report a failure in the body.
-      let document = XMLText(response.body[...]).all("Error").first
-      if isSuccess, document == nil { return nil }
+      let document = ParsedXML(response.body).all("Error").first
+      if isSuccess, document == nil, !response.body.contains(text: "<Error>") { return nil }
       (self.response, self.document, errorCode) = (response, document, document?["Code"] ?? "")
     }
 

@@ -107,7 +107,8 @@
         borealis_curl_number(easy, CURLOPT_TIMEOUT_MS, milliseconds(options.requestLimit)),
         borealis_curl_number(easy, CURLOPT_LOW_SPEED_LIMIT, options.silenceLimit == nil ? 0 : 1),
       ]
-      codes.append(borealis_curl_number(easy, CURLOPT_LOW_SPEED_TIME, (milliseconds(options.silenceLimit) + 999) / 1000))
+      codes.append(
+        borealis_curl_number(easy, CURLOPT_LOW_SPEED_TIME, (milliseconds(options.silenceLimit) + 999) / 1000))
       #if Etcd
         if options.abandonsLookups { codes.append(borealis_curl_number(easy, CURLOPT_QUICK_EXIT, 1)) }
       #endif

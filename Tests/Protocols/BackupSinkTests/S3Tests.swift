@@ -33,7 +33,7 @@
       let options = server.options()
       let (sink, client) = (try S3BackupSink(options), try S3Client(options))
       // There are more of them than the first page has.
-      for key in (0..<70).map({ "/A\($0)" }) + ["/B&C", "/b_", "x/a", "/a", "/c", "/d"] {
+      for key in (0..<70).map({ "/A\($0)" }) + ["/B&C", "/B\u{1}", "/b_", "x/a", "/a", "/c", "/d"] {
         try await client.send(.init("PUT", key: options.prefix + key, body: [1]), for: key) { _ in }
       }
       #expect(try await sink.list("", after: nil, limit: 2).map(\.name) == ["a", "c"])
@@ -136,6 +136,7 @@
     @Test(arguments: [
       Answer.error(503, "SlowDown"), .error(500, "InternalError"), .status(502, "<html>"), .status(429),
       .error(400, "RequestTimeout"), .error(400, "BadDigest"), .error(200, "SlowDown"), .broken(""),
+      .error(200, "SlowDown", "not & well-formed"),
       .broken("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc"),
     ]) func aPassingFailureIsRetriedAndThenThrown(_ answer: Answer) async throws {
       let server = try ScriptedServer([answer, answer, .status(200)] + Array(repeating: answer, count: 9))
@@ -254,6 +255,12 @@
       #expect(server.requests.map { $0.hasPrefix("HEAD ") } == [false, true, true, false])
     }
 
+    @Test func keysAreDecodedOnlyIfTheStoreHasEncodedThem() async throws {
+      let pages = [Self.list(["p+%2B%2Fa", "p+%2B/b%01"], "<EncodingType>url</EncodingType>"), Self.list(["p +/a"])]
+      let server = try ScriptedServer(pages.map { .status(200, $0) })
+      for _ in pages { #expect(try await server.sink { $0.prefix = "p +" }.names() == ["a"]) }
+    }
+
     @Test func shortPagesAreJoined() async throws {
       func more(_ token: String) -> String {
         "<IsTruncated>true</IsTruncated><NextContinuationToken>\(token)</NextContinuationToken>"
@@ -261,12 +268,14 @@
       let pages = [Self.list(["p/a"], more("1&amp;=/")), Self.list([], more("2")), Self.list(["p/b"])]
       let server = try ScriptedServer(pages.map { .status(200, $0) })
       #expect(try await server.sink().names() == ["a", "b"])
-      #expect(server.requests[1].hasPrefix("GET /b?continuation-token=1%26%3D%2F&list-type=2&"))
+      #expect(server.requests[1].hasPrefix("GET /b?continuation-token=1%26%3D%2F&encoding-type=url&list-type=2&"))
     }
 
     @Test(arguments: [
       "", "<html>Welcome</html>", String(list(["p/a"]).dropLast(5)), list(["p/b", "p/a"]), list(["q/a"]),
-      list(["p/a"], "<IsTruncated>true</IsTruncated>"),
+      list(["p/a"], "<IsTruncated>true</IsTruncated>"), list(["p/a"], "<?instruction?>"),
+      // `XMLParser` would crash on this document type.
+      "<!DOCTYPE a [<!ATTLIST a b CDATA #IMPLIED>]><ListBucketResult></ListBucketResult>",
     ]) func aStrangeListIsNotTakenForAShortOne(_ body: String) async throws {
       let server = try ScriptedServer([.status(200, body)])
       #expect(await failure { try await server.sink { $0.attempts = 1 }.names() }?.code == .unavailable)

@@ -27,7 +27,7 @@
         "Tags.Tag.1.Key": BranchRecord.tag, "Tags.Tag.1.Value": lifetime,
         "ServerlessV2ScalingConfiguration.MinCapacity": "0", "ServerlessV2ScalingConfiguration.MaxCapacity": "4",
       ]
-      let created: XMLText = try client.call("RestoreDBClusterToPointInTime", request.merging(cluster) { $1 })
+      let created: ParsedXML = try client.call("RestoreDBClusterToPointInTime", request.merging(cluster) { $1 })
       do { return try complete(created) } catch {
         do { try remove(find() ?? created) } catch let second {
           throw ControlError("\(error). The cluster \(name) remains, so run `borealis branch delete`: \(second)")
@@ -36,7 +36,7 @@
       }
     }
 
-    private func complete(_ created: XMLText) throws -> String {
+    private func complete(_ created: ParsedXML) throws -> String {
       // An earlier release takes the tag for an ordinary one, and makes a clone that has the parent's passwords.
       guard Self.tag(of: created)?.hasPrefix(BranchRecord.tagPrefix) == true else {
         throw ControlError("the service does not support branches; upgrade it to release 0.6.0 or later")
@@ -72,7 +72,7 @@
       return true
     }
 
-    private func remove(_ found: XMLText) throws {
+    private func remove(_ found: ParsedXML) throws {
       let instances: [String] = found.all("DBClusterMember").compactMap { $0["DBInstanceIdentifier"] }
       let requests: [(action: String, parameters: [String: String])] =
         instances.reversed().map { ("DeleteDBInstance", ["DBInstanceIdentifier": $0]) }
@@ -88,14 +88,14 @@
       try wait(until: "is deleted") { try find()?["DbClusterResourceId"] != id }
     }
 
-    private func find() throws(RDSClient.Failure) -> XMLText? {
+    private func find() throws(RDSClient.Failure) -> ParsedXML? {
       do { return try client.call("DescribeDBClusters", cluster) } catch {
         guard error.code == "DBClusterNotFoundFault" else { throw error }
         return nil
       }
     }
 
-    private static func tag(of cluster: XMLText) -> String? {
+    private static func tag(of cluster: ParsedXML) -> String? {
       cluster.all("Tag").first { $0["Key"] == BranchRecord.tag }?["Value"]
     }
 

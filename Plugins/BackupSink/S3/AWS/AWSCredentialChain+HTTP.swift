@@ -53,7 +53,7 @@
       of response: HTTPResponse, from service: String, hiding secrets: [String?] = [], advice: String = ""
     ) throws(BackupSinkError) -> [UInt8] {
       if response.status == 200 { return response.body }
-      let (xml, json) = (XMLText(response.body[...]), Self.object(response.body))
+      let (xml, json) = (ParsedXML(response.body), Self.object(response.body))
       let fields = [xml["Code"], xml["Message"]] + ["code", "error", "message"].map { json[$0] as? String }
       let message = secrets.compactMap { $0 }.reduce(fields.compactMap { $0 }.joined(separator: ": ")) {
         $0.replacingOccurrences(of: $1, with: "(secret)")

@@ -50,7 +50,7 @@
       }
       let secrets = [given["WebIdentityToken"], keys?.sessionToken, keys?.secretKey]
       let advice = "; check that the role \(given["RoleArn"] ?? "") exists and trusts this identity"
-      let xml = XMLText(try body(of: response, from: service, hiding: secrets, advice: advice)[...])
+      let xml = ParsedXML(try body(of: response, from: service, hiding: secrets, advice: advice))
       func field(_ name: String) -> String? { xml[name]?.trimmingCharacters(in: .whitespacesAndNewlines) }
       return try AWSLease(
         accessKey: field("AccessKeyId"), secretKey: field("SecretAccessKey"), token: field("SessionToken"),

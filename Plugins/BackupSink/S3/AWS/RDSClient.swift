@@ -48,7 +48,7 @@
 
     /// Calls an operation, whose parameters are named as in the query protocol, and returns its answer.
     @discardableResult
-    package func call(_ action: String, _ parameters: [String: String]) throws(Failure) -> XMLText {
+    package func call(_ action: String, _ parameters: [String: String]) throws(Failure) -> ParsedXML {
       let all: [String: String] = parameters.merging(["Action": action, "Version": "2014-10-31"]) { $1 }
       let form: String = all.sorted(by: <).map { "\($0.key)=\(Self.encoded($0.value))" }.joined(separator: "&")
       let body: [UInt8] = Array(form.utf8)
@@ -66,7 +66,7 @@
         let advice: String = error.code == .denied ? "; name the service's CA certificate in AWS_CA_BUNDLE" : ""
         throw Failure(code: nil, description: error.detail + advice)
       }
-      let answer: XMLText = XMLText(response.body[...])
+      let answer: ParsedXML = ParsedXML(response.body)
       if response.status == 200, !answer.all(action + "Response").isEmpty { return answer }
       guard let code = answer["Code"] else {
         throw Failure(code: nil, description: "\(url.host) returned HTTP \(response.status), but no answer of RDS")
