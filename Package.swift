@@ -201,7 +201,8 @@ let package = Package(
     .target(
       name: "BorealisStorageFleet",
       dependencies: [
-        "BorealisCore", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisClusterModel", "BorealisCore", "BorealisKeyProvider", "BorealisMetadataStore",
+        "BorealisReplicationPolicy",
         "BorealisStorageBackend", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem",
         "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Storage/StorageFleet"),

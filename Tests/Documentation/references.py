@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generates the manual's tables of metrics and API operations, and checks its list of events.
+"""Generates the manual's tables of metrics and API operations, and checks how events are posted.
 
 It fails if a page is stale, and --update rewrites the tables. It reads the Swift sources and needs no build, so it
 relies on the layout that `swift format` gives them. A Prometheus metric is described by its help text. The sources have
@@ -54,12 +54,8 @@ SERVICES = {
     "secretsManager": "Secrets Manager",
     "sts": "STS",
 }
-# The calls that take the name of an event first, and a message or a level after it. An HTTP POST has JSON there.
-EVENT_CALLS = re.compile(
-    r"(?:\b(?:post|announce|notify|onEvent|warn|ClusterEvent)\??\(|\b(?:BackupNotice|StorageAlert|Event)\(\s*name:"
-    r"|\.event\([\w.]+,)"
-    r'\s*(?:[^\n,"]+ \? "(\w+)" : )?"([a-z]\w*)",(?!\s*#?"\{)'
-)
+# A call of `Cluster.post` with a literal name, which is meant for plugins. An HTTP POST has JSON after its path.
+POSTED_NAME = re.compile(r"""\bpost\(\s*(?:[^\n,"]+ \? "\w+" : )?"([a-z]\w*)",(?!\s*#?"\{)""")
 
 
 class Failure(Exception):
@@ -163,15 +159,10 @@ def with_table(page: str, heading: str, table: Table) -> str:
     return page.replace(MARK.join(parts), MARK.join([parts[0], f"\n{''.join(lines)}\n", parts[2]]))
 
 
-def event_problems(page: str, texts: list[str]) -> list[str]:
-    """Compares the page with the cases of `ClusterEvent.Kind`, and with the events that are posted by name."""
+def event_problems(texts: list[str]) -> list[str]:
+    """Finds the events that bypass `EventType`, from which `GeneratedPages` generates their reference."""
     code = re.sub(r"(?m)^ *//.*\n", "", "\n".join(texts))
-    switch = re.search(r"(?s)var name: ClusterEvent\.Name \{.*?\}", code)
-    actual = set(re.findall(r'"(\w+)"', switch[0])) if switch else set()
-    actual |= {name for call in EVENT_CALLS.findall(code) for name in call if name}
-    listed = set(re.findall(r"`(\w+)`", " ".join(re.findall(r"(?m)^\|([^|]*)\|", section(page, "Events")))))
-    lacking = [f"'Events' lacks the event `{name}`" for name in sorted(actual - listed)]
-    return lacking + [f"'Events' lists `{name}`, which EVENT_CALLS does not find" for name in sorted(listed - actual)]
+    return [f"`{name}` is posted as text; post a case of EventType instead" for name in POSTED_NAME.findall(code)]
 
 
 def problems(update: bool) -> list[str]:
@@ -189,7 +180,7 @@ def problems(update: bool) -> list[str]:
         },
         "AWSAPI.md": operation_tables(files),
     }
-    found = event_problems((PAGES / "StatusEventsMetrics.md").read_text(encoding="utf-8"), texts)
+    found = event_problems(texts)
     for name, tables in pages.items():
         old = new = (PAGES / name).read_text(encoding="utf-8")
         for heading, table in tables.items():

@@ -213,10 +213,9 @@ extension Cluster {
         guard requested != allowed, !member.hasReportedBounds else { return }
         member.hasReportedBounds = true
         post(
-          "scalerOutOfBounds",
+          .scalerOutOfBounds,
           "the scaler of \(member.identifier) returned a capacity outside its bounds (\(requested)), so the cluster "
-            + "uses \(allowed); correct the scaler or widen its bounds", level: .warning,
-          fields: ["instance": member.identifier.name])
+            + "uses \(allowed); correct the scaler or widen its bounds", fields: [.instance: member.identifier.name])
       }
     }
     let sizing = Sizing(answers: answers)

@@ -6,7 +6,7 @@ import BorealisWire
 extension Cluster {
   /// Reports that the cluster does not do what its configuration says, as an event and on standard error.
   package nonisolated func warn(_ message: String) {
-    Self.warn("configurationWarning", message, of: identifier, in: log)
+    Self.warn(.configurationWarning, message, of: identifier, in: log)
   }
   /// Warns if the open volume has other quorums than the program's own policy of the same name.
   func reportChangedPolicy() {

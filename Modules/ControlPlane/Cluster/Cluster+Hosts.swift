@@ -113,7 +113,6 @@ extension Cluster {
     let entries = instances.map(EndpointDirectory.Entry.init)
     if directory.setRemoteInstances(entries) { Task { await directory.awaitRouters() } }
   }
-  package nonisolated func logEvent(_ text: String, _ level: LogLevel) { log.add(.hosts(text, level)) }
 
   /// Attaches the readers to the writer of another host; nil means that there is currently none.
   package func follow(_ writer: FollowedWriter?) {
@@ -185,7 +184,7 @@ extension Cluster {
     if let writerOrder { host.withdraw(order: writerOrder) }
     guard let writer = members.first(where: { $0.role == .writer }) else { return }
     if isOrderly { directory.drain(writer.identifier) } else { directory.setAvailable(writer.identifier, false) }
-    logEvent("writer \(writer.identifier) is being demoted", .info)
+    post(.hosts("writer \(writer.identifier) is being demoted", .info))
   }
   /// Demotes this host's writer to a reader, and closes the volume.
   package func demote(isOrderly: Bool) async {

@@ -28,7 +28,7 @@ extension Cluster {
         members[i].isStale
         ? "reader \(name) is \(lag.components.seconds) s behind, so the reader endpoint prefers other readers"
         : "reader \(name) has caught up"
-      post(members[i].isStale ? "readerStale" : "readerCurrent", text, fields: ["instance": name.name])
+      post(members[i].isStale ? .readerStale : .readerCurrent, text, fields: [.instance: name.name])
     }
   }
   /// Takes the readers whose engines report a difference out of the reader endpoint, and returns the others to it.

@@ -110,18 +110,13 @@ extension Cluster {
       case .waits(let name, let reason):
         beginning.enter("\(name) waits for \(reason)")
         if activities.begin(name, reason) { log.add(.waiting(name.name, for: reason)) }
-      case .event(let name, let kind, let level, let message):
-        let kind = ClusterEvent.Name(rawValue: kind)
-        log.add(ClusterEvent(kind, message, level: level, fields: ["instance": name.name]))
+      case .event(let notice): log.add(notice)
       case .backup(let event): log.add(.backup(event))
-      case .backupNotice(let notice):
-        let name = ClusterEvent.Name(rawValue: notice.name)
-        log.add(ClusterEvent(name, notice.message, level: notice.isWarning ? .warning : .info, fields: [:]))
       case .volumeNotice(let notice):
         guard filter.shouldReport(notice.message) else { return }
         switch notice {
-        case .cacheDamaged: log.add(ClusterEvent("cacheDamaged", notice.message, level: .warning, fields: [:]))
-        case .pageRewritten: log.add(ClusterEvent("pageRewritten", notice.message, level: .warning, fields: [:]))
+        case .cacheDamaged: log.add(EventNotice(.cacheDamaged, notice.message))
+        case .pageRewritten: log.add(EventNotice(.pageRewritten, notice.message))
         }
       case .volume(let event):
         switch event {

@@ -83,8 +83,8 @@ extension Cluster {
     for member in members {
       guard let engine = member.run.flatMap(host.engine)?.pausable, await !engine.preparePause() else { continue }
       post(
-        "pausePostponed", "the pause was postponed because the checkpoint of \(member.identifier) has not finished",
-        fields: ["instance": member.identifier.name])
+        .pausePostponed, "the pause was postponed because the checkpoint of \(member.identifier) has not finished",
+        fields: [.instance: member.identifier.name])
       return false
     }
     return true

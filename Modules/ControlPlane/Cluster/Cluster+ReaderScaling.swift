@@ -61,9 +61,9 @@ extension Cluster {
     if requested != wanted, !readerScaling.hasReportedBounds {
       readerScaling.hasReportedBounds = true
       post(
-        "scalerOutOfBounds",
+        .scalerOutOfBounds,
         "the reader scaler returned a number outside its bounds (\(requested)), so the cluster uses \(wanted); "
-          + "correct the scaler or widen its bounds", level: .warning)
+          + "correct the scaler or widen its bounds")
     }
     let count = load.readers.count
     if wanted > count { scaleOut(from: count, to: wanted, settings, now) } else { readerScaling.refusal = nil }

@@ -18,7 +18,7 @@ extension Cluster {
       if member.role == .writer { try await rebootWriter(member) } else { await rebootReader(member) }
     }
     try await waitUntilAvailable(name)
-    post("instanceRebooted", "\(name) was rebooted", fields: ["instance": name.name])
+    post(.instanceRebooted, "\(name) was rebooted", fields: [.instance: name.name])
   }
 
   private func rebootWriter(_ writer: Member) async throws(ClusterError) {

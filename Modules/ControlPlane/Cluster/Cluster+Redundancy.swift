@@ -87,6 +87,7 @@ extension Cluster {
       }
       nodeMonitor.alerts = alerts
       for alert in alerts where nodeMonitor.postedAlerts.insert(alert).inserted {
+        // The alert may come from a node of a later release, with a name that this release does not define.
         post(ClusterEvent.Name(rawValue: alert.name), alert.message, level: .error)
       }
       nodeMonitor.disks = (space, SystemClock.now)
@@ -99,12 +100,12 @@ extension Cluster {
   func noteWaitingCommits() {
     let vdl = volume.flatMap { !$0.isFenced && !$0.hasEnded && $0.statistics.waiters > 0 ? $0.vdl : nil }
     if vdl != nodeMonitor.stall?.vdl {
-      if nodeMonitor.stall?.isPosted == true { post("commitsContinue", "commits no longer wait for a write quorum") }
+      if nodeMonitor.stall?.isPosted == true { post(.commitsContinue, "commits no longer wait for a write quorum") }
       nodeMonitor.stall = vdl.map { ($0, SystemClock.now, false) }
     }
     guard commitWaitSeconds != nil, nodeMonitor.stall?.isPosted == false else { return }
     nodeMonitor.stall?.isPosted = true
-    post("commitsWaiting", "commits are waiting for a write quorum; `borealis check` says what to do", level: .error)
+    post(.commitsWaiting, "commits are waiting for a write quorum; `borealis check` says what to do")
   }
   /// The time for which no commit has become durable although some are waiting; nil if that is less than 5 s.
   private var commitWaitSeconds: UInt64? {

@@ -25,8 +25,8 @@ extension Cluster {
       guard awaited.insert(address).inserted else { continue }
       let cause = reason.hasPrefix(address + ": ") ? String(reason.dropFirst(address.count + 2)) : reason
       post(
-        "waitingForStorageNodes", "waiting for the storage nodes at \(address): \(cause)", level: .warning,
-        fields: ["address": address, "reason": cause])
+        .waitingForStorageNodes, "waiting for the storage nodes at \(address): \(cause)",
+        fields: [.address: address, .reason: cause])
     }
   }
   /// Describes a node's problem, or returns nil if none is known; `statistics` is nil for a node that is down.

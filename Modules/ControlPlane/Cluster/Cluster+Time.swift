@@ -205,14 +205,14 @@ extension Cluster {
       if isEphemeral {
         await cluster.setAtEnd { [log = cluster.log] in
           guard let problem = await release() else { return }
-          log.add(ClusterEvent("holdNotReleased", problem, level: .warning, fields: ["hold": origin.hold]))
+          log.add(EventNotice(.holdNotReleased, problem, fields: [.hold: origin.hold]))
         }
       }
       if let rejection {
         cluster.post(
-          "sourceNotHeld",
+          .sourceNotHeld,
           "no hold could be stored in the source backup, so a running source cluster may delete pages that this "
-            + "cluster has not copied yet: \(rejection)", level: .warning)
+            + "cluster has not copied yet: \(rejection)")
       }
       return cluster
     } catch {
@@ -296,7 +296,7 @@ extension Cluster {
     showProgress("writing a base backup from which the backtrack can be undone")
     do throws(BackupError) { try await host.writeBaseBackup(isFull: false) } catch {
       let message = "no base backup precedes the backtrack, so damage to its target could prevent an undo: \(error)"
-      post("backupWarning", message, level: .warning)
+      post(.backupWarning, message)
     }
     do throws(BackupError) {
       let checked = try await checkBacktrack(to: target, in: history, after: first)

@@ -28,13 +28,12 @@ extension Cluster {
       Task { [directory] in await directory.awaitRouters() }
       if let bytes {
         post(
-          "readerWarming",
+          .readerWarming,
           "reader \(name) is warming its cache with \(bytes >> 20) MiB, so the reader endpoint prefers other readers",
-          fields: ["instance": name.name, "bytes": "\(bytes)"])
+          fields: [.instance: name.name, .bytes: "\(bytes)"])
       } else if let since {
         let seconds = SystemClock.now.nanoseconds(since: since) / 1_000_000_000
-        post(
-          "readerWarmed", "reader \(name) has ended warming after \(seconds) s", fields: ["instance": name.name])
+        post(.readerWarmed, "reader \(name) has ended warming after \(seconds) s", fields: [.instance: name.name])
       }
     }
   }

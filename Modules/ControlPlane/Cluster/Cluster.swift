@@ -131,11 +131,11 @@ public actor Cluster {
     let message =
       "the cluster was released without `stop()`, so it no longer fails over, and its threads and files stay open; "
       + "keep the `Cluster` until you call `stop()`, or use `Cluster.with`"
-    Self.warn("clusterNotStopped", message, of: identifier, in: log)
+    Self.warn(.clusterNotStopped, message, of: identifier, in: log)
   }
   /// Reports a mistake of the program as an event, and on standard error in case the program reads no events.
-  static func warn(_ name: ClusterEvent.Name, _ message: String, of cluster: String, in log: History<ClusterEvent>) {
-    log.add(ClusterEvent(name, message, level: .warning, fields: [:]))
+  static func warn(_ type: EventType, _ message: String, of cluster: String, in log: History<ClusterEvent>) {
+    log.add(EventNotice(type, message))
     // The line is written at once, because the process may be about to exit, but not if the write would block.
     var output = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)
     guard poll(&output, 1, 0) == 1, output.revents == Int16(POLLOUT) else { return }
@@ -204,7 +204,7 @@ public actor Cluster {
     }
     let fleet = try opened.get()
     for text in configuration.warnings {
-      warn("configurationWarning", text, of: configuration.identifier, in: start.log)
+      warn(.configurationWarning, text, of: configuration.identifier, in: start.log)
     }
     var configuration = configuration
     configuration.storage.replication = await onThread { [policy = storage.replication] in

@@ -1,4 +1,3 @@
-import BorealisCapacityScaler
 public import BorealisClusterModel
 
 extension ClusterEvent {
@@ -21,10 +20,8 @@ extension ClusterEvent {
 extension Cluster {
   /// Adds an event to the events of this cluster.
   ///
-  /// The event reaches `events`, `recentEvents`, `borealis events` and `log(to:)`. Its `kind` is
-  /// `.hosts(message, level)`. Despite its name, that case carries any message, so a program that does not know the
-  /// event's name can still display the event. This method does not block. In a multi-host deployment, the event is
-  /// visible on this host only.
+  /// The event reaches `events`, `recentEvents`, `borealis events` and `log(to:)`. Its `kind` is `.other`. This method
+  /// does not block. In a multi-host deployment, the event is visible on this host only.
   ///
   /// - Parameters:
   ///   - name: The type of the event, by which subscribers recognize it.
@@ -36,70 +33,12 @@ extension Cluster {
   ) {
     log.add(ClusterEvent(name, message, level: level, fields: fields))
   }
-}
-
-extension ClusterEvent.Kind {
-  var name: ClusterEvent.Name {
-    switch self {
-    case .clusterStarted: "clusterStarted"
-    case .clusterStopped: "clusterStopped"
-    case .instanceStarted: "instanceStarted"
-    case .instanceAdded: "instanceAdded"
-    case .instanceRemovalBegan: "instanceRemovalBegan"
-    case .instanceRemoved: "instanceRemoved"
-    case .instanceFailed: "instanceFailed"
-    case .instanceRestartFailed: "instanceRestartFailed"
-    case .readerFollows: "readerFollows"
-    case .capacityChanged: "capacityChanged"
-    case .readersScaled: "readersScaled"
-    case .readerNotAdded: "readerNotAdded"
-    case .paused: "paused"
-    case .resumed: "resumed"
-    case .failoverBegan: "failoverBegan"
-    case .instanceDrained: "instanceDrained"
-    case .failoverCompleted: "failoverCompleted"
-    case .failoverStalled: "failoverStalled"
-    case .waiting: "waiting"
-    case .waitEnded: "waitEnded"
-    case .volumeTaken: "volumeTaken"
-    case .storageNode: "storageNode"
-    case .storageNodeNotOpened: "storageNodeNotOpened"
-    case .storage: "storage"
-    case .volume: "volume"
-    case .backup: "backup"
-    case .hosts: "hosts"
-    }
+  /// Adds an event of a type that Borealis defines; `level` is needed only if the type has several levels.
+  package nonisolated func post(
+    _ type: EventType, _ message: String, level: LogLevel? = nil, fields: [EventField: String] = [:]
+  ) {
+    log.add(EventNotice(type, message, level: level, fields: fields))
   }
-  var fields: [String: String] {
-    switch self {
-    case .clusterStarted, .clusterStopped, .volumeTaken, .paused: [:]
-    case .instanceStarted(let instance, let role): ["instance": "\(instance)", "role": "\(role)"]
-    case .instanceAdded(let instance, let bytes): ["instance": "\(instance)", "bytesCopied": "\(bytes)"]
-    case .instanceRemovalBegan(let instance), .instanceRemoved(let instance), .readerFollows(let instance):
-      ["instance": "\(instance)"]
-    case .instanceFailed(let instance, let role, let reason):
-      ["instance": "\(instance)", "role": "\(role)", "reason": "\(reason)"]
-    case .instanceRestartFailed(let instance, let reason): ["instance": "\(instance)", "reason": "\(reason)"]
-    case .capacityChanged(let instance, let capacity):
-      ["instance": "\(instance)", "memory": "\(capacity.memory)", "processors": "\(capacity.processors)"]
-    case .failoverBegan(let cause, let from): ["instance": "\(from)", "cause": "\(cause.rawValue)"]
-    case .instanceDrained(let instance, let isEmpty): ["instance": "\(instance)", "isEmpty": "\(isEmpty)"]
-    case .failoverCompleted(let report):
-      [
-        "instance": "\(report.newWriter)", "oldWriter": "\(report.oldWriter)", "cause": "\(report.cause.rawValue)",
-        "oldEpoch": "\(report.oldEpoch)", "epoch": "\(report.newEpoch)", "milliseconds": "\(report.milliseconds)",
-      ]
-    case .readersScaled(let from, let to): ["from": "\(from)", "to": "\(to)"]
-    case .resumed(let milliseconds): ["milliseconds": "\(milliseconds)"]
-    case .failoverStalled(let reason), .readerNotAdded(let reason): ["reason": "\(reason)"]
-    case .waiting(let who, let reason): ["who": "\(who)", "reason": "\(reason)"]
-    case .waitEnded(let instance, let reason): ["instance": "\(instance)", "reason": "\(reason)"]
-    case .storageNode(let node, let isRunning): ["node": "\(node)", "isRunning": "\(isRunning)"]
-    case .storageNodeNotOpened(let node, let reason): ["node": "\(node)", "reason": "\(reason)"]
-    case .storage(let event): ["detail": "\(event)"]
-    case .volume(let event): ["detail": "\(event)"]
-    case .backup(let event): ["detail": "\(event)"]
-    case .hosts(let text, _): ["detail": "\(text)"]
-    }
-  }
+  /// Adds an event that has typed values.
+  package nonisolated func post(_ kind: ClusterEvent.Kind) { log.add(kind) }
 }

@@ -280,7 +280,7 @@ final class EndpointDirectory: Sendable {
   /// Reports a call's use of its session, unless the same message has been reported before.
   func warnOnce(_ message: String) {
     guard state.withLock({ $0.warnings.insert(message).inserted }) else { return }
-    Cluster.warn("sessionSetting", message, of: identifier, in: log)
+    Cluster.warn(.sessionSetting, message, of: identifier, in: log)
   }
   var forwarded: ForwardedCommits? {
     get { state.withLock { $0.forwarded } }

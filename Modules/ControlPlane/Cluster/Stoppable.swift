@@ -1,3 +1,4 @@
+import BorealisClusterModel
 import BorealisSystem
 
 /// Something that runs one or more clusters until it is stopped, such as a `Cluster` or a `Deployment`.
@@ -14,6 +15,6 @@ extension Cluster: Stoppable {
   }
   /// Warns, unless the cluster has stopped, that a program has released the object that it needs to stop the cluster.
   package nonisolated func warnIfNotStopped(_ message: String) {
-    if !directory.isOver { Self.warn("clusterNotStopped", message, of: identifier, in: log) }
+    if !directory.isOver { Self.warn(.clusterNotStopped, message, of: identifier, in: log) }
   }
 }

@@ -13,16 +13,14 @@ package enum InstanceNotice: Sendable {
   case log(InstanceIdentifier, LogLevel, String)
   /// An instance is waiting for what the text describes; an empty text means that the wait has ended.
   case waits(InstanceIdentifier, String)
-  /// An event of an engine, with its name and a message for operators.
-  case event(InstanceIdentifier, String, LogLevel, String)
+  /// An event of an engine or of the archiver that has no typed values.
+  case event(EventNotice)
   /// An event of the volume's writer.
   case volume(VolumeEvent)
   /// A warning of the volume's writer or of a reader.
   case volumeNotice(VolumeNotice)
   /// An event of the archiver.
   case backup(BackupEvent)
-  /// A finding of the archiver about the contents of the backup destination, which becomes a cluster event.
-  case backupNotice(BackupNotice)
 }
 
 /// An engine's address, statistics and problems.

@@ -89,7 +89,7 @@ package final class LocalInstanceHost: InstanceHost {
     for resources in state.withLock({ $0.resources }).values { resources.setReplacesKernelCache(false) }
     new.onEvent { [notify] in notify(.volume($0)) }
     let archiver = LogArchiverHost(
-      new, archiving, onEvent: { [notify] in notify(.backup($0)) }, onNotice: { [notify] in notify(.backupNotice($0)) })
+      new, archiving, onEvent: { [notify] in notify(.backup($0)) }, onNotice: { [notify] in notify(.event($0)) })
     let former = state.withLock { state in
       defer { (state.writer, state.archiver) = (new, archiver) }
       return state.archiver
@@ -198,7 +198,7 @@ package final class LocalInstanceHost: InstanceHost {
         cluster: cluster, instance: name, zone: order.zone, capacity: order.capacity, storage: storage,
         onLog: { notify(.log(name, $0, $1)) }, onWait: { notify(.waits(name, $0)) })
       (start.bounds, start.resources, start.features) = (order.bounds, resources(of: name), features)
-      start.onEvent = { notify(.event(name, $0, $1, $2)) }
+      start.onEvent = { notify(.event($0.about(name))) }
       let started = try await engine.start(start)
       state.withLock { state in
         state.running.append(Running(run: run, engine: started, storage: storage, order: order.number))
@@ -300,7 +300,7 @@ package final class LocalInstanceHost: InstanceHost {
         let message =
           "the kernel has killed a process of \(run.instance), whose memory limit is \(limit); choose a larger "
           + "instance class, or lower the memory that queries may use"
-        notify(.event(run.instance, "memoryLimitExceeded", .warning, message))
+        notify(.event(EventNotice(.memoryLimitExceeded, message).about(run.instance)))
       }
       return error
     }

@@ -31,7 +31,7 @@ final class SecretReplica: Sendable {
   func reply() -> HostReply {
     do { return .secrets(try files.readAll()) } catch {
       let message = "the database credentials cannot be copied to other hosts or Regions: \(error)"
-      cluster.logEvent(message, .error)
+      cluster.post(.hosts(message, .error))
       return .failed(ManagementError(.failed, message))
     }
   }
@@ -93,9 +93,9 @@ final class SecretReplica: Sendable {
     }
     if hasChanged {
       cluster.post(
-        "passwordFileRejected",
+        .passwordFileRejected,
         "the database accepts neither the superuser's password in this directory nor the one in the writer's; write "
-          + "the current password into either file", level: .warning)
+          + "the current password into either file")
     }
     return false
   }
@@ -105,14 +105,13 @@ final class SecretReplica: Sendable {
   private func store(_ password: String) {
     saving {
       try files.write(password: password)
-      cluster.post(
-        "passwordFileUpdated", "the superuser's password file now has the password that the database accepts")
+      cluster.post(.passwordFileUpdated, "the superuser's password file now has the password that the database accepts")
     }
   }
   @discardableResult
   private func saving(_ body: () throws -> Void) -> Bool {
     do { try body() } catch {
-      cluster.logEvent("the database credentials cannot be saved here: \(error)", .error)
+      cluster.post(.hosts("the database credentials cannot be saved here: \(error)", .error))
       return false
     }
     return true

@@ -118,9 +118,9 @@ actor DefinitionBackup {
     })
     mayInherit = false
     cluster.post(
-      "definitionRecovered",
+      .definitionRecovered,
       "this directory is new, so cluster.json now has the settings that the backup holds; restart the cluster to apply "
-        + "all of them", level: .warning)
+        + "all of them")
     return true
   }
 }

@@ -44,7 +44,7 @@ extension DefinitionService {
         try await passwords.set(
           wanted ?? ServerDirectories.randomPassword(), of: engine.engine.options.superuser, overlap: 0)
       }
-      cluster.post("passwordRotated", "the superuser has a new password")
+      cluster.post(.passwordRotated, "the superuser has a new password")
       return ["behind": await distributeSecrets(within: .seconds(30)).joined(separator: ",")]
     }
     hooks.operations[SecretOperation.authorityName] = { [self] arguments, _ in
@@ -65,8 +65,8 @@ extension DefinitionService {
       }
       await reviewCertificates(engine, now: true)
       cluster.post(
-        "authorityRotated",
-        "the rotation of \(engine.kind.title)'s certificate authority has reached the step '\(step)'")
+        .authorityRotated, "the rotation of \(engine.kind.title)'s certificate authority has reached the step '\(step)'"
+      )
       let behind: [String] = await distributeSecrets(within: .seconds(30))
       try await confirm()
       return ["behind": behind.joined(separator: ",")]

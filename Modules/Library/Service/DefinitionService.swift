@@ -154,7 +154,7 @@ final class DefinitionService: ClusterFeature {
       defer { state.problems[part] = problem }
       return state.problems[part] == nil
     }
-    if let problem, isNew { cluster.post("definitionProblem", problem, level: .warning) }
+    if let problem, isNew { cluster.post(.definitionProblem, problem) }
   }
 
   // MARK: This directory
@@ -234,8 +234,8 @@ final class DefinitionService: ClusterFeature {
     guard live.current != old else { return }
     let names = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted().joined(separator: ", ")
     cluster.post(
-      "parametersChanged", "revision \(snapshot.definition.revision) of the cluster definition changes \(names)",
-      fields: ["parameters": names])
+      .parametersChanged, "revision \(snapshot.definition.revision) of the cluster definition changes \(names)",
+      fields: [.parameters: names])
   }
 
   // MARK: Other copies

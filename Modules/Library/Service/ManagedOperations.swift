@@ -63,6 +63,11 @@ package struct ManagedEvents: Sendable {
     /// The event's name, such as `failoverCompleted`.
     package let name: String
     package let text: String
+    /// The type that `name` stands for, or nil for a backtrack and for the name of a plugin or of a later release.
+    package var type: EventType? { EventType(rawValue: name) }
+    /// Whether the event reports the end of a backtrack, which has a name of its own in this list.
+    package var isBacktrack: Bool { name == Self.backtracked }
+    fileprivate static let backtracked: String = "backtracked"
   }
   private struct Document: Codable {
     var format = 1
@@ -79,7 +84,7 @@ package struct ManagedEvents: Sendable {
   }
   init(of cluster: Cluster, after time: UInt64) {
     entries = cluster.recentEvents.filter { $0.time > time }.map { event in
-      let name = if case .backup(.backtracked) = event.kind { "backtracked" } else { event.name.rawValue }
+      let name = if case .backup(.backtracked) = event.kind { Entry.backtracked } else { event.name.rawValue }
       return Entry(time: event.time, level: event.level.rawValue, name: name, text: event.description)
     }
   }

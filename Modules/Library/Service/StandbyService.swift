@@ -66,7 +66,7 @@ struct StandbyService: ClusterFeature {
     // From this change on, every start of the instance completes the promotion.
     try await definition.fileWriter.change { $0.standbyOf = nil }
     engine.standby.withLock { $0 = nil }
-    cluster.post("standbyPromoted", "the cluster no longer follows its source, and becomes a primary at \(position)")
+    cluster.post(.standbyPromoted, "the cluster no longer follows its source, and becomes a primary at \(position)")
     cluster.showProgress("ending the recovery")
     do {
       try await onThread(throwing: { try secrets.write(nil, as: StandbySource.passwordName) })

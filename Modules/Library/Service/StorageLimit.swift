@@ -38,8 +38,8 @@ final class StorageLimit: Sendable {
   private func set(reached limit: UInt64?, _ cluster: Cluster) {
     guard !isReached.withLock({ exchange(&$0, with: limit != nil) }), let limit else { return }
     cluster.post(
-      "storageLimitReached",
+      .storageLimitReached,
       "the cluster has reached its storage limit of \(ByteCount(limit)), so its tables cannot grow; drop or truncate "
-        + "a table, or raise the limit with the tag borealis:storage-limit", level: .warning)
+        + "a table, or raise the limit with the tag borealis:storage-limit")
   }
 }

@@ -45,7 +45,7 @@ final class TerminalReport: Sendable {
   private func isPrinted(_ event: ClusterEvent) -> Bool {
     if event.level != .info { return true }
     if case .volume = event.kind { return false }
-    if event.name.rawValue == "standbyCopied" { return true }
+    if event.type == .standbyCopied { return true }
     return runningSince.withLock { since in since.map { event.time >= $0 } ?? false }
   }
   func startWasCanceled() {

@@ -75,7 +75,7 @@ public struct InstanceStart: Sendable {
   /// Posts an event about the instance without blocking.
   ///
   /// Each event also makes the endpoints look up the instance's address again.
-  package var onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void = { _, _, _ in }
+  package var onEvent: @Sendable (EventNotice) -> Void = { _ in }
   /// The cgroup and the memory budget of the instance, or nil if the instance is started without a cluster.
   package var resources: InstanceResources?
   package var features = EngineFeatures()

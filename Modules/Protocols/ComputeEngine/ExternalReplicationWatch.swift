@@ -6,23 +6,6 @@ import BorealisCore
 /// A server restarts its replication after every start and every lost connection, so retrying counts as a failure only
 /// after `retryMilliseconds`. The type has no clock and does no I/O.
 package struct ExternalReplicationWatch: Sendable {
-  /// An event for `InstanceStart.onEvent`.
-  package struct Event: Equatable, Sendable {
-    package let name: String
-    package let level: LogLevel
-    package let message: String
-
-    /// The event with which an engine names the replication that it has ended, for example after a backtrack.
-    ///
-    /// - Parameters:
-    ///   - replication: What has been ended.
-    ///   - explanation: Why it was ended and what to do, as the rest of a sentence.
-    package static func ended(_ replication: [ExternalReplication], _ explanation: String) -> Event {
-      let titles: String = replication.map(\.title).joined(separator: ", ")
-      return Event(name: "externalReplicationEnded", level: .warning, message: "ended \(titles): \(explanation)")
-    }
-  }
-
   /// How long replication may keep retrying before it is reported as failed.
   package static let retryMilliseconds: UInt64 = 30_000
   /// The age at which the result of a query is no longer shown.
@@ -35,9 +18,9 @@ package struct ExternalReplicationWatch: Sendable {
   package init() {}
 
   /// Records the result of a query, and returns the events that it causes.
-  package mutating func observe(_ found: [ExternalReplication], at now: Instant) -> [Event] {
+  package mutating func observe(_ found: [ExternalReplication], at now: Instant) -> [EventNotice] {
     let failedBefore: Set<String> = Set((latest?.replication ?? []).filter { $0.state == .failed }.map(\.title))
-    var (current, retrying, events): ([ExternalReplication], [String: Instant], [Event]) = ([], [:], [])
+    var (current, retrying, events): ([ExternalReplication], [String: Instant], [EventNotice]) = ([], [:], [])
     for var one in found {
       let title: String = one.title
       if one.state == .retrying {
@@ -48,9 +31,9 @@ package struct ExternalReplicationWatch: Sendable {
         }
       }
       if one.state == .failed, !failedBefore.contains(title) {
-        events.append(Event(name: "externalReplicationFailed", level: .warning, message: one.failureMessage))
+        events.append(EventNotice(.externalReplicationFailed, one.failureMessage))
       } else if one.state == .running, failedBefore.contains(title) {
-        events.append(Event(name: "externalReplicationResumed", level: .info, message: "\(title) runs again"))
+        events.append(EventNotice(.externalReplicationResumed, "\(title) runs again"))
       }
       current.append(one)
     }
@@ -67,5 +50,20 @@ package struct ExternalReplicationWatch: Sendable {
     return latest.replication.map {
       ExternalReplication($0.kind, name: $0.name, database: $0.database, state: .unknown)
     }
+  }
+}
+
+extension EventNotice {
+  /// The event with which an engine names the replication that it has ended, for example after a backtrack.
+  ///
+  /// - Parameters:
+  ///   - replication: What has been ended.
+  ///   - explanation: Why it was ended and what to do, as the rest of a sentence.
+  ///   - level: The severity.
+  package static func ended(_ replication: [ExternalReplication], _ explanation: String, level: LogLevel = .warning)
+    -> EventNotice
+  {
+    let titles: String = replication.map(\.title).joined(separator: ", ")
+    return EventNotice(.externalReplicationEnded, "ended \(titles): \(explanation)", level: level)
   }
 }

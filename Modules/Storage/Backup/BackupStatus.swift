@@ -51,13 +51,6 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var dependsOn: String?
 }
 
-/// A backup event that has no case in `BackupEvent`, and is identified by `name` instead.
-package struct BackupNotice: Sendable {
-  package let name: String
-  package let message: String
-  package var isWarning = true
-}
-
 /// An event of a cluster's backup.
 ///
 /// Include a `default` case when you switch over it.

@@ -1,3 +1,4 @@
+import BorealisClusterModel
 import BorealisCore
 import BorealisKeyProvider
 import BorealisReplicationPolicy
@@ -9,7 +10,7 @@ import Synchronization
 
 /// A loss of acknowledged writes, which a cluster reports as an error event.
 package struct StorageAlert: Hashable, Sendable, Codable {
-  /// The name of the event.
+  /// The name of the event, which is text because a node of a later release can report other names.
   package var name: String
   package var message: String
   /// The node beside which `borealis status` shows the message, or nil if the operator need not act.
@@ -17,8 +18,8 @@ package struct StorageAlert: Hashable, Sendable, Codable {
   /// A number that differs between two losses with the same message, and is equal in repeated reports of one loss.
   package var occurrence: UInt64
 
-  package init(name: String, message: String, node: UInt32?, occurrence: UInt64 = 0) {
-    (self.name, self.message, self.node, self.occurrence) = (name, message, node, occurrence)
+  package init(_ type: EventType, message: String, node: UInt32?, occurrence: UInt64 = 0) {
+    (name, self.message, self.node, self.occurrence) = (type.rawValue, message, node, occurrence)
   }
 }
 
@@ -91,11 +92,10 @@ extension StorageFleet {
 
   private func raise(_ lost: LostCommits, _ remedy: String, file: String?) {
     let alert = StorageAlert(
-      name: "commitsLost",
+      .commitsLost,
       message: "acknowledged commits are missing from the database: storage node \(lost.node) has commits after LSN "
         + "\(lost.after) that a recovery did not find, because a disk was rolled back to an older copy. Any "
-        + "replication with outside servers may have a gap, and must be set up again. \(remedy)",
-      node: lost.node.value)
+        + "replication with outside servers may have a gap, and must be set up again. \(remedy)", node: lost.node.value)
     let handler = lostCommits.withLock { keeping -> (@Sendable (StorageAlert) -> Void)? in
       guard !keeping.alerts.contains(where: { $0.alert == alert }) else { return nil }
       keeping.alerts.append((alert, file))

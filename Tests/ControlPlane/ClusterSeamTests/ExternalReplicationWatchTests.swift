@@ -10,7 +10,7 @@ import Testing
     static func time(_ seconds: UInt64) -> Instant { Instant.zero.advanced(byMilliseconds: seconds * 1000) }
     mutating func events(_ state: ExternalReplication.State?, at seconds: UInt64) -> [String] {
       let found = state.map { [ExternalReplication(.subscription, name: "feed", database: "shop", state: $0)] }
-      return watch.observe(found ?? [], at: Self.time(seconds)).map(\.name)
+      return watch.observe(found ?? [], at: Self.time(seconds)).map(\.type.rawValue)
     }
     func state(at seconds: UInt64) -> ExternalReplication.State? {
       watch.replication(at: Self.time(seconds))?.first?.state

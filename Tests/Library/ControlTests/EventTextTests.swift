@@ -1,4 +1,5 @@
 import Borealis
+import BorealisService
 import Foundation
 import Testing
 
@@ -69,6 +70,7 @@ struct EventTextTests {
     case .paused: 24
     case .resumed: 25
     case .hosts: 26
+    case .other: -1
     }
   }
   private static let clusterPlaces = 27
@@ -121,6 +123,31 @@ struct EventTextTests {
         == "the disk of n3 is full; the node rejects writes until space is freed")
     #expect("\(VolumeEvent.repair(lost))".hasPrefix("zone c is unavailable"))
     #expect(ClusterEvent(.volume(.repair(replaced))).level == .warning)
+  }
+
+  @Test func typedValuesGiveTheNameTheLevelAndTheFields() {
+    let failed = ClusterEvent(.instanceFailed("a", .reader, reason: "it was killed"))
+    #expect(failed.name == "instanceFailed" && failed.level == .warning)
+    #expect(failed.fields == ["instance": "a", "role": "reader", "reason": "it was killed"])
+    let hosts = ClusterEvent(.hosts("db2 is unreachable", .error))
+    #expect(hosts.name == "hosts" && hosts.level == .error && hosts.fields == ["detail": "db2 is unreachable"])
+  }
+
+  @Test func aPostedTypeHasTheLevelOfItsDefinition() async throws {
+    let cluster = try await Cluster.inMemory("orders", readers: 0)
+    cluster.post(.waitingForStorageNodes, "waiting for db2", fields: [.address: "db2:7400"])
+    await cluster.stop()
+    let event = try #require(cluster.recentEvents.first { $0.name == "waitingForStorageNodes" })
+    #expect(event.level == .warning && event.fields == ["address": "db2:7400"] && "\(event)" == "waiting for db2")
+  }
+
+  @Test func theEventsOfALaterReleaseAreRead() throws {
+    let entries = ["paused", "backtracked", "moonRose"].map {
+      #"{"time": 1, "level": "info", "name": "\#($0)", "text": "something has happened"}"#
+    }
+    let events = try ManagedEvents(["events": #"{"format": 1, "entries": [\#(entries.joined(separator: ","))]}"#])
+    #expect(events.entries.map(\.type) == [.paused, nil, nil])
+    #expect(events.entries.map(\.isBacktrack) == [false, true, false])
   }
 
   @Test("a trouble is told once, and again after it was over for a minute")

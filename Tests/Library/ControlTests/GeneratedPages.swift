@@ -41,6 +41,17 @@ import Testing
     }
     return table(["Added in", "Settings to reset", "Settings that `borealis set` cannot reset"], rows)
   }
+  static func events() -> String {
+    let rows = EventType.allCases.map { type in
+      let levels = type.definition.levels.map(\.rawValue).joined(separator: " or ")
+      let fields = type.definition.fields.map { "`\($0.rawValue)`" }.joined(separator: ", ")
+      return [
+        "`\(type.rawValue)`", levels.prefix(1).uppercased() + levels.dropFirst(), fields.isEmpty ? "None" : fields,
+        type.definition.meaning,
+      ]
+    }
+    return table(["Name", "Level", "Fields", "Meaning"], rows)
+  }
   private static func list(_ words: [String], _ last: String) -> String {
     words.dropLast().map { "`\($0)`" }.joined(separator: ", ") + " \(last) `\(words.last ?? "")`."
   }
@@ -77,14 +88,15 @@ import Testing
     return table(["Feature", "Engines", "Deployments", "Front ends"], exceptions)
   }
 
+  /// Checks the first generated part of a page.
   private func expect(_ page: String, has table: String) throws {
     let url = repositoryURL("Documentation/" + page)
     let parts = try String(contentsOf: url, encoding: .utf8).components(separatedBy: "<!-- generated -->\n")
-    try #require(parts.count == 3)
+    try #require(parts.count >= 3)
     guard environment("BOREALIS_UPDATE_PAGES", default: 0) == 1 else {
       return #expect(parts[1] == "\n" + table + "\n", "run this test with BOREALIS_UPDATE_PAGES=1 to update \(page)")
     }
-    let text = [parts[0], "\n" + table + "\n", parts[2]].joined(separator: "<!-- generated -->\n")
+    let text = ([parts[0], "\n" + table + "\n"] + parts.dropFirst(2)).joined(separator: "<!-- generated -->\n")
     try text.write(to: url, atomically: true, encoding: .utf8)
   }
   @Test func theReferenceHasEverySetting() throws {
@@ -102,6 +114,9 @@ import Testing
     }
     let released: [String: Int] = ["0.1.0": 11, "0.2.0": 11, "0.3.0": 16, "0.4.0": 9]
     #expect(counts == released)
+  }
+  @Test func theReferenceHasEveryEvent() throws {
+    try expect("Reference/StatusEventsMetrics.md", has: Self.events())
   }
   @Test func theManualHasEveryCombination() throws {
     try expect("Concepts/ChoosingADeployment.md", has: Self.combinations())

@@ -49,6 +49,7 @@ import Testing
       let posted = await events.first { $0.name == "keyRotated" }
       let event = try #require(posted)
       #expect(event.fields == ["key": "k1"] && event.level == .warning)
+      if case .other = event.kind {} else { Issue.record("a posted event has the kind \(event.kind)") }
       #expect(lines.contains(.event(time: event.time, level: "warning", text: "key k1 was rotated")))
       let started = try #require(cluster.recentEvents.first { $0.name == "instanceStarted" })
       #expect(started.fields == ["instance": "orders-1", "role": "writer"])

@@ -89,7 +89,8 @@ import Testing
       interval: .milliseconds(10))
     func startArchiver() async -> LogArchiverHost {
       let archiver = LogArchiverHost(
-        volume, settings, onEvent: { _ in }, onNotice: { notice in notices.withLock { $0.append(notice.name) } })
+        volume, settings, onEvent: { _ in },
+        onNotice: { notice in notices.withLock { $0.append(notice.type.rawValue) } })
       await archiver.start()
       return archiver
     }

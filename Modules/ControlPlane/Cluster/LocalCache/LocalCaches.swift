@@ -41,7 +41,7 @@ final class LocalCaches: Sendable {
         guard !state.withLock({ exchange(&$0.hasWarned, with: true) }) else { return false }
         let message: String =
           "instances run without a local cache in \(directory), so more reads go to the storage nodes: \(error.detail)"
-        log.add(ClusterEvent("localCacheUnavailable", message, level: .warning, fields: [:]))
+        log.add(EventNotice(.localCacheUnavailable, message))
         return false
       }
     }

@@ -42,7 +42,8 @@ extension ClusterHost {
     driver.wake()
     // `.forgotten` only stores the current assignment again after the cluster store has lost it, so it needs no event.
     guard proposal.reason != .forgotten else { return }
-    cluster.logEvent("the writer is assigned to host \(proposal.appointment.host): \(proposal.reason.message)", .info)
+    cluster.post(
+      .hosts("the writer is assigned to host \(proposal.appointment.host): \(proposal.reason.message)", .info))
   }
 
   /// Forgets the disconnected hosts that are not among `names`, because the API service has moved their instances.

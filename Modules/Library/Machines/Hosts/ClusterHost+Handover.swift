@@ -14,15 +14,16 @@ extension ClusterHost {
     guard await holdsVolume, state.withLock({ $0.storeProblem == nil }), !link.rpc.isClosed,
       (try? successor(nil)) != nil
     else { return }
-    cluster.post("handoverBeforeStop", "host \(name) hands the writer over to another host before it stops")
+    cluster.post(.handoverBeforeStop, "host \(name) hands the writer over to another host before it stops")
     let failure = await withTimeout(milliseconds: Self.stopTimeout) { [self] () -> String in
       do { _ = try await handOver(to: nil, isStopping: true) } catch { return "\(error)" }
       return ""
     }
     guard failure != "" else { return }
-    cluster.logEvent(
-      "host \(name) stops without a complete handover: \(failure ?? "it took more than \(Self.stopTimeout / 1000) s")",
-      .warning)
+    cluster.post(
+      .hosts(
+        "host \(name) stops without a complete handover: \(failure ?? "it took more than \(Self.stopTimeout / 1000) s")",
+        .warning))
   }
 
   /// Whether this host has the volume open: it runs the writer, or replicates into the volume of a secondary Region.

@@ -120,7 +120,7 @@ public final class ClusterHost: Sendable {
     secrets = SecretReplica(of: cluster)
     // In a service, the agents probe etcd on behalf of all hosts.
     monitor = FleetMonitor(options.mode == .service ? nil : options.failover?.store) {
-      cluster.post($0, $1, level: $2)
+      cluster.post($0, $1)
     }
     var own = HostState(name: name)
     own.isCandidate = keys != nil
@@ -280,8 +280,8 @@ public final class ClusterHost: Sendable {
     if hasChanged { driver.wake() }
     guard hasChanged, let assignment = report.appointment, let reason = report.reason else { return }
     let text = "the writer is assigned to host \(assignment.host)"
-    guard isCurrent || assignment.term == 1 else { return cluster.logEvent(text, .info) }
-    cluster.logEvent("\(text): \(reason)", assignment.term > 1 ? .warning : .info)
+    guard isCurrent || assignment.term == 1 else { return cluster.post(.hosts(text, .info)) }
+    cluster.post(.hosts("\(text): \(reason)", assignment.term > 1 ? .warning : .info))
   }
 
   /// Sends reports and renews the writer lease until the host stops.
@@ -364,7 +364,7 @@ public final class ClusterHost: Sendable {
       return state.storeProblem != nil
     }
     if wasStoreDown != (problem != nil) {
-      cluster.logEvent(problem ?? "the cluster store is reachable again", wasStoreDown ? .info : .warning)
+      cluster.post(.hosts(problem ?? "the cluster store is reachable again", wasStoreDown ? .info : .warning))
     }
     if thenWait { waitForNextRead() }
     return problem

@@ -7,7 +7,7 @@ import BorealisTCP
 /// Its results appear in the status and as events. No decision about roles depends on them.
 final class FleetMonitor: Sendable {
   /// Posts an event.
-  typealias Announce = @Sendable (ClusterEvent.Name, String, LogLevel) -> Void
+  typealias Announce = @Sendable (EventType, String) -> Void
 
   private struct EtcdProbe: Sendable {
     let members: [StoreMemberHealth]
@@ -98,21 +98,21 @@ final class FleetMonitor: Sendable {
     for member in members {
       let address = member.address
       if member.isHealthy == true, failed.remove(address) != nil {
-        announce("etcdMemberRecovered", "etcd member \(address) is healthy again", .info)
+        announce(.etcdMemberRecovered, "etcd member \(address) is healthy again")
       } else if member.isHealthy == false, before.contains(where: { $0.address == address }),
         failed.insert(address).inserted
       {
-        announce("etcdMemberFailed", "etcd member \(address) is not healthy: \(member.problem ?? "")", .warning)
+        announce(.etcdMemberFailed, "etcd member \(address) is not healthy: \(member.problem ?? "")")
       }
     }
     // The alarms are known only if a member has responded, which is shown by its reporting a version.
     if members.contains(where: { $0.version != nil }) {
       let active = Set(members.flatMap(\.alarms))
       for alarm in active.subtracting(alarms).sorted() {
-        announce("etcdAlarm", "etcd has the alarm \(alarm) and rejects writes, so failover is unavailable", .error)
+        announce(.etcdAlarm, "etcd has the alarm \(alarm) and rejects writes, so failover is unavailable")
       }
       for alarm in alarms.subtracting(active).sorted() {
-        announce("etcdAlarmCleared", "etcd no longer has the alarm \(alarm)", .info)
+        announce(.etcdAlarmCleared, "etcd no longer has the alarm \(alarm)")
       }
       alarms = active
     }
@@ -146,11 +146,9 @@ final class FleetMonitor: Sendable {
     }
     guard hasChanged else { return }
     if let problem {
-      announce(
-        "writerPortUnreachable", "this host cannot connect to the writer's port, \(problem); check the firewall",
-        .warning)
+      announce(.writerPortUnreachable, "this host cannot connect to the writer's port, \(problem); check the firewall")
     } else {
-      announce("writerPortReachable", "this host can connect to the writer's port again, at \(address)", .info)
+      announce(.writerPortReachable, "this host can connect to the writer's port again, at \(address)")
     }
   }
 }

@@ -81,7 +81,7 @@ final class RollbackWatch: Sendable {
       for node in other.nodes {
         guard let mark = node.running?.log, state.detector.observe(mark, of: node.number) else { continue }
         let alert = StorageAlert(
-          name: "diskRolledBack",
+          .diskRolledBack,
           message:
             "the disk of storage node \(NodeID(node.number)) on \(address) was rolled back to an older copy, and "
             + "has lost writes that it had acknowledged. The node fetches them from the others; keep all machines "

@@ -59,13 +59,15 @@ extension RegionHost {
       let line = text + "\n"
       try await onThread(throwing: { try Files.write(line, to: "\(directory)/\(snapshot).txt", mode: 0o600) })
     }
-    cluster.logEvent(text, .warning)
+    cluster.post(.hosts(text, .warning))
   }
   /// Atomically creates a directory that contains a backup with one snapshot of the volume.
   private func copyVolume(as snapshot: String, into directory: String) async throws -> RestorePoint {
     let begun = "\(directory)/diverged.new"
-    cluster.logEvent(
-      "Region \(name) has no backup, so it copies its data into \(directory) before it becomes a secondary", .warning)
+    cluster.post(
+      .hosts(
+        "Region \(name) has no backup, so it copies its data into \(directory) before it becomes a secondary", .warning)
+    )
     await onThread { Files.removeAll(begun) }
     do {
       let point = try await cluster.snapshot(snapshot, copiedTo: .directory(begun))

@@ -244,7 +244,7 @@ final class Replicator: Sendable {
       case .logIsGone: "the primary no longer retains that log, so pages are compared instead"
       case .logDoesNotFit: "the next commits cannot be applied individually, so they are applied as one batch"
       }
-    cluster.logEvent("Region \(name) skips part of the log after LSN \(position?.lsn ?? 0): \(reason)", .warning)
+    cluster.post(.hosts("Region \(name) skips part of the log after LSN \(position?.lsn ?? 0): \(reason)", .warning))
   }
   /// Updates the `CommitGate` and `view`; `epoch` is passed only if the state machine was just created.
   private func publish(_ machine: Machine, _ epoch: VolumeEpoch? = nil) {

@@ -243,10 +243,10 @@ extension RoleDriver {
     }
     if let problem, problem != membership.logged.problem {
       if membership.problem == nil {
-        cluster.post("primaryUnconfirmed", problem, level: .warning)
+        cluster.post(.primaryUnconfirmed, problem)
       } else if host != nil {
         // A Region that runs in a single process needs no event, because `RegionHost.start` throws the problem.
-        cluster.logEvent("Region \(region.name): \(problem)", .warning)
+        cluster.post(.hosts("Region \(region.name): \(problem)", .warning))
       }
     }
     membership.logged.problem = problem ?? (membership.isChanging ? membership.logged.problem : nil)
@@ -259,7 +259,7 @@ extension RoleDriver {
       : state.position == nil ? "is making its initial copy from \(primary)" : "replicates from \(primary)"
     if role != membership.logged.role {
       region.changed.raise()
-      cluster.logEvent("Region \(region.name) \(role)", .info)
+      cluster.post(.hosts("Region \(region.name) \(role)", .info))
     }
     membership.logged.role = role
     for other in others where region.watch.last(other, of: state.record) != nil {
@@ -267,9 +267,10 @@ extension RoleDriver {
     }
     let isHolding = region.gate.isHolding && !others.contains { region.watch.member($0, of: state.record) != nil }
     if isHolding, !membership.logged.isHolding {
-      cluster.logEvent(
-        "commits are waiting for a secondary; to release them, run `borealis global recovery-point DIRECTORY none`",
-        .warning)
+      cluster.post(
+        .hosts(
+          "commits are waiting for a secondary; to release them, run `borealis global recovery-point DIRECTORY none`",
+          .warning))
     }
     membership.logged.isHolding = isHolding
   }

@@ -41,7 +41,7 @@ extension RoleDriver {
             && ($0.role == .reader || $0.address == instance.address?.value)
         } ?? RemoteInstance(instance, of: peer, rpc, onPosition: onPosition)
       if remote.note(address: instance.address?.value), let address = remote.address {
-        cluster.logEvent("reader \(name) now listens on \(address)", .info)
+        cluster.post(.hosts("reader \(name) now listens on \(address)", .info))
       }
       remote.note(connections: instance.connections)
       let member = EndpointMember(
@@ -80,7 +80,7 @@ extension RoleDriver {
     cluster.setRemoteInstances(offered)
     for old in known where !offered.contains(where: { $0.engine === old }) { old.terminate() }
     if let writer, writer != routing.logged.writer {
-      cluster.logEvent("the endpoints route to writer \(writer)", .info)
+      cluster.post(.hosts("the endpoints route to writer \(writer)", .info))
     }
     routing.logged.writer = writer
     for other in others where other.report.state.isCandidate {
@@ -89,8 +89,8 @@ extension RoleDriver {
     }
     guard let host, isCutOff != cluster.isCutOff else { return }
     cluster.setCutOff(isCutOff)
-    if isCutOff { return cluster.post("hostCutOff", host.cutOffMessage, level: .warning) }
-    cluster.post("hostReconnected", "host \(host.name) accepts clients of the writer endpoint again")
+    if isCutOff { return cluster.post(.hostCutOff, host.cutOffMessage) }
+    cluster.post(.hostReconnected, "host \(host.name) accepts clients of the writer endpoint again")
   }
   /// The instances of another host that clients may use.
   ///
@@ -112,9 +112,11 @@ extension RoleDriver {
   /// Posts an event when another host or Region becomes unreachable, or reachable again.
   func logReachability(_ peer: String, isReachable: Bool) {
     if !isReachable, routing.logged.silent.insert(peer).inserted {
-      cluster.logEvent("\(peer) is unreachable", .warning)
+      cluster.post(.hosts("\(peer) is unreachable", .warning))
     }
-    if isReachable, routing.logged.silent.remove(peer) != nil { cluster.logEvent("\(peer) is reachable again", .info) }
+    if isReachable, routing.logged.silent.remove(peer) != nil {
+      cluster.post(.hosts("\(peer) is reachable again", .info))
+    }
   }
 
   // MARK: Readers
@@ -257,6 +259,7 @@ extension RoleDriver {
       try? await Task.sleep(for: .milliseconds(500))
     }
     routing.hasSoughtSecrets = true
-    cluster.logEvent("no other host has the database credentials, so a new superuser password is generated", .warning)
+    cluster.post(
+      .hosts("no other host has the database credentials, so a new superuser password is generated", .warning))
   }
 }

@@ -63,9 +63,9 @@ actor RoleDriver {
       let waited: Bool = rules.waitsSince != nil
       inputs = rules.inputs(detector, lease, isEligible: !hasOlderDuplicate && host.keys != nil, now: now)
       if !waited, rules.waitsSince != nil {
-        cluster.logEvent("the writer lease has expired, so clients wait until it is renewed", .warning)
+        cluster.post(.hosts("the writer lease has expired, so clients wait until it is renewed", .warning))
       } else if waited, rules.waitsSince == nil {
-        cluster.logEvent("clients no longer wait for the writer lease", .info)
+        cluster.post(.hosts("clients no longer wait for the writer lease", .info))
       }
     }
     let others = host.map { host in host.watch.hosts.filter { $0.report.state.name != host.name } } ?? []
@@ -161,8 +161,8 @@ actor RoleDriver {
   /// Records why the last action or change has failed, or that none has, and reports a new reason as an event.
   func note(failure new: String?) {
     if let new, new != failure, region?.rpc.isClosed != true {
-      cluster.logEvent(
-        region.map { "Region \($0.name): \(new)" } ?? "this host cannot start the writer yet: \(new)", .error)
+      cluster.post(
+        .hosts(region.map { "Region \($0.name): \(new)" } ?? "this host cannot start the writer yet: \(new)", .error))
     }
     failure = new
     host?.state.withLock { $0.writerFailure = new }

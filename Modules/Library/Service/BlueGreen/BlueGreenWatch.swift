@@ -89,7 +89,7 @@ final class BlueGreenWatch: ClusterFeature {
       defer { state.problem = problem }
       return state.problem == nil
     }
-    if isNew { cluster.post("blueGreenProblem", problem, level: .warning) }
+    if isNew { cluster.post(.blueGreenProblem, problem) }
   }
   /// Returns whether the replication works; blocks.
   ///

@@ -23,7 +23,7 @@ extension EngineService {
         "\(ManagementError(error))\n`borealis status` shows which instances are patched; run the command again to "
           + "continue.")
     }
-    cluster.post("patched", "the patch is complete: " + done.joined(separator: "; "))
+    cluster.post(.patched, "the patch is complete: " + done.joined(separator: "; "))
     return done
   }
 

@@ -47,7 +47,7 @@ extension EngineService {
       throw ManagementError(.failed, "\(ManagementError(error))\n\(outcome)")
     }
     let milliseconds = Int((.now - stoppedAt.withLock { $0 }) / .milliseconds(1))
-    cluster.post("engineUpgraded", "the database was upgraded from PostgreSQL \(from) to \(version)")
+    cluster.post(.engineUpgraded, "the database was upgraded from PostgreSQL \(from) to \(version)")
     var results = ["milliseconds": "\(milliseconds)"]
     do {
       try await withAdmin(postgreSQL) { [cluster] in try $0.analyze { cluster.showProgress($0) } }

@@ -31,9 +31,8 @@ actor KeyService {
     watch = KeyWatch(
       keyring,
       onChange: { problem in
-        guard let problem else { return cluster.post("keyAvailable", "the key can be used again") }
-        cluster.post(
-          "keyUnavailable", "\(problem); the cluster keeps running, but could not start again", level: .error)
+        guard let problem else { return cluster.post(.keyAvailable, "the key can be used again") }
+        cluster.post(.keyUnavailable, "\(problem); the cluster keeps running, but could not start again")
       }, onRevoked: onRevoked)
   }
   private var machines: MachineKeys? { definition.cluster.fleet.machineKeys }
@@ -110,7 +109,7 @@ actor KeyService {
     }
     rotationProblem = nil
     await onThread { [watch] in _ = watch.check() }
-    cluster.post("keyRotated", "the data keys are now wrapped by \(name)", fields: ["key": name])
+    cluster.post(.keyRotated, "the data keys are now wrapped by \(name)", fields: [.key: name])
     return holds
   }
 

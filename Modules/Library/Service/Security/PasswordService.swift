@@ -152,7 +152,7 @@ actor PasswordService {
     try await publish(password, of: superuser, overlap: rotation?.overlapSeconds ?? 0)
     _ = await definition.distributeSecrets(within: .seconds(5))
     try await write(nil, as: ServerSecrets.pendingName)
-    cluster.post("passwordRotated", "the superuser has a new password")
+    cluster.post(.passwordRotated, "the superuser has a new password")
     return await definition.distributeSecrets(within: .seconds(5))
   }
   private func publish(_ password: String, of user: String, overlap: Int) async throws {

@@ -28,11 +28,11 @@ final class ClusterWorker: Sendable {
     var window: (times: ClosedRange<UInt64>?, until: ContinuousClock.Instant)?
   }
   /// The RDS category of each cluster event that is copied to the service's event log even if it is informational.
-  private static let categories = [
-    "failoverCompleted": "failover", "paused": "serverless", "resumed": "serverless", "readersScaled": "notification",
-    "failoverBegan": "failover", "backtracked": "backtrack", "parametersChanged": "configuration change",
-    "backupRepaired": "backup", "indexesValid": "notification", "externalReplicationResumed": "notification",
-    "readerMatches": "notification", "readerNotCompared": "notification",
+  private static let categories: [EventType: String] = [
+    .failoverCompleted: "failover", .paused: "serverless", .resumed: "serverless", .readersScaled: "notification",
+    .failoverBegan: "failover", .parametersChanged: "configuration change", .backupRepaired: "backup",
+    .indexesValid: "notification", .externalReplicationResumed: "notification", .readerMatches: "notification",
+    .readerNotCompared: "notification",
   ]
 
   /// The cluster's network, which identifies it in the machines' reports.
@@ -211,8 +211,9 @@ final class ClusterWorker: Sendable {
     for entry in events.entries {
       state.withLock { $0.lastEvent = max($0.lastEvent, entry.time) }
       // The nodes start together with the host, and the leader itself reports the machines that do not respond.
-      if entry.name == "waitingForStorageNodes" { continue }
-      guard let category = Self.categories[entry.name] ?? (entry.level == "info" ? nil : "failure") else { continue }
+      if entry.type == .waitingForStorageNodes { continue }
+      let known: String? = entry.isBacktrack ? "backtrack" : entry.type.flatMap { Self.categories[$0] }
+      guard let category = known ?? (entry.level == "info" ? nil : "failure") else { continue }
       supervisor.log.add(entry.text, category, of: record, time: entry.time)
     }
   }

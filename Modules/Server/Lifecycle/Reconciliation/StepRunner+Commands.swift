@@ -66,7 +66,7 @@ extension StepRunner {
     guard entry.status == .pending else {
       awaitChanges()
       let events = try ManagedEvents(process.perform(ManagedOperation.events(after: entry.created))).entries
-      return events.contains { $0.name == "backtracked" }
+      return events.contains(where: \.isBacktrack)
         ? nil : "it was interrupted, and is not repeated. Check the data before you request it again"
     }
     try update { $0.update(backtrack: id, to: .applying) }

@@ -1,4 +1,5 @@
 import BorealisArchive
+import BorealisClusterModel
 import BorealisCore
 import BorealisMetadataStore
 import BorealisSystem
@@ -12,7 +13,7 @@ struct ArchiverContext: Sendable {
   let volume: Volume
   let settings: ArchiverSettings
   let emit: @Sendable (BackupEvent) -> Void
-  let notify: @Sendable (BackupNotice) -> Void
+  let notify: @Sendable (EventNotice) -> Void
   /// The status from which `LogArchiverHost.status` is derived, on any thread.
   let status: Guarded<BackupStatus>
   let clock: ArchiverClock
@@ -54,7 +55,7 @@ struct ArchiverContext: Sendable {
     return (origin, source)
   }
 
-  func warn(_ message: String) { notify(BackupNotice(name: "backupWarning", message: message)) }
+  func warn(_ message: String) { notify(EventNotice(.backupWarning, message)) }
   /// Opens a reader of the volume's pages at the current VDL or later; the caller must close it.
   func livePages() async throws(BackupError) -> LivePages {
     let (volume, begin) = (volume, volume.vdl)

@@ -1,5 +1,6 @@
 import BorealisArchive
 import BorealisBackupSink
+import BorealisClusterModel
 import BorealisCore
 import BorealisSystem
 import BorealisVolume
@@ -257,7 +258,7 @@ final class BackupVerification {
       isDamaged = false
       let message = "the backup in \(address) was repaired, and the latest commits can be restored again"
       if sourceProblem == nil {
-        context.notify(BackupNotice(name: "backupRepaired", message: message, isWarning: false))
+        context.notify(EventNotice(.backupRepaired, message))
       }
     }
     let problems = (isDamaged ? [remedy] : []) + damageProblems + [sourceProblem].compactMap(\.self)
@@ -304,8 +305,8 @@ final class BackupVerification {
   }
 }
 
-extension BackupNotice {
-  static func damaged(_ message: String) -> BackupNotice {
-    BackupNotice(name: "backupDamaged", message: message)
+extension EventNotice {
+  static func damaged(_ message: String) -> EventNotice {
+    EventNotice(.backupDamaged, message)
   }
 }

@@ -1,4 +1,5 @@
 import BorealisArchive
+import BorealisClusterModel
 import BorealisCore
 import BorealisSystem
 import BorealisTransport
@@ -29,7 +30,7 @@ final class DamagedPageRestorer {
   private var listed: Result<RestorableRanges, BackupError>?
   /// The versions whose last attempt has failed, so that repeated requests do not keep the destination busy.
   private var failures: [Version: (retryAt: Instant, pause: UInt64)] = [:]
-  private var nextNotices: [String: Instant] = [:]
+  private var nextNotices: [EventType: Instant] = [:]
 
   init(_ context: ArchiverContext, _ progress: ArchiverProgress) { (self.context, self.progress) = (context, progress) }
 
@@ -59,12 +60,12 @@ final class DamagedPageRestorer {
       // A node in this process handles the message on the sender's thread, which must not block the actor.
       await onThread { transport.send([reply]) }
       failures[version] = nil
-      notify("pageRestored", "\(subject), so it was read from the backup; check the disks of the storage nodes")
+      notify(.pageRestored, "\(subject), so it was read from the backup; check the disks of the storage nodes")
     } catch {
       let pause = min(failures[version].map { 2 * $0.pause } ?? 500_000_000, Self.pauseMax)
       failures[version] = (SystemClock.now.advanced(byNanoseconds: pause), pause)
       notify(
-        "pageNotRestored",
+        .pageNotRestored,
         "\(subject), and neither could the backup (\(error)); start any stopped storage nodes and check the backup's "
           + "destination, or restore the database if the page stays unreadable")
     }
@@ -107,9 +108,9 @@ final class DamagedPageRestorer {
     }
   }
 
-  private func notify(_ name: String, _ message: String) {
-    guard !Task.isCancelled, SystemClock.now >= nextNotices[name] ?? .zero else { return }
-    nextNotices[name] = SystemClock.now.advanced(byNanoseconds: Self.pauseMax)
-    context.notify(BackupNotice(name: name, message: message))
+  private func notify(_ type: EventType, _ message: String) {
+    guard !Task.isCancelled, SystemClock.now >= nextNotices[type] ?? .zero else { return }
+    nextNotices[type] = SystemClock.now.advanced(byNanoseconds: Self.pauseMax)
+    context.notify(EventNotice(type, message))
   }
 }

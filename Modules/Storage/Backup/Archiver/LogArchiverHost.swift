@@ -1,5 +1,6 @@
 import BorealisArchive
 import BorealisBackupSink
+import BorealisClusterModel
 import BorealisCore
 import BorealisSystem
 import BorealisTransport
@@ -40,7 +41,7 @@ package actor LogArchiverHost {
   /// Makes the writer retain its durable records from now on; `start` begins to archive them.
   package init(
     _ volume: Volume, _ settings: ArchiverSettings, onEvent: @escaping @Sendable (BackupEvent) -> Void,
-    onNotice: @escaping @Sendable (BackupNotice) -> Void = { _ in }
+    onNotice: @escaping @Sendable (EventNotice) -> Void = { _ in }
   ) {
     let status = BackupStatus(
       place: settings.isOn ? settings.place.address : nil, windowSeconds: settings.window.nanoseconds / 1_000_000_000)

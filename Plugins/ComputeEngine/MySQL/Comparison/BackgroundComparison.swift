@@ -126,7 +126,10 @@
         if let since = progressAt, SystemClock.now >= since.advanced(byMilliseconds: 600_000) {
           progressAt = nil
           let reason: String = (error as? SQLError)?.message ?? "\(error)"
-          post("readerNotCompared", .warning, "\(context.instance) has not been compared for 10 minutes: \(reason)")
+          post(
+            EventNotice(
+              .readerNotCompared, "\(context.instance) has not been compared for 10 minutes: \(reason)", level: .warning
+            ))
         }
       }
       let (writer, reader): (ComparisonWork, ComparisonWork) = comparer.sessions.endStep()
@@ -183,8 +186,9 @@
       }
       publish(replacingFor: effect == .replace ? name : nil)
       switch effect {
-      case .replace, .reportLasting: post("readerDiffers", .warning, message(for: name, isLasting: effect != .replace))
-      case .reportEqual: post("readerMatches", .info, "table \(name) on \(context.instance) no longer differs")
+      case .replace, .reportLasting:
+        post(EventNotice(.readerDiffers, message(for: name, isLasting: effect != .replace)))
+      case .reportEqual: post(EventNotice(.readerMatches, "table \(name) on \(context.instance) no longer differs"))
       case .reportIncomplete(let reason):
         let isNew: Bool = engine.comparisonHistories.withLock { histories in
           histories[historyKey]?.omitted.count ?? 0 < Self.omittedMax
@@ -192,9 +196,10 @@
         }
         guard isNew else { return }
         post(
-          "readerNotCompared", .info,
-          "table \(name) on \(context.instance) was not completely compared with the writer, because \(reason); "
-            + "run `borealis check --compare-readers` to compare it")
+          EventNotice(
+            .readerNotCompared,
+            "table \(name) on \(context.instance) was not completely compared with the writer, because \(reason); "
+              + "run `borealis check --compare-readers` to compare it", level: .info))
       }
     }
     private func publish(replacingFor replacing: TableName? = nil) {
@@ -213,8 +218,8 @@
       return finding + ", although the reader has had a new server for that reason; it stays out of the reader "
         + "endpoint until the table is equal or you run `borealis reboot` for the reader"
     }
-    private func post(_ name: String, _ level: LogLevel, _ message: String) {
-      if !state.withLock({ $0.isEnded }) { context.onEvent(name, level, message) }
+    private func post(_ notice: EventNotice) {
+      if !state.withLock({ $0.isEnded }) { context.onEvent(notice) }
     }
   }
 

@@ -68,10 +68,11 @@
           continue
         }
         context.onEvent(
-          "replicationConflict", .warning,
-          "session \(blocker.session) of the user \(blocker.user.debugDescription) on \(context.instance) was ended, "
-            + "because it blocked replication, which had waited for at least \(Int(LockConflicts.limitSeconds)) s and needed "
-            + blocker.lock.debugDescription.dropFirst().dropLast())
+          EventNotice(
+            .replicationConflict,
+            "session \(blocker.session) of the user \(blocker.user.debugDescription) on \(context.instance) was ended, "
+              + "because it blocked replication, which had waited for at least \(Int(LockConflicts.limitSeconds)) s and needed "
+              + blocker.lock.debugDescription.dropFirst().dropLast()))
       }
     }
   }

@@ -61,7 +61,7 @@
         ExternalReplication(.replica, name: "\($0[0])", state: .running)
       }
       engine.lastReplication.withLock { $0[context.cluster] = found }
-      for event in watch.withLock({ $0.observe(found, at: SystemClock.now) }) { context.post(event) }
+      for event in watch.withLock({ $0.observe(found, at: SystemClock.now) }) { context.onEvent(event) }
     }
     private func storedRecord() throws(SQLError) -> SourceRecord {
       try connection.query(SourceRecord.query).first.map(SourceRecord.init) ?? .stopped
@@ -76,14 +76,11 @@
       if try storedRecord() == .running { try connection.query("START REPLICA") }
       if try storedRecord() != .running { try connection.query("STOP REPLICA") }
       context.onEvent(
-        "externalReplicationFiltered", .warning,
-        "replication continues without the source's changes of the tables mysql.rds_*; MariaDB now also ignores the "
-          + "source's ALTER SEQUENCE statements, so run those on the cluster too")
+        EventNotice(
+          .externalReplicationFiltered,
+          "replication continues without the source's changes of the tables mysql.rds_*; MariaDB now also ignores the "
+            + "source's ALTER SEQUENCE statements, so run those on the cluster too"))
     }
-  }
-
-  extension InstanceContext {
-    func post(_ event: ExternalReplicationWatch.Event) { onEvent(event.name, event.level, event.message) }
   }
 
   extension MySQLEngineInstance: ExternallyReplicatingEngineInstance {

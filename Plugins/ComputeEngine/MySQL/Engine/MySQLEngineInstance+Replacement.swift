@@ -46,7 +46,7 @@
         context.onWait("")
         guard state.attachment?.generation == attachment.generation, !old.storage.hasEnded else { return false }
         context.onEvent(
-          "readerReplacementFailed", .warning, "\(name) needs a new server because \(verdict.reason): \(error)")
+          EventNotice(.readerReplacementFailed, "\(name) needs a new server because \(verdict.reason): \(error)"))
         if verdict.isUrgent { _ = terminate(ifStill: attachment) }
         return false
       }
@@ -56,8 +56,9 @@
       guard await adopt(new, in: attachment.generation, isReplacement: true) else { return false }
       older?.terminate()
       context.onEvent(
-        "readerReplaced", verdict.isUrgent ? .warning : .info,
-        "\(name) has a new server on \(new.server.address), because \(verdict.reason)")
+        EventNotice(
+          .readerReplaced, "\(name) has a new server on \(new.server.address), because \(verdict.reason)",
+          level: verdict.isUrgent ? .warning : .info))
       return true
     }
 

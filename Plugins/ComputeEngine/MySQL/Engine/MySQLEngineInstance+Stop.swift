@@ -86,9 +86,10 @@
       }
       guard !isClean else { return }
       context.onEvent(
-        "instanceKilled", .warning,
-        "\(context.instance) was killed because its shutdown made no progress. Committed transactions are safe, and the "
-          + "next writer performs crash recovery.")
+        EventNotice(
+          .instanceKilled,
+          "\(context.instance) was killed because its shutdown made no progress. Committed transactions are safe, and the "
+            + "next writer performs crash recovery."))
     }
     func terminate() {
       let database = end()

@@ -11,7 +11,7 @@
     let cluster: String
     let instance: InstanceIdentifier
     let onWait: @Sendable (String) -> Void
-    let onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void
+    let onEvent: @Sendable (EventNotice) -> Void
     let resources: InstanceResources?
     /// Adds a line to the instance's error log.
     let log: @Sendable (String) -> Void

@@ -27,12 +27,13 @@
         if stored == nil { decider.signOfStop = try adopt(source, of: server, session, history) }
         let (decided, ending) = decider.decision
         let replication: ExternalReplication = source.replication(stored: decided)
-        if let ending { start.post(.ended([replication], ending)) }
+        if let ending { start.onEvent(.ended([replication], ending)) }
         if stored == nil, decided == .running {
           start.onEvent(
-            "externalReplicationAdopted", .warning,
-            "\(replication.title) continues, but the previous release did not record whether it was running; if you "
-              + "had stopped it, call mysql.rds_stop_replication again and check the data")
+            EventNotice(
+              .externalReplicationAdopted,
+              "\(replication.title) continues, but the previous release did not record whether it was running; if you "
+                + "had stopped it, call mysql.rds_stop_replication again and check the data"))
         }
         (record, isSourceNamed) = (decided, ending != nil)
       }
@@ -82,7 +83,7 @@
       let last: [ExternalReplication] = engine.lastReplication.withLock { $0[start.cluster] } ?? []
       let sources: [ExternalReplication] = last.filter { $0.kind == .source && $0.state != .stopped }
       if namingSource, !sources.isEmpty {
-        start.post(.ended(sources, "\(rewind.cause) to a time at which this replication was not running"))
+        start.onEvent(.ended(sources, "\(rewind.cause) to a time at which this replication was not running"))
       }
       var replicas: [ExternalReplication] = last.filter { $0.kind == .replica }
       if replicas.isEmpty, try session.retentionHours() != nil {
@@ -91,7 +92,7 @@
       guard !replicas.isEmpty else { return }
       let explanation: String =
         "\(rewind.cause), so the writer has a new binary log; a replica stops with error 1236, and has to be loaded again"
-      start.post(.ended(replicas, explanation))
+      start.onEvent(.ended(replicas, explanation))
     }
   }
 

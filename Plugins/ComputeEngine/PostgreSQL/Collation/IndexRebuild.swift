@@ -92,7 +92,7 @@ struct IndexRebuild {
     let message: String = "the index \(name) of database \(database.name) could not be rebuilt: \(cause)"
     warn(message)
     failures += 1
-    if failures <= Self.eventsMax { starter.onEvent("indexRebuildFailed", .warning, message) }
+    if failures <= Self.eventsMax { starter.onEvent(EventNotice(.indexRebuildFailed, message)) }
   }
   private func warn(_ text: String) { starter.onLog("[\(getpid())] borealis WARNING:  \(text)") }
 }

@@ -102,7 +102,7 @@ struct IndexWatch {
     let retries: Bool = isFirst && server.configuration.access.topologyFile != nil
     publish(problems, on: server)
     for (index, database) in extensionIndexes where retries { try? client.rebuild(index, in: database) }
-    if new.isSettled { starter.onEvent("indexesValid", .info, "all invalid indexes have been rebuilt or dropped") }
+    if new.isSettled { starter.onEvent(EventNotice(.indexesValid, "all invalid indexes have been rebuilt or dropped")) }
     return !new.isSettled
   }
   /// Carries over what the record says about a database that cannot be examined.
@@ -138,8 +138,8 @@ struct IndexWatch {
   private mutating func publish(_ problems: IndexProblems, on server: PostgreSQLServer) {
     server.indexProblems.withLock { $0 = problems }
     guard exchange(&isFirst, with: false) else { return }
-    for message in problems.restrictions { starter.onEvent("databaseRestricted", .error, message) }
-    for message in problems.invalid { starter.onEvent("indexesInvalid", .warning, message) }
+    for message in problems.restrictions { starter.onEvent(EventNotice(.databaseRestricted, message)) }
+    for message in problems.invalid { starter.onEvent(EventNotice(.indexesInvalid, message)) }
   }
   private static func list(_ names: [String], _ count: Int? = nil) -> String {
     let more: Int = (count ?? names.count) - namesMax

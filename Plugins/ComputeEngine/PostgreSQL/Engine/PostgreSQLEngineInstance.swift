@@ -77,7 +77,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   let onWait: @Sendable (String) -> Void
   /// Reports that the server was killed during its shutdown.
   let onKill: @Sendable (String) -> Void
-  let onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void
+  let onEvent: @Sendable (EventNotice) -> Void
   let resources: InstanceResources?
   let features: EngineFeatures
   let state: InstanceState<Attachment, ServerState>
@@ -88,7 +88,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     cluster = start.cluster
     (onLog, onEvent) = (start.onLog, start.onEvent)
     (onWait, resources, features) = (start.onWait, start.resources, start.features)
-    onKill = { [onEvent = start.onEvent] in onEvent("instanceKilled", .warning, $0) }
+    onKill = { [onEvent = start.onEvent] in onEvent(EventNotice(.instanceKilled, $0)) }
     state = InstanceState(start, own: ServerState())
   }
   deinit { terminate() }

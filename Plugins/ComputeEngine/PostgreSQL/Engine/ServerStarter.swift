@@ -16,7 +16,7 @@ struct ServerStarter: Sendable {
   let onWait: @Sendable (String) -> Void
   var resources: InstanceResources?
   var features = EngineFeatures()
-  var onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void = { _, _, _ in }
+  var onEvent: @Sendable (EventNotice) -> Void = { _ in }
 
   /// How long a starting reader waits for the checkpoint that `prepareWriter` requests, in milliseconds.
   private static let checkpointMilliseconds: UInt64 = 8000

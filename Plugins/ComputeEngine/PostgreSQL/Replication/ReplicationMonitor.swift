@@ -42,7 +42,7 @@ struct ReplicationMonitor {
     guard let found = try? examine(server) else { return true }
     starter.engine.lastReplication.withLock { $0[starter.cluster] = found }
     for event in server.replication.watch.withLock({ $0.observe(found, at: SystemClock.now) }) {
-      starter.onEvent(event.name, event.level, event.message)
+      starter.onEvent(event)
     }
     return true
   }

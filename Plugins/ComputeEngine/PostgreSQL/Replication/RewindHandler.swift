@@ -140,8 +140,7 @@ struct RewindHandler {
       ? "this cluster is a copy, which must not take the place of its original; the original is not affected"
       : "the database was \(cause), so continuing could skip commits; drop the slots and subscriptions on both sides, "
         + "and set up the replication again with a new copy of the data"
-    let event: ExternalReplicationWatch.Event = .ended(ended, explanation)
-    starter.onEvent(event.name, isCopy ? .info : event.level, event.message)
+    starter.onEvent(.ended(ended, explanation, level: isCopy ? .info : .warning))
   }
 
   // MARK: The timeline

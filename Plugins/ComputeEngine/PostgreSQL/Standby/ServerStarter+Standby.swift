@@ -130,7 +130,7 @@ extension ServerStarter {
     try CollationRecord.write(collation, to: files)
     let reused: String = target.reusedBytes == 0 ? "" : "; \(ByteCount(target.reusedBytes)) was already stored"
     let omitted: String = target.omitted.sorted().joined(separator: ", ")
-    onEvent("standbyCopied", .info, "\(subject) is complete\(reused); these entries were left out: \(omitted)")
+    onEvent(EventNotice(.standbyCopied, "\(subject) is complete\(reused); these entries were left out: \(omitted)"))
   }
 
   // MARK: Following
@@ -199,7 +199,7 @@ extension ServerStarter {
     try engine.makeRole(of: cluster, on: PQSession(server.ownTarget(for: .role), timeoutMilliseconds: 60_000))
     if let position = engine.tablespacePosition.withLock({ $0 }) {
       let text: String = "the database lacks the source's commits from \(position) on, where it created a tablespace"
-      onEvent("standbyRecoveryShortened", .warning, text)
+      onEvent(EventNotice(.standbyRecoveryShortened, text))
     }
     server.beginStop()
     let deadline: ContinuousClock.Instant = .now + .seconds(600)

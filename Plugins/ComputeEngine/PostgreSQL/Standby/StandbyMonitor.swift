@@ -57,7 +57,7 @@ struct StandbyMonitor {
     }
     server.replication.standby.withLock { [watch] in $0 = watch }
     for event in server.replication.watch.withLock({ $0.observe([state], at: SystemClock.now) }) {
-      starter.onEvent(event.name, event.level, event.message)
+      starter.onEvent(event)
     }
     return true
   }
@@ -66,7 +66,7 @@ struct StandbyMonitor {
     let session: SourceSession = if let remote { remote } else { try SourceSession.connect(to: source) }
     if remote == nil, let slot = source.slot, try session.ensureSlot(slot) {
       let text: String = "created the replication slot \(slot) on \(session.host); drop it on any former primary"
-      starter.onEvent("standbySlotCreated", .warning, text)
+      starter.onEvent(EventNotice(.standbySlotCreated, text))
     }
     remote = session
     guard let row = try session.rows(Self.sourceQuery).first, let position = WALPosition.parse(row[2]),
@@ -82,13 +82,13 @@ struct StandbyMonitor {
     local = session
     guard let row = try session.query(Self.localQuery, parameters: []).first else { return nil }
     if log.needsRestart, try row.get(3) {
-      starter.onEvent("standbyRestarting", .info, "the standby restarts, because the source has raised a limit")
+      starter.onEvent(EventNotice(.standbyRestarting, "the standby restarts, because the source has raised a limit"))
       server.beginStop()
     }
     if !hasListedRoles {
       let query: String = "SELECT rolname::text FROM pg_authid WHERE \(SourceSurvey.hasMD5Password)"
       let names: [String] = try session.query(query, parameters: []).map { row throws(SQLError) in try row.get(0) }
-      if !names.isEmpty { starter.onEvent("standbyRolesLockedOut", .warning, SourceSurvey.note(onMD5Roles: names)) }
+      if !names.isEmpty { starter.onEvent(EventNotice(.standbyRolesLockedOut, SourceSurvey.note(onMD5Roles: names))) }
       hasListedRoles = true
     }
     let replayed: Int = try row.get(1)

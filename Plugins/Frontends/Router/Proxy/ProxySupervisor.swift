@@ -171,7 +171,7 @@
       }
       let problem = failure.map { "the connection proxy does not work: \($0)" }
       if state.withLock({ exchange(&$0.problem, with: problem) }) == nil, let problem {
-        cluster.post("proxyFailed", problem, level: .warning)
+        cluster.post(.proxyFailed, problem)
       }
       return failure
     }
@@ -205,7 +205,7 @@
       let pooled = try await PooledEndpoint(endpoint, of: cluster, proxy, settings, forwardCancel: peers.cancel)
       state.withLock { $0.endpoints.append(pooled) }
       cluster.setAddress(pooled.pool.address, ofEndpoint: Cluster.proxyName(for: "\(endpoint.endpoint)"))
-      cluster.post("proxyStarted", "\(pooled.pool.name) serves endpoint \(endpoint.endpoint) on \(pooled.pool.address)")
+      cluster.post(.proxyStarted, "\(pooled.pool.name) serves endpoint \(endpoint.endpoint) on \(pooled.pool.address)")
       return pooled
     }
     private func watchServerLog() async {
@@ -218,10 +218,10 @@
         }
         guard isFirstReport else { continue }
         cluster.post(
-          "proxySessionState",
+          .proxySessionState,
           "a client of role \(role) has set session state (\(discarded)), which the proxy discards after each "
             + "transaction; give the role session pooling with `borealis proxy modify DIRECTORY --session-role \(role)`",
-          level: .warning, fields: ["role": role])
+          fields: [.role: role])
       }
     }
 
