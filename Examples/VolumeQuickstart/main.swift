@@ -1,4 +1,4 @@
-// Uses a cluster volume without SQL: it commits to six copies in three zones, loses a zone, and reads the page back.
+// Uses a cluster volume without SQL: it commits to six full copies, loses a zone, and reads the page back.
 //
 //     swift run VolumeQuickstart
 //
@@ -10,7 +10,7 @@
 import Borealis
 
 let fleet = try StorageFleet.inMemory()
-let volume = try Volume.create(on: fleet)
+let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
 let page = PageID(object: ObjectID(1), index: 0)
 
 let lsn = try volume.write { $0.write(page, at: 0, Array("hello".utf8)) }

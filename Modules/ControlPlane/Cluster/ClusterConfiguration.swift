@@ -168,7 +168,7 @@ public struct Storage: Sendable {
   /// Whether the configuration has no `Storage` part, and the program has not assigned a policy either.
   package private(set) var hasDefaultPolicy = false
   fileprivate static var implicit: Storage {
-    var storage = Storage(.unspecified, replication: .aurora)
+    var storage = Storage(.unspecified)
     storage.hasDefaultPolicy = true
     return storage
   }

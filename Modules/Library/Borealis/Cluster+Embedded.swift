@@ -73,29 +73,27 @@ extension Cluster {
     await cluster.stop()
     return try result.get()
   }
-  /// Starts an in-memory SQLite cluster with six full copies in three zones, a writer and 0 to 15 readers.
+  /// Starts an in-memory SQLite cluster with six storage nodes in three zones, a writer and 0 to 15 readers.
   ///
   /// Its data is lost when the cluster stops.
   public static func inMemory(_ identifier: String, readers: Int = 1) async throws(ClusterError) -> Cluster {
     try await start(
       ClusterConfiguration(identifier) {
-        Storage(.inMemory, replication: .aurora)
+        Storage(.inMemory)
         Writer()
         Readers(readers)
       })
   }
   /// Starts a cluster in files under `directory`, with six storage nodes in three zones, a writer and 0 to 15 readers.
   ///
-  /// A new volume has six full segments per group (`aurora`). An existing volume keeps its policy, which must be either
-  /// `aurora` or `fullAndTail` (three full and three tail segments).
+  /// The replication policy is `standard`: a new volume has three full and three tail segments per group, and an
+  /// existing volume with six full segments keeps them.
   public static func files(
     _ identifier: String, at directory: String, readers: Int = 1
   ) async throws(ClusterError) -> Cluster {
-    // `.standard` opens a volume with either policy, but would create a new volume with `fullAndTail`.
-    let exists = access(directory + "/zone-a", F_OK) == 0
-    return try await start(
+    try await start(
       ClusterConfiguration(identifier) {
-        Storage(.files(at: directory), replication: exists ? .standard : .aurora)
+        Storage(.files(at: directory))
         Writer()
         Readers(readers)
       })

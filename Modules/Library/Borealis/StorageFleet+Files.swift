@@ -18,7 +18,7 @@ extension StorageFleet {
   ///
   /// - Throws: `.locked` if another process is using the directory, `.cannotOpen` or `.noSpace`.
   public static func files(
-    at directory: String, policy: any ReplicationPolicy = AuroraPolicy(), spares: Int = 0,
+    at directory: String, policy: any ReplicationPolicy = .standard, spares: Int = 0,
     configuration: StorageNodeConfiguration = StorageNodeConfiguration()
   ) throws(StorageBackendError) -> StorageFleet {
     let path = { @Sendable (place: NodePlacement) in "\(directory)/zone-\(place.zone)/node-\(place.node.value)" }

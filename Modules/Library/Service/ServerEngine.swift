@@ -53,7 +53,7 @@ package struct ServerEngine: Sendable {
     let path = URL(fileURLWithPath: directory).standardizedFileURL.path
     var freeSpace = externalFreeSpace
     if file.storage == nil, file.nodes == nil, externalFreeSpace == nil {
-      let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
+      let copies = (BuiltInPolicies.named(file.replication) ?? .standard).copies
       freeSpace = { MountCapacity(ofDiskWith: path, copies: copies) }
     }
     let (isFailure, audited) = (adapter.makeLogFilter(), adapter.makeAuditFilter())

@@ -140,7 +140,7 @@ public final class StorageFleet: Sendable {
   ///
   /// All data is lost when the process exits.
   public static func inMemory(
-    policy: any ReplicationPolicy = AuroraPolicy(), spares: Int = 0,
+    policy: any ReplicationPolicy = .standard, spares: Int = 0,
     configuration: StorageNodeConfiguration = StorageNodeConfiguration()
   ) throws(StorageBackendError) -> StorageFleet {
     let topology = StorageFleet.topology(for: policy, spares: spares)

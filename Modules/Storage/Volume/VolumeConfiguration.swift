@@ -67,7 +67,7 @@ public struct VolumeWriterConfiguration: Sendable {
   /// How long a reader's read point holds back PGMRPL without being renewed.
   public var readerDeadline: UInt64 = 10_000_000_000
   /// The replication policy, which determines the copies, quorums and placement of new groups.
-  public var policy: any ReplicationPolicy = AuroraPolicy()
+  public var policy: any ReplicationPolicy = .standard
   /// The nodes that are available for new groups and replacement copies; if it is empty, the volume cannot grow.
   public var topology: [NodePlacement] = []
   /// The settings for automatically replacing members and for removing and restoring zones, or nil to disable this.

@@ -32,9 +32,11 @@ struct VolumeOpener: Sendable {
     guard options.extentPages > 0, groupPages >= options.extentPages else {
       throw VolumeError(.invalidArgument, operation: "create", detail: "groupBytes must hold at least one extent")
     }
+    // An interrupted creation may have left segments on the nodes, so the default policy yields to the one that it had.
+    let policy: any ReplicationPolicy = options.policy.resolved { (try? access.metadataStore.load())?.policy }
     var metadata = VolumeMetadata(
       volume: access.volume, epoch: .zero, pageSize: pageSize, extentPages: options.extentPages,
-      groupPages: groupPages, policy: options.policy.name, allocationLimit: options.allocationLimit)
+      groupPages: groupPages, policy: policy.name, allocationLimit: options.allocationLimit)
     metadata.isBeingCreated = true
     // A new volume gets this release's highest format level, unless the transport knows the cluster's level. Such a
     // transport reaches storage nodes on other machines, which may run an earlier release without the newest formats.
@@ -42,8 +44,8 @@ struct VolumeOpener: Sendable {
     let epoch: VolumeEpoch
     let first: GroupConfiguration
     do {
-      try options.policy.validate()
-      first = try options.policy.firstConfiguration(
+      try policy.validate()
+      first = try policy.firstConfiguration(
         group: ProtectionGroupID(0), over: access.topology, geometry: 1, proposedBy: VolumeEpoch(1))
     } catch {
       throw VolumeError(.invalidArgument, operation: "create", detail: "\(error)")
@@ -207,12 +209,13 @@ struct VolumeOpener: Sendable {
   ) throws(VolumeError) -> (metadata: VolumeMetadata, opened: OpenedVolume) {
     let (found, epoch) = try issueEpoch()
     var metadata = found
+    let policy: any ReplicationPolicy = self.policy(of: found)
     let limit = count ?? metadata.allocationLimit
     let excluded = DeclaredLosses.excluded(metadata: metadata.lostNodes, journals: [access.lostNodes()])
     let opened = try run(from: epoch, rebuild: driver) { epoch, opening in
       let topology = access.topology
       var rebuild = VolumeRecovery.Rebuild(
-        declaring: lost, excluded: excluded, policy: options.policy, topology: topology)
+        declaring: lost, excluded: excluded, policy: policy, topology: topology)
       rebuild.needsRecording = driver != nil
       var recovery = VolumeRecovery(
         volume: access.volume, epoch: epoch, instance: .instance(epoch.value), nodes: topology.map(\.node),
@@ -220,8 +223,8 @@ struct VolumeOpener: Sendable {
       recovery.voidsUnknownWriters = count == nil
       return recovery
     }
-    if let group = opened.groups.map(\.configuration).first(where: options.policy.requiresMoreCopies) {
-      throw raisedQuorum(over: group)
+    if let group = opened.groups.map(\.configuration).first(where: policy.requiresMoreCopies) {
+      throw raisedQuorum(of: policy, over: group)
     }
     metadata.epoch = opened.epoch
     return (metadata, opened)
@@ -259,11 +262,16 @@ struct VolumeOpener: Sendable {
     }
     return found
   }
+  /// Returns the policy of the options, or the volume's own if the options have the default that yields to it.
+  private func policy(of metadata: VolumeMetadata) -> any ReplicationPolicy {
+    options.policy.resolved { metadata.policy }
+  }
   private func checkOptions(against metadata: VolumeMetadata) throws(VolumeError) {
-    guard options.policy.name == metadata.policy else {
+    let policy: any ReplicationPolicy = self.policy(of: metadata)
+    guard policy.name == metadata.policy else {
       throw VolumeError(
         .invalidArgument, operation: "open",
-        detail: "the volume was created with policy '\(metadata.policy)', not '\(options.policy.name)'")
+        detail: "the volume was created with policy '\(metadata.policy)', not '\(policy.name)'")
     }
     guard access.limits.pageSize == metadata.pageSize else {
       throw VolumeError(
@@ -271,15 +279,15 @@ struct VolumeOpener: Sendable {
         detail: "the volume has a page size of \(metadata.pageSize) bytes, but the storage nodes use "
           + "\(access.limits.pageSize)")
     }
-    if let group = QuorumProbe.weakerGroup(than: options.policy, access, until: deadline) {
-      throw raisedQuorum(over: group)
+    if let group = QuorumProbe.weakerGroup(than: policy, access, until: deadline) {
+      throw raisedQuorum(of: policy, over: group)
     }
   }
-  private func raisedQuorum(over group: GroupConfiguration) -> VolumeError {
+  private func raisedQuorum(of policy: any ReplicationPolicy, over group: GroupConfiguration) -> VolumeError {
     VolumeError(
       .invalidArgument, operation: "open",
       detail:
-        "the policy '\(options.policy.name)' now has the quorums \(options.policy.rule(members: group.members)), but "
+        "the policy '\(policy.name)' now has the quorums \(policy.rule(members: group.members)), but "
         + "the volume keeps \(group.rule), so a commit could be on fewer copies than the policy requires",
       advice: "use the policy with which the volume was created, or restore a backup into a new volume")
   }
@@ -303,7 +311,7 @@ struct VolumeOpener: Sendable {
     // Only the volumes of a global database have a gate, and copy deltas are not replicated between Regions.
     configuration.logsCopyDeltas =
       options.gate == nil && Format.recordHeader.allows(RecordHeader.versionCopyDelta, at: level)
-    configuration.policy = options.policy
+    configuration.policy = policy(of: metadata)
     configuration.topology = access.topology
     configuration.repair = options.repair
     configuration.rotatesZones = access.hasRemoteNodes

@@ -19,7 +19,7 @@ public struct VolumeOptions: Sendable {
   /// The default follows the 10 GB of P18 §2.1.
   public var groupBytes = ByteCount.gibibytes(10)
   /// The replication policy, which determines the number of copies, their placement and the quorums.
-  public var policy: any ReplicationPolicy = AuroraPolicy()
+  public var policy: any ReplicationPolicy
   /// The LSN allocation limit (LAL): how many records the writer may issue beyond the volume durable LSN.
   ///
   /// The default follows P17 §4.2.1.
@@ -40,6 +40,8 @@ public struct VolumeOptions: Sendable {
   /// The number of deltas of a cached page after which the writer logs an image of it, or 0 for no limit.
   package var deltasPerImage: UInt8 = 200
 
-  /// Creates the default options: six copies in three zones, and protection groups of 10 GiB.
-  public init() {}
+  /// Creates the default options, with protection groups of 10 GiB.
+  ///
+  /// The default policy gives a new volume three full and three tail copies, and also opens one with six full copies.
+  public init(policy: any ReplicationPolicy = .standard) { self.policy = policy }
 }

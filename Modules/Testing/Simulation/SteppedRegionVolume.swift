@@ -107,6 +107,7 @@ final class SteppedRegionVolume: RegionVolume {
   private func open(voiding count: UInt64?) throws(VolumeError) {
     (process, waitingWrite, reads, epoch) = (nil, nil, [], epoch.next)
     var c = VolumeWriterConfiguration()
+    c.policy = AuroraPolicy()
     (c.pageSize, c.extentPages, c.groupPages) = (pageSize, UInt64(SimulatedRegionVolume.extentPages), 32)
     (c.cacheBytes, c.batchBytesMax, c.bytesInFlightMax, c.transactionBytesMax) = (
       8 * pageSize, 4 << 10, 32 << 10, 1 << 20

@@ -52,7 +52,7 @@
       let (layout, known) = (try VolumeLayout.load(from: objects), try metadata())
       // Refuse a different policy before any node starts. If that policy had more nodes, their objects would be created
       // in Ceph and never be used.
-      if let known, known.policy != policy.name {
+      if let known, known.policy != policy.resolved(existing: { known.policy }).name {
         throw .refusal(
           "\(options.address) was created with the policy '\(known.policy)', not '\(policy.name)'",
           "specify the policy that the volume was created with")

@@ -231,6 +231,25 @@ struct StartTests {
     }
   }
 
+  @Test("the shortcuts have the builder's default policy, and keep that of a volume with six full copies")
+  func policyOfTheShortcuts() async throws {
+    try await withDirectory { directory in
+      func policy(_ cluster: Cluster) async -> String {
+        let name = await cluster.status().replication
+        await cluster.stop()
+        return name
+      }
+      #expect(await policy(try await Cluster.inMemory("orders")) == "full-and-tail")
+      #expect(await policy(try await Cluster.start(ClusterConfiguration("orders") { Writer() })) == "full-and-tail")
+      #expect(await policy(try await Cluster.files("orders", at: directory + "/new")) == "full-and-tail")
+      let old = ClusterConfiguration("orders") { Storage(.files(at: directory + "/old"), replication: .aurora) }
+      try await Cluster.with(old) { _ = try await $0.writer.execute("CREATE TABLE t (n); INSERT INTO t VALUES (7)") }
+      let reopened = try await Cluster.files("orders", at: directory + "/old")
+      #expect(try await reopened.writer.rows("SELECT n FROM t")[0][0] == 7)
+      #expect(await policy(reopened) == "aurora")
+    }
+  }
+
   @Test("a storage node that is not opened at the start is in the events and in the status, with the reason")
   func unopenedNode() async throws {
     try await withDirectory { directory in

@@ -24,6 +24,7 @@ import Testing
   @Test func randomStatementsGiveTheSameResultsBesideAWriterAndStoppedNodes() async throws {
     let (count, seed) = (environment("BOREALIS_STATEMENTS", default: 3000), environment("SEED", default: UInt64(1)))
     try await withCluster {
+      Storage(.inMemory, replication: .aurora)
       Writer()
       Reader()
       ParallelQuery()

@@ -44,6 +44,8 @@ private struct Campaign {
       let (first, second) = (try engine(directory + "/a"), try engine(directory + "/b"))
       let tested: Cluster = try await Cluster.start(
         ClusterConfiguration("tested") {
+          // Commits must wait while any three nodes are stopped.
+          Storage(.inMemory, replication: .aurora)
           Engine(first)
           Writer()
           Reader()

@@ -35,7 +35,7 @@ struct CommandTests {
     let fleet = try StorageFleet.inMemory(
       configuration: StorageNodeConfiguration(chunkSize: 1 << 20, logLimit: 16 << 20))
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     defer { volume.close() }
     let hasEnded = Atomic(false)
     let isTold = Atomic(false)

@@ -121,7 +121,7 @@ final class Mounted {
     try Mounted.requireDevice()
     directory = try TemporaryDirectory()
     fleet = try StorageFleet.inMemory()
-    var shape = VolumeOptions()
+    var shape = VolumeOptions(policy: .aurora)
     // A volume that mends itself would end the waits that tests are about.
     shape.repair = nil
     if let allocationLimit { shape.allocationLimit = allocationLimit }

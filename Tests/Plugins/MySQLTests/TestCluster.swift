@@ -71,7 +71,9 @@
     /// Starts a writer, which creates the volume or fences the previous writer.
     func startWriter(_ name: InstanceIdentifier = "writer") async throws -> MySQLEngineInstance {
       let volume = try await onOwnThread { [fleet] () throws -> Volume in
-        if try fleet.metadataStore.load() == nil { return try Volume.create(on: fleet) }
+        if try fleet.metadataStore.load() == nil {
+          return try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
+        }
         return try Volume.open(on: fleet, timeoutMilliseconds: TestCluster.patience)
       }
       return try await start(name, on: .writer(volume), with: engine)

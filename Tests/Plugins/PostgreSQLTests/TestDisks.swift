@@ -39,7 +39,8 @@ final class TestDisks: Sendable {
   }
   /// Opens the volume, or makes it.
   func open(on fleet: StorageFleet) throws -> Volume {
-    try metadataStore.load() == nil ? try Volume.create(on: fleet) : try Volume.open(on: fleet)
+    try metadataStore.load() == nil
+      ? try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora)) : try Volume.open(on: fleet)
   }
 
   /// Cuts the power of all nodes: from now on nothing is written and nothing is synced.

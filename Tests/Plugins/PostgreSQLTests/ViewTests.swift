@@ -27,7 +27,7 @@ extension PostgreSQLTests {
         engine = try PostgreSQLEngine(at: directory, mounter: FUSEMounter(), options: options)
         let fleet = try StorageFleet.inMemory(configuration: nodes)
         self.fleet = fleet
-        let volume = try await blocking { try Volume.create(on: fleet) }
+        let volume = try await blocking { try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora)) }
         self.volume = volume
         let start = InstanceStart(
           cluster: "view", instance: "view-1", zone: ZoneID(0), capacity: capacity, storage: .writer(volume))

@@ -48,7 +48,8 @@ private final class Small {
         volume: VolumeID(7), topology: StorageFleet.topology(for: AuroraPolicy()),
         metadataStore: InMemoryMetadataStore(), configuration: nodes
       ) { place throws(StorageBackendError) in try Disk(disks[Int(place.node.value)], room: room) }
-    volume = former == nil ? try Volume.create(on: fleet) : try Volume.open(on: fleet)
+    volume =
+      former == nil ? try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora)) : try Volume.open(on: fleet)
     files = former == nil ? try VolumeFileSystem.format(on: volume) : try VolumeFileSystem.mount(volume)
     var options = SQLiteVFSOptions()
     (options.memoryBytesMax, options.freeBytesKept) = (1 << 20, freeBytesKept)

@@ -16,7 +16,7 @@ final class Instance {
   /// A new volume.
   convenience init(cache: ByteCount = .mebibytes(16), pageSize: Int = 8192) throws {
     let fleet = try StorageFleet.inMemory(configuration: StorageNodeConfiguration(pageSize: pageSize))
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.cacheBytes = cache
     let volume = try Volume.create(on: fleet, options: options)
     try self.init(fleet, volume, try VolumeFileSystem.format(on: volume))

@@ -43,7 +43,7 @@ struct WaitingTests {
       }
       return 1
     }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     let one = try Instance(fleet, volume, try VolumeFileSystem.format(on: volume, options: options))
     let (writer, reader) = (try one.raw(), try one.raw())
     try writer.execute("CREATE TABLE t (v); INSERT INTO t VALUES (1)")

@@ -63,7 +63,8 @@ private final class Machines {
   func faults(isEncrypted: Bool) throws {
     try TestNetwork.with(encrypted: isEncrypted) { network in
       let machines = try Machines(network)
-      let first = try Volume.create(on: try machines.access(), timeoutMilliseconds: 120_000)
+      let first = try Volume.create(
+        on: try machines.access(), options: VolumeOptions(policy: .aurora), timeoutMilliseconds: 120_000)
       defer { first.close() }
       try write(0..<200, to: first)
       for proxy in machines.proxies { proxy.play(.damage(oneIn: 40)) }

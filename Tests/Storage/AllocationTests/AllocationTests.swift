@@ -13,7 +13,7 @@ import Testing
       await #expect(processExitsWith: .success) {
         // Folding is not part of it: it begins where the machine is so busy that appends come to a halt.
         let fleet = try StorageFleet.inMemory(configuration: StorageNodeConfiguration(isCoalescing: false))
-        let volume = try Volume.create(on: fleet)
+        let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
         try AllocationTests.append(102_400, to: volume)
         #expect(borealis_allocations() > 1000, "nothing was counted")
         // A process that stands still sends its batches again, so the best of many short rounds counts. Each ends when

@@ -53,7 +53,7 @@ import Testing
       return access
     }
     private static var options: VolumeOptions {
-      var options = VolumeOptions()
+      var options = VolumeOptions(policy: .aurora)
       (options.extentPages, options.groupBytes, options.cacheBytes) = (16, ByteCount(64 * 512), ByteCount(16 * 512))
       return options
     }

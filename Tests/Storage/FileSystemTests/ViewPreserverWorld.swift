@@ -154,7 +154,7 @@ final class ViewPreserverWorld {
     let origin = Origin(space: InMemoryPageSpace(pageSize: ModeledFiles.pageSize))
     var access = fleet.access
     access.openInherited = { _ in origin }
-    let volume = try Volume.create(on: access)
+    let volume = try Volume.create(on: access, options: VolumeOptions(policy: .aurora))
     var first: any WritablePageSpace = volume
     if isClone { first = origin.space }
     var writer = ModeledFiles(files: try VolumeFileSystem.format(on: first, options: ModeledFiles.options))

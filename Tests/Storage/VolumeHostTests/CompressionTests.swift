@@ -19,7 +19,7 @@ import Testing
   @Test func compressedPagesAreReadAfterARestartAndKeepTheirSpaceReserved() async throws {
     let directory = try TemporaryDirectory()
     let fleet = try StorageFleet.files(at: directory.path)
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     let size = UInt64(Self.pages.count * volume.pageSize)
     #expect(try load(volume) < size / 10)
     volume.close()
@@ -44,7 +44,7 @@ import Testing
     access = VolumeAccess(
       volume: access.volume, topology: access.topology, transport: FixedLevel(level, base: access.transport),
       metadataStore: access.metadataStore, limits: access.limits)
-    let volume = try Volume.create(on: access)
+    let volume = try Volume.create(on: access, options: VolumeOptions(policy: .aurora))
     defer { volume.close() }
     let isPlain = try load(volume) > UInt64(Self.pages.count * volume.pageSize)
     #expect(isPlain == (level == 1))

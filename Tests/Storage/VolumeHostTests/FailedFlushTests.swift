@@ -47,7 +47,7 @@ struct FailedFlushTests {
       disks.withLock { $0.append(disk) }
       return disk
     }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [1]) })
     for disk in disks.withLock({ $0 }) { disk.fail() }
     let isDurable = Atomic(false)

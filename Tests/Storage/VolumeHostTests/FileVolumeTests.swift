@@ -10,12 +10,53 @@ struct FileVolumeTests {
     let directory = try TemporaryDirectory()
     for round in 1...5 {
       let fleet = try StorageFleet.files(at: directory.path)
-      let volume = round == 1 ? try Volume.create(on: fleet) : try Volume.open(on: fleet)
+      let volume =
+        round == 1 ? try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora)) : try Volume.open(on: fleet)
       for earlier in 1..<round { #expect(try volume.bytes(page(UInt64(earlier)))[0] == UInt8(earlier)) }
       try volume.waitUntilDurable(try volume.write { $0.write(page(UInt64(round)), at: 0, [UInt8(round)]) })
       volume.close()
       fleet.stop()
     }
+  }
+
+  @Test("the defaults create full and tail copies, and open a volume of six full copies under its own policy")
+  func defaultPolicy() throws {
+    for (options, name, full) in [(VolumeOptions(), "full-and-tail", 3), (VolumeOptions(policy: .aurora), "aurora", 6)]
+    {
+      let directory = try TemporaryDirectory()
+      var small = options
+      (small.extentPages, small.groupBytes) = (4, .kibibytes(64))
+      let first = try StorageFleet.files(at: directory.path, policy: options.policy)
+      let created = try Volume.create(on: first, options: small)
+      try created.waitUntilDurable(try created.write { $0.write(page(0), at: 0, [7]) })
+      created.close()
+      first.stop()
+
+      let fleet = try StorageFleet.files(at: directory.path)
+      defer { fleet.stop() }
+      let volume = try Volume.open(on: fleet)
+      defer { volume.close() }
+      #expect(try volume.bytes(page(0))[0] == 7)
+      #expect(try fleet.metadataStore.load()?.policy == name)
+      // The groups that the volume gains have the stored policy too.
+      for index in 1..<UInt64(40) {
+        try volume.waitUntilDurable(try volume.write { $0.write(page(index), at: 0, [1]) })
+      }
+      let groups = volume.configurations
+      #expect(groups.count > 2)
+      for group in groups { #expect(group.members.count { $0.kind == .full } == full) }
+    }
+  }
+
+  @Test("a policy that is named does not open a volume of another policy")
+  func namedPolicy() throws {
+    let fleet = try StorageFleet.inMemory()
+    defer { fleet.stop() }
+    try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora)).close()
+    let error = #expect(throws: VolumeError.self) {
+      try Volume.open(on: fleet, options: VolumeOptions(policy: .fullAndTail))
+    }
+    #expect(error?.code == .invalidArgument)
   }
 
   @Test("a directory that is in use is refused")
@@ -32,7 +73,7 @@ struct FileVolumeTests {
   func lostMetadata() throws {
     let directory = try TemporaryDirectory()
     let fleet = try StorageFleet.files(at: directory.path)
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [7]) })
     volume.close()
     fleet.stop()
@@ -54,7 +95,7 @@ struct FileVolumeTests {
     let directory = try TemporaryDirectory()
     let fleet = try StorageFleet.files(at: directory.path)
     defer { fleet.stop() }
-    try Volume.create(on: fleet).close()
+    try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora)).close()
     let path = directory.path + "/volume.lock"
     func mode() throws -> Int? {
       try FileManager.default.attributesOfItem(atPath: path)[.posixPermissions] as? Int
@@ -71,7 +112,7 @@ struct FileVolumeTests {
     let directory = try TemporaryDirectory()
     let fleet = try StorageFleet.files(at: directory.path, spares: 1)
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     for i in 0..<300 {
       try volume.waitUntilDurable(try volume.write { $0.write(page(UInt64(i)), at: 0, [UInt8(i % 251 + 1)]) })
     }
@@ -103,7 +144,7 @@ extension FileVolumeTests {
   func lostDisk(_ loss: Loss) throws {
     let directory = try TemporaryDirectory()
     var fleet = try StorageFleet.files(at: directory.path)
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [3]) })
     volume.close()
     fleet.stop()
@@ -134,7 +175,7 @@ extension FileVolumeTests {
   func zoneAndOneMore() throws {
     let directory = try TemporaryDirectory()
     var fleet = try StorageFleet.files(at: directory.path, spares: 6)
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     for i in 0..<100 {
       try volume.waitUntilDurable(try volume.write { $0.write(page(UInt64(i)), at: 0, [UInt8(i + 1)]) })
     }

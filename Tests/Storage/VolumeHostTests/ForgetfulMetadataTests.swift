@@ -59,7 +59,7 @@ struct ForgetfulMetadataTests {
     let metadataStore = PlainCoordinator()
     let disks = Disks()
     var fleet = try disks.fleet(metadataStore)
-    var volume = try Volume.create(on: fleet)
+    var volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try write(volume, 0..<5)
     let old = try metadataStore.load()
     for round in 1...3 as ClosedRange<UInt64> {
@@ -90,7 +90,7 @@ struct ForgetfulMetadataTests {
     let metadataStore = InMemoryCoordinatorOfThePast()
     let fleet = try Disks().fleet(metadataStore)
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try write(volume, 0..<5)
     volume.close()
     metadataStore.goBack()
@@ -123,7 +123,7 @@ struct ForgetfulMetadataTests {
     let metadataStore = PlainCoordinator()
     let disks = Disks()
     var fleet = try disks.fleet(metadataStore)
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try write(volume, 0..<5)
     for node in [0, 1] { fleet.stop(NodeID(UInt32(node))) }
     try write(volume, 5..<10)
@@ -153,7 +153,7 @@ struct ForgetfulMetadataTests {
     let metadataStore = PlainCoordinator()
     let disks = Disks()
     let first = try disks.fleet(metadataStore)
-    try Volume.create(on: first).close()
+    try Volume.create(on: first, options: VolumeOptions(policy: .aurora)).close()
     first.stop()
     for node in first.topology { disks.lose(node.node) }
     let fleet = try disks.fleet(metadataStore)
@@ -171,7 +171,7 @@ struct ForgetfulMetadataTests {
     let metadataStore = PlainCoordinator()
     for (disks, metadataStore) in [(mine, metadataStore), (theirs, PlainCoordinator())] {
       let fleet = try disks.fleet(metadataStore)
-      let volume = try Volume.create(on: fleet)
+      let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
       try write(volume, 0..<3)
       volume.close()
       fleet.stop()

@@ -20,7 +20,7 @@ struct FullDiskTests {
       return disk
     }
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [3]) })
     volume.close()
     for i in [0, 2, 3] { disks[i].setFull(true) }

@@ -209,7 +209,7 @@ struct HangingDiskTests {
         onFiles ? try FileStorageBackend(directory: path + "/\(place.node)") : InMemoryStorageBackend()
       return place.node == NodeID(0) ? HookedBackend(backend) { _, _ in disk.pass() } : backend
     }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [1]) })
     disk.setHanging(true)
     #expect(becomesTrue { disk.waiting > 0 })

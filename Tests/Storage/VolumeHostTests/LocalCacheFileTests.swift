@@ -27,7 +27,7 @@ struct LocalCacheFileTests {
   @Test func aDamagedFileNeverGivesAWrongPage() throws {
     let (disk, fleet) = (try TemporaryDirectory(), try StorageFleet.inMemory())
     defer { fleet.stop() }
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.cacheBytes = ByteCount(16 << 13)
     let volume = try Volume.create(on: fleet, options: options)
     defer { volume.close() }

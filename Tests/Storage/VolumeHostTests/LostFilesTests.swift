@@ -54,7 +54,7 @@ struct LostFilesTests {
     let directory = try TemporaryDirectory()
     let fleet = try StorageFleet.files(at: directory.path)
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     defer { volume.close() }
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [3]) })
     let log = FleetLog(fleet)
@@ -106,7 +106,7 @@ struct LostFilesTests {
     var fleet = try StorageFleet.files(at: directory.path)
     defer { fleet.stop() }
     let log = FleetLog(fleet)
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [3]) })
     let names = ["volume.meta", "volume.id", "nodes"]
     for name in names { try FileManager.default.removeItem(atPath: "\(directory.path)/\(name)") }
@@ -128,7 +128,7 @@ struct LostFilesTests {
     let directory = try TemporaryDirectory()
     var fleet = try StorageFleet.files(at: directory.path)
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [3]) })
     volume.close()
     fleet.stop()
@@ -142,7 +142,7 @@ struct LostFilesTests {
     let directory = try TemporaryDirectory()
     var fleet = try StorageFleet.files(at: directory.path)
     defer { fleet.stop() }
-    try Volume.create(on: fleet).close()
+    try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora)).close()
     fleet.stop()
     for name in ["log", "pages", "journal-a", "journal-b"] {
       truncate("\(Self.place(fleet.topology[2], in: directory))/\(name)", 0)

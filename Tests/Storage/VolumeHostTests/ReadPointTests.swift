@@ -40,7 +40,7 @@ struct ReadPointTests {
   @Test func aReaderThatIsClosedTellsItsWriter() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     defer { volume.close() }
     let (leaving, staying) = (try VolumeReaderHost(of: volume), try VolumeReaderHost(of: volume))
     defer { staying.close() }
@@ -57,7 +57,7 @@ struct ReadPointTests {
   @Test func whoShowsTheVolumeIsToldOfItsLossBeforeAReadFails() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try write(volume, 0..<4, 1)
     let reader = try VolumeReaderHost(of: volume)
     let told = Atomic(0)
@@ -80,7 +80,7 @@ struct ReadPointTests {
   @Test func aScanIsReadAheadAndKept() async throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     defer { volume.close() }
     try write(volume, 0..<Self.pages, 1)
     // As it was before: each page from storage, one after the other.
@@ -130,7 +130,7 @@ struct ReadPointTests {
   @Test func aViewFetchesOnlyTheOldVersionsOfChangedPagesInAnyOrder() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     defer { volume.close() }
     for index in UInt8(0)..<96 { try write(volume, [UInt64(index)], index + 1) }
     let reader = try VolumeReaderHost(of: volume)
@@ -153,7 +153,7 @@ struct ReadPointTests {
   @Test func aSmallCacheIsEnough() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     defer { volume.close() }
     try write(volume, 0..<600, 1)
     let reader = try VolumeReaderHost(of: volume, cacheBytes: .mebibytes(1))

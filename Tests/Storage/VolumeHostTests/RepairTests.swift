@@ -84,7 +84,7 @@ struct RepairTests {
     settings.zoneLostAfter = zoneLostAfter * 1_000_000
     settings.backAfter = 300_000_000
     settings.checkEvery = 50_000_000
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.repair = settings
     return options
   }

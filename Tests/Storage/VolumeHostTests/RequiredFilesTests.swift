@@ -22,7 +22,7 @@ struct RequiredFilesTests {
     let directory = try TemporaryDirectory()
     var fleet = try StorageFleet.files(at: directory.path)
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [3]) })
     for path in ["volume.id", "volume.meta"].map({ "\(directory.path)/\($0)" }) {
       let intact: Data = try Data(contentsOf: URL(fileURLWithPath: path))
@@ -70,7 +70,7 @@ struct RequiredFilesTests {
     let place: String = directory.path + "/volume"
     let (old, other) = (try StorageFleet.files(at: place), try StorageFleet.files(at: place + ".new"))
     defer { old.stop() }
-    try Volume.create(on: other).close()
+    try Volume.create(on: other, options: VolumeOptions(policy: .aurora)).close()
     other.stop()
     let identity: String = try String(contentsOfFile: place + ".new/volume.id", encoding: .utf8)
     for name in ["volume.id", "volume.meta"] { try #require(rename("\(place).new/\(name)", "\(place)/\(name)") == 0) }

@@ -24,7 +24,7 @@ import Testing
       ) { _ in InMemoryStorageBackend() }
       var access = fleet.access
       access.onNotice = { notice in notices.withLock { _ = $0.insert(notice) } }
-      return (fleet, access, try Volume.create(on: access))
+      return (fleet, access, try Volume.create(on: access, options: VolumeOptions(policy: .aurora)))
     })
     let old: [UInt8] = Self.randomPage().dropLast(2) + [1, 2]
     let new: [UInt8] = [0] + old.dropLast()

@@ -8,7 +8,7 @@ struct VolumeTests {
   func writeAndRead() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     let first = try volume.write {
       $0.write(page(3), at: 10, [1, 2, 3])
       $0.write(page(4), at: 0, [9])
@@ -34,7 +34,7 @@ struct VolumeTests {
   func asynchronous() async throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try await withThrowingTaskGroup(of: Void.self) { group in
       for client in 0..<16 {
         group.addTask {
@@ -56,7 +56,7 @@ struct VolumeTests {
   func cacheSurvives(isClosed: Bool) throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.cacheSurvives = true
     let old = try Volume.create(on: fleet, options: options)
     try old.waitUntilDurable(try old.write { for i in 0..<50 { $0.write(page(UInt64(i)), at: 0, [UInt8(i + 1)]) } })
@@ -75,7 +75,7 @@ struct VolumeTests {
   func fencing() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let old = try Volume.create(on: fleet)
+    let old = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try old.waitUntilDurable(try old.write { $0.write(page(1), at: 0, [7]) })
     let new = try Volume.open(on: fleet)
     #expect(new.epoch > old.epoch)
@@ -96,7 +96,7 @@ struct VolumeTests {
   func zoneLostAndOneMore() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     fleet.stopZone(ZoneID(2))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [1]) })
     fleet.stop(NodeID(0))
@@ -118,7 +118,7 @@ struct VolumeTests {
   func openingWithLosses() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [5]) })
     volume.close()
     for node in 0..<4 { fleet.stop(NodeID(UInt32(node))) }
@@ -134,7 +134,7 @@ struct VolumeTests {
   func readerOfAnEndedWriter() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     volume.close()
     #expect(throws: VolumeError.self) { try VolumeReaderHost(of: volume, timeoutMilliseconds: 600_000) }
   }
@@ -143,7 +143,7 @@ struct VolumeTests {
   func reader() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [1, 1]) })
     let reader = try VolumeReaderHost(of: volume)
     #expect(try reader.prefix(page(1), 2, pageSize: volume.metadata.pageSize) == [1, 1])
@@ -169,12 +169,12 @@ struct VolumeTests {
     odd.stop()
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.extentPages = 0
     #expect(throws: VolumeError.self) { try Volume.create(on: fleet, options: options) }
     let missing = #expect(throws: VolumeError.self) { try Volume.open(on: fleet) }
     #expect(missing?.code == .notFound)
-    let volume = try Volume.create(on: fleet)
+    let volume = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     let twice = #expect(throws: VolumeError.self) { try Volume.create(on: fleet) }
     #expect(twice?.code == .conflict)
     options = VolumeOptions()
@@ -202,6 +202,7 @@ struct VolumeTests {
     #expect(refusal?.code == .notFound)
     let volume = try Volume.create(on: fleet)
     #expect(volume.epoch > epoch)
+    #expect(try fleet.metadataStore.load()?.policy == "aurora")
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [1]) })
     // Whoever was interrupted, and goes on now, does no harm.
     #expect(throws: MetadataStoreError.self) { try fleet.metadataStore.finishCreation(at: epoch) }
@@ -215,7 +216,7 @@ struct VolumeTests {
   func droppedWithoutClosing() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
-    var volume: Volume? = try Volume.create(on: fleet)
+    var volume: Volume? = try Volume.create(on: fleet, options: VolumeOptions(policy: .aurora))
     var reader: VolumeReaderHost? = try volume.map { (volume) throws(VolumeError) in
       try VolumeReaderHost(of: volume)
     }
@@ -249,7 +250,7 @@ struct VolumeTests {
   func growth() throws {
     let fleet = try StorageFleet.inMemory(configuration: StorageNodeConfiguration(pageSize: 512))
     defer { fleet.stop() }
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.extentPages = 4
     options.groupBytes = ByteCount(512 * 16)
     let volume = try Volume.create(on: fleet, options: options)
@@ -267,7 +268,7 @@ struct VolumeTests {
   func discard() throws {
     let fleet = try StorageFleet.inMemory(configuration: StorageNodeConfiguration(pageSize: 512))
     defer { fleet.stop() }
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.extentPages = 4
     options.groupBytes = ByteCount(512 * 32)
     let volume = try Volume.create(on: fleet, options: options)

@@ -12,7 +12,11 @@ final class TestVolume {
     var spares = 0
     var pageSize = 512
     var network = Network()
-    var writer = VolumeWriterConfiguration()
+    var writer = {
+      var writer = VolumeWriterConfiguration()
+      writer.policy = AuroraPolicy()
+      return writer
+    }()
   }
   /// Chances in a thousand.
   struct Network {

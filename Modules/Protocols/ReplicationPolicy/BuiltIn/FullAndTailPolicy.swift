@@ -38,7 +38,7 @@ public struct FullAndTailPolicy: ReplicationPolicy {
 extension ReplicationPolicy where Self == FullAndTailPolicy {
   /// Three full and three tail copies.
   public static var fullAndTail: FullAndTailPolicy { FullAndTailPolicy() }
-  /// The default policy of a cluster.
+  /// The default policy of clusters and volumes.
   ///
   /// It is the same as `fullAndTail`, except that an existing volume that was created with `aurora`, the policy of six
   /// full segments, keeps that policy.
@@ -53,7 +53,8 @@ extension ReplicationPolicy {
   /// Returns `aurora` if this policy is `.standard` and the volume was created with `aurora`, and otherwise this
   /// policy.
   ///
-  /// `existing` returns the name of the volume's policy, or nil if there is no volume yet.
+  /// This is a migration: up to release 0.6.0, some defaults created volumes with `aurora`. `existing` returns the name
+  /// of the volume's policy, or nil if there is no volume yet.
   package func resolved(existing: () -> String?) -> any ReplicationPolicy {
     (self as? FullAndTailPolicy)?.isStandard == true && existing() == AuroraPolicy().name ? AuroraPolicy() : self
   }

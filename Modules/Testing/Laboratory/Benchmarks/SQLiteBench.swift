@@ -16,7 +16,7 @@ final class SQLiteBench {
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
     self.directory = directory
     fleet = try StorageFleet.files(at: directory + "/volume")
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.cacheBytes = .mebibytes(64)
     volume = try Volume.create(on: fleet, options: options)
     files = try VolumeFileSystem.format(on: volume)

@@ -9,7 +9,7 @@ enum CrashWorkload {
 
   /// Options with small protection groups, so that the two pages of a slot often lie in different groups.
   static var options: VolumeOptions {
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.extentPages = 16
     options.groupBytes = .kibibytes(256)
     options.cacheBytes = .mebibytes(1)

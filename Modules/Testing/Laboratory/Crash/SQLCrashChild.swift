@@ -131,7 +131,7 @@ struct SQLCrashChild: ParsableCommand {
 
   /// Options with short repair delays, so that some crashes occur during a repair.
   private static var volumeOptions: VolumeOptions {
-    var options = VolumeOptions()
+    var options = VolumeOptions(policy: .aurora)
     options.extentPages = 64
     options.firstExtentPages = 4
     options.groupBytes = .mebibytes(1)
