@@ -42,6 +42,22 @@ struct DeclaredLostTests {
     try volume.waitUntilDurable(try volume.write { $0.write(page(2), at: 0, [8]) })
   }
 
+  @Test("the nodes alone record the declaration if the metadata store cannot")
+  func plainStore() throws {
+    let (store, disks) = (ForgetfulMetadataTests.PlainCoordinator(), ForgetfulMetadataTests.Disks())
+    let fleet = try StorageFleet(
+      volume: VolumeID(7), topology: StorageFleet.topology(for: policy), metadataStore: store
+    ) { (placement) throws(StorageBackendError) in try disks.open(placement.node) }
+    defer { fleet.stop() }
+    let volume = try Volume.create(on: fleet, options: options)
+    try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [7]) })
+    volume.close()
+    for node in lost { fleet.stop(node) }
+    #expect(try fleet.declareLost(lost, policy: policy) == 3)
+    #expect(try store.load()?.lostNodes == [])
+    #expect(fleet.access.lostNodes() == lost)
+  }
+
   @Test("the metadata alone excludes the disks, and gets the declaration back from the nodes after a restore")
   func records() throws {
     let directory = try TemporaryDirectory()
