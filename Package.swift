@@ -624,7 +624,7 @@ let package = Package(
     .testTarget(
       name: "ClusterSeamTests",
       dependencies: [
-        "Borealis", "BorealisConformance", "BorealisMachines", "BorealisParsing", "BorealisSystem",
+        "Borealis", "BorealisCluster", "BorealisConformance", "BorealisMachines", "BorealisParsing", "BorealisSystem",
         "BorealisTestSupport", "BorealisTesting",
       ], path: "Tests/ControlPlane/ClusterSeamTests"),
     .testTarget(

@@ -1,7 +1,3 @@
-import BorealisCore
-import BorealisReplicationPolicy
-import BorealisWire
-
 // Whether a cluster would survive the loss of a machine. Everything here is a pure function of a status.
 extension ClusterStatus {
   private typealias Reason = FleetStatus.Reason
@@ -66,7 +62,7 @@ extension ClusterStatus {
   // MARK: Storage
 
   private func storageReason(without machine: String) -> Reason? {
-    guard let isCritical = redundancy?.criticalMachines?.contains(machine) ?? isCriticalByNodes(machine) else {
+    guard let isCritical = redundancy?.criticalMachines?.contains(machine) else {
       guard nodes.contains(where: { $0.machine == machine }) else { return nil }
       return Reason(
         component: "storage", isCertain: false,
@@ -76,31 +72,6 @@ extension ClusterStatus {
     return Reason(
       component: "storage", isCertain: true,
       message: "too few complete, current copies would remain for a quorum, so commits would stop")
-  }
-  /// Returns whether the loss of a machine would cost a quorum, judging only by the list of nodes.
-  ///
-  /// This is the fallback for a writer of release 0.2.0, which does not report `criticalMachines`. The result is nil
-  /// unless there is a writer, the policy is built in, and each node is meant to hold one copy of every protection
-  /// group.
-  private func isCriticalByNodes(_ machine: String) -> Bool? {
-    guard groups > 0, instances.contains(where: { $0.isWriter && $0.isAvailable }),
-      let policy = BuiltInPolicies.named(replication), nodes.count == policy.copies
-    else { return nil }
-    let places = nodes.indices.map { index in
-      let zone = nodes.firstIndex { $0.zone == nodes[index].zone } ?? 0
-      return NodePlacement(node: NodeID(UInt32(index)), zone: ZoneID(UInt8(clamping: zone)))
-    }
-    guard let group = try? policy.firstConfiguration(group: ProtectionGroupID(0), over: places, proposedBy: .zero)
-    else { return nil }
-    var remaining = MemberSet(rawValue: 0)
-    for (index, member) in group.members.enumerated() {
-      let node = nodes[Int(member.node.value)]
-      guard node.machine != machine, node.isRunning, node.trouble == nil, node.segments == groups,
-        node.lagRecords <= NodeMonitor.negligibleLag
-      else { continue }
-      remaining.formUnion(MemberSet(member: index))
-    }
-    return !group.isWriteQuorum(remaining) || !group.isReadQuorum(remaining)
   }
 
   // MARK: Failover

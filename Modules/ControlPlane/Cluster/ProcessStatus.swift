@@ -22,6 +22,9 @@ public struct ProcessStatus: Sendable, Codable, Hashable {
     (self.highestFormatLevel, self.droppedMessages) = (highestFormatLevel, droppedMessages)
   }
 
+  /// The kind and the name, such as "host db1".
+  package var title: String { name.isEmpty ? kind : "\(kind) \(name)" }
+
   /// The release of this process: the version number and, if the build was given one, `+` and the commit.
   public static let currentRelease = String(cString: borealis_release())
 }

@@ -27,10 +27,14 @@ extension HealthCheck {
     return [(nil, "only \(counts) copies of the data are available\(full)")]
   }
 
+  package static let releaseObsolete: Rule = Rule("release-obsolete", .warning) { _, seen in
+    seen.status.obsoleteProcesses.map { (nil, $0.description) }
+  }
+
   /// All rules for a cluster.
   package static let rules: [Rule] =
-    [notRunning, notResponding, checkFailed] + instanceRules + storageRules + backupRules + hostRules + fleetRules
-    + regionRules + databaseRules
+    [notRunning, notResponding, checkFailed, releaseObsolete] + instanceRules + storageRules + backupRules + hostRules
+    + fleetRules + regionRules + databaseRules
 
   /// The free disk space below which a storage node is about to reject writes, because its log cannot grow.
   private static let fullDiskBytes: UInt64 = 64 << 20
@@ -127,9 +131,7 @@ extension HealthCheck {
     nodeRule("damage-unrepaired", .critical, among: \.memberNodes) { _, node in node.unrepairedDamageProblem },
     copiesMissing,
     Rule("copies-unknown", .unknown) { _, seen in
-      problem(
-        if: seen.status.redundancy == nil,
-        "the copies were not counted, because no writer has the volume open or the cluster runs an earlier release")
+      problem(if: seen.status.redundancy == nil, "the copies were not counted, because no writer has the volume open")
     },
     nodeRule("storage-node-down", .warning) { _, node in
       node.isRunning ? nil : "is down" + (node.trouble.map { ": \($0)" } ?? "")

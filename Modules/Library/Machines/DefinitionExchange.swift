@@ -39,10 +39,8 @@ extension RPCEndpoint {
 extension ClusterHost {
   /// Sends a definition to the other hosts that can run the writer, and returns theirs.
   package func exchange(definition text: String) async -> [String] {
-    // A host whose report lacks `process` runs release 0.2.0, which has no cluster definition.
     let peers = watch.hosts.filter {
-      $0.report.state.name != name && $0.report.state.isCandidate && $0.report.process != nil
-        && link.rpc.transport.isListening($0.peer)
+      $0.report.state.name != name && $0.report.state.isCandidate && link.rpc.transport.isListening($0.peer)
     }
     return await link.rpc.exchange(HostRequest.definition(text), .host, with: peers.map(\.peer))
   }
@@ -66,7 +64,6 @@ extension RegionHost {
   package func exchange(definition text: String) async -> [String] {
     guard let record = replicator.view.state?.record else { return [] }
     let peers = record.members.filter { $0.name != name }.compactMap { watch.member($0.name, of: record) }
-      .filter { $0.report.process != nil }
     return await rpc.exchange(RegionRequest.definition(text), .region, with: peers.map(\.peer))
   }
 
@@ -81,7 +78,7 @@ extension RegionHost {
     let watch = RegionWatch(rpc)
     rpc.transport.dial(address)
     for _ in 0..<500 where watch.present.isEmpty { try? await Task.sleep(for: .milliseconds(20)) }
-    guard let other = watch.present.first, other.report.process != nil else { return nil }
+    guard let other = watch.present.first else { return nil }
     return await rpc.exchange(RegionRequest.definition(""), .region, with: [other.peer]).first.map {
       ($0, other.report.name)
     }

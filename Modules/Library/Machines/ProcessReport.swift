@@ -9,12 +9,12 @@ struct ProcessReport: Hashable, Sendable, Codable {
   struct Dropped: Hashable, Sendable, Codable {
     var peer: UInt64
     /// The release that the peer named in the handshake.
-    @Defaulted var release = ""
-    @Defaulted var count: UInt64 = 0
+    var release: String = ""
+    var count: UInt64 = 0
   }
   var release: String?
   var highestFormatLevel: Int?
-  @TolerantList var dropped: [Dropped] = []
+  var dropped: [Dropped] = []
   /// The time at which the process's certificate bundle expires, in seconds since 1970.
   var bundleExpiry: Int64?
 }
@@ -33,7 +33,7 @@ struct KnownProcess {
       highestFormatLevel: report?.highestFormatLevel ?? FormatLevel.first,
       droppedMessages: dropped.reduce(0) { $0 &+ $1.count })
   }
-  private var title: String { status.name.isEmpty ? status.kind : "\(status.kind) \(status.name)" }
+  private var title: String { status.title }
 
   /// One sentence for each peer whose messages this process drops, and one if its bundle expires soon.
   ///

@@ -21,19 +21,23 @@ package struct ParameterReport: Codable, Sendable {
     parameters = file.parameters ?? [:]
     localParameters = file.localParameters ?? [:]
   }
-  /// Reads the results of `operation(changing:)`.
+  /// Reads the results of `request`.
   package init(_ results: [String: String]) throws {
     self = try JSONDecoder().decode(Self.self, from: Data((results["report"] ?? "").utf8))
   }
 
   static let operationName = "parameters"
-  /// Returns the operation that applies `changes`, in which nil resets a parameter, and reports the parameters.
+  /// The operation that reports the parameters.
+  package static let request: ManagementOperation = ManagementOperation(operationName)
+  /// Returns the operation that applies `changes`, in which nil resets a parameter.
   package static func operation(changing changes: [String: String?]) -> ManagementOperation {
-    var arguments: [String: String] = [:]
-    for (name, value) in changes { arguments[(value == nil ? "reset " : "set ") + name] = value ?? "" }
-    return ManagementOperation(operationName, arguments: arguments)
+    var values: [String: String] = [:]
+    for (name, value) in changes {
+      values["parameters." + name.lowercased()] = value.map { StoredJSON.encode($0) } ?? "null"
+    }
+    return ManagedOperation.set(values)
   }
-  /// Converts the arguments of `operation(changing:)` to JSON values by setting, such as `parameters.work_mem`.
+  /// Converts the arguments that release 0.6.0 sends to JSON values by setting, such as `parameters.work_mem`.
   ///
   /// A parameter that is reset has the value `null`.
   static func changes(in arguments: [String: String]) throws(ManagementError) -> [String: String] {

@@ -3,29 +3,12 @@ import BorealisClusterDirectory
 
 /// The operations that `borealis serve` sends to the clusters that it manages; all of them are idempotent.
 package enum ManagedOperation {
-  static let (settingsName, masterUserName) = ("managed-settings", "managed-master-user")
+  static let masterUserName: String = "managed-master-user"
   static let (rebootName, eventsName) = ("managed-reboot", "managed-events")
 
   /// Changes settings, whose values are given as in `ClusterFile.values`, with `null` for a default.
   package static func set(_ values: [String: String]) -> ManagementOperation {
     ManagementOperation(SettingsService.operationName, arguments: values)
-  }
-  /// Returns an operation that gives a process of release 0.3.0, which lacks `set`, some of the named settings.
-  package static func formerOperation(setting names: [String], to file: ClusterFile) -> ManagementOperation? {
-    let parameters: [String] = names.compactMap { file.parameter(of: file.key(of: $0)) }
-    if !parameters.isEmpty {
-      return ParameterReport.operation(changing: Dictionary(parameters.map { ($0, file.parameters?[$0]) }) { $1 })
-    }
-    if names.contains("proxy") { return ProxyOperation.set(file.proxy, isChecked: false) }
-    if names.contains("allow") || names.contains("iamCredentials") {
-      return SecurityOperation.access(allow: file.allow, iamCredentials: file.iamCredentials)
-    }
-    let others: [String: String?] = [
-      "backupDays": file.backupDays.map(String.init), "storageTier": file.storageTier,
-      "readerScaling": file.readerScaling,
-    ]
-    guard names.contains(where: others.keys.contains) else { return nil }
-    return ManagementOperation(settingsName, arguments: others.compactMapValues(\.self))
   }
   /// Creates the master user and its database if they are missing, and sets the password unless it is nil.
   ///

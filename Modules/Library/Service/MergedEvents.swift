@@ -69,8 +69,7 @@ package struct MergedEvents: Codable, Sendable {
         merged.positions[name] = theirs.positions[name]
       } else if case .failure(let error) = result, error.reason == .unsupportedOperation {
         merged.omissions.append(
-          "the events of host \(name) are missing, because it is starting or runs an earlier release; run this "
-            + "command there")
+          "the events of host \(name) are missing, because it is starting; run this command there")
       } else {
         merged.omissions.append("the events of host \(name) are missing, because it did not answer")
       }

@@ -10,15 +10,6 @@ import Foundation
 package enum ProxyOperation {
   static let (setName, holdName, confirmLoginName) = ("set-proxy", "hold-proxy", "confirm-proxy-login")
   static let cancelName = "cancel-proxy-request"
-
-  /// Adds, changes or, for nil, removes the proxy.
-  ///
-  /// If `isChecked`, settings with which the proxy does not start on this host are refused.
-  package static func set(_ settings: ProxySettings?, isChecked: Bool = true) -> ManagementOperation {
-    var arguments = ["checked": "\(isChecked)"]
-    arguments["settings"] = settings.map { StoredJSON.encode($0) }
-    return ManagementOperation(setName, arguments: arguments)
-  }
 }
 
 #if Router

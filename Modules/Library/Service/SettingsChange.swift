@@ -21,13 +21,10 @@ public struct SettingsChange: Sendable, Equatable {
   /// - Parameters:
   ///   - directory: The cluster's directory.
   ///   - named: The settings to store even if they are unchanged here, because other hosts may have other values.
-  ///   - operation: Returns a management operation to send instead of the general one for settings, so that a cluster
-  ///     that runs an earlier release also understands the change.
   ///   - edit: Changes the settings.
   @discardableResult
   package init(
-    in directory: String, naming named: [String] = [], as operation: ((ClusterFile) -> ManagementOperation)? = nil,
-    _ edit: (inout ClusterFile) throws -> Void
+    in directory: String, naming named: [String] = [], _ edit: (inout ClusterFile) throws -> Void
   ) throws {
     let old = try ClusterFile.existing(in: directory)
     var new = old
@@ -47,7 +44,7 @@ public struct SettingsChange: Sendable, Equatable {
       throw ControlError("the backup settings cannot change while commits enter the spool; stop the cluster first")
     }
     let arguments = Dictionary(names.map { ($0, values[$0] ?? "null") }) { $1 }
-    let request = operation?(new) ?? ManagementOperation(SettingsService.operationName, arguments: arguments)
+    let request = ManagedOperation.set(arguments)
     let pending = listed(try ControlClient(directory: directory).perform(request)["pending"] ?? "")
     pendingRestart = try names.filter { name in
       try ClusterSetting.named(name).effect == .restart && new.changedNames(from: old).contains(name)

@@ -17,7 +17,8 @@ struct SettingsService: ClusterFeature {
 
   /// Registers the operation `set`, and the operations that each change particular settings.
   ///
-  /// Earlier releases send the operations for particular settings, so `set` cannot replace those.
+  /// This release changes settings only with `set`. The commands of release 0.6.0 also use `set-access`, `set-proxy`
+  /// and the arguments of `parameters`.
   func start(with hooks: inout ManagementService.Hooks) async {
     hooks.operations[Self.operationName] = { values, _ in
       // The API service learns from the cluster's status that a proxy does not start.
@@ -31,28 +32,13 @@ struct SettingsService: ClusterFeature {
       return ["report": StoredJSON.encode(await definition.parameterReport())]
     }
     hooks.operations[SecurityOperation.accessName] = { arguments, _ in
-      try DefinitionService.check(arguments, has: ["allow"], mayHave: ["iamCredentials"])
-      var values = arguments.mapValues { $0.isEmpty ? "null" : StoredJSON.encode($0) }
-      values["allow"] = arguments["allow"].map { $0 == "all" ? "null" : StoredJSON.encode(listed($0)) }
-      try await change(values)
+      try DefinitionService.check(arguments, has: ["allow"])
+      try await change(arguments.mapValues { $0 == "all" ? "null" : StoredJSON.encode(listed($0)) })
       return [:]
     }
     hooks.operations[ProxyOperation.setName] = { arguments, _ in
       try DefinitionService.check(arguments, has: ["checked"], mayHave: ["settings"])
-      // If the argument `checked` is false, a proxy that fails to start does not fail the request. The caller, such as
-      // the API service, learns of the failure from the cluster's status instead.
-      try await change(["proxy": arguments["settings"] ?? "null"], isChecked: arguments["checked"] == "true")
-      return [:]
-    }
-    hooks.operations[ManagedOperation.settingsName] = { arguments, cluster in
-      try DefinitionService.check(arguments, has: ["backupDays", "storageTier"], mayHave: ["readerScaling"])
-      var values = ["readerScaling": "null"].merging(arguments.mapValues { StoredJSON.encode($0) }) { $1 }
-      values["backupDays"] = arguments["backupDays"]
-      try await store(values)
-      try await cluster.removeScaledReaders()
-      try await definition.fileWriter.save(cluster)
-      try await listeners?.followChange()
-      try await definition.followChange()
+      try await change(["proxy": arguments["settings"] ?? "null"])
       return [:]
     }
     hooks.operations[BlueGreen.Listeners.operationName] = { arguments, cluster in
@@ -165,7 +151,7 @@ struct SettingsService: ClusterFeature {
     if onOtherHosts, let host = definition.deployment.host {
       let question = ManagementOperation(SecurityOperation.confirmAccessName, arguments: ["digest": await digest()])
       for (name, result) in await host.performOnOtherHosts(within: 20_000, { _ in question }) {
-        // A host of an earlier release cannot confirm the change, but still applies it within a second.
+        // A host that is starting cannot confirm the change, but still applies it.
         guard case .failure(let error) = result, error.reason != .unsupportedOperation else { continue }
         problems.append("host \(name) has not confirmed it: \(error)")
       }

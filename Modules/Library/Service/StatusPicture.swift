@@ -36,6 +36,7 @@ extension ClusterStatus {
       lines += (instance.differences ?? []).map { "  " + printable($0) }
     }
     lines += externalReplication.map { "  " + printable($0.statusLine) }
+    lines += obsoleteProcesses.map { "  \($0)" }
     lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + (resources?.lines ?? [])
     lines += localCacheLines() + [""]
     let areRemote = nodes.contains { $0.address != nil }

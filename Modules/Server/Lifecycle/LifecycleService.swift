@@ -139,10 +139,6 @@ public final class LifecycleService: Sendable {
     do { try feature.check(engine: engine, layout, from: .api) } catch {
       throw LifecycleError(.invalidCombination, nil, "Nothing was changed, because \(error).")
     }
-    // A leader of release 0.4.0 would drop what the catalog records about these features.
-    if [.globalDatabase, .blueGreen, .plugins].contains(feature), !catalog.areMachinesUpgraded {
-      throw LifecycleError(.invalidCombination, nil, "To use \(feature.rawValue), upgrade all machines first.")
-    }
   }
 
   /// Stops supervising the clusters, which keep running.

@@ -17,11 +17,7 @@ extension ServiceCheck {
 
   /// Adds the findings of a comparison of all readers to a report of `run`; blocks for about the timeout at most.
   package static func compareReaders(in directory: String, adding report: inout Report, timeout: Duration) {
-    guard let summary = report.summary else { return }
-    guard let clusters = report.comparedClusters else {
-      let message: String = "the service runs an earlier release, which cannot compare its readers; upgrade it"
-      return report.findings.append(HealthCheck.readerNotCompared.finding(message))
-    }
+    guard let summary = report.summary, let clusters = report.comparedClusters else { return }
     let deadline: ContinuousClock.Instant = .now + min(timeout, .days(7))
     var leader: LeaderClient?
     for cluster in clusters {

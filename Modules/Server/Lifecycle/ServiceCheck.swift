@@ -11,7 +11,7 @@ package struct ServiceCheck: Sendable {
     package var findings: [HealthCheck.Finding]
     /// What was checked, or nil if the service did not answer.
     package var summary: String?
-    /// The clusters whose readers a command can compare; nil from release 0.5.0.
+    /// The clusters whose readers a command can compare; nil if the service is obsolete or did not answer.
     var comparedClusters: [ComparedCluster]?
   }
 
@@ -34,7 +34,7 @@ package struct ServiceCheck: Sendable {
       problems.append("Machine \(machine.record.name) has only \(ByteCount(free)) of free disk space; \(remedy)")
     }
     return problems.map { HealthCheck.machineProblem.finding($0, subject: machine.record.name) }
-      + (machine.findings ?? [])
+      + (machine.findings ?? []) + (machine.obsoleteProcess.map { [$0.finding] } ?? [])
   }
 
   /// Describes the hosts that a message of a cluster names.
@@ -141,10 +141,7 @@ extension ServiceCheck {
     let (result, done): (Guarded<Report>, ThreadSignal) = (Guarded(silence), ThreadSignal())
     _ = WorkerThread("service check") {
       let report: Report
-      do { report = try ask(in: directory, limits) } catch {
-        let isDown: Bool = (error as? LifecycleError)?.code == .unavailable
-        report = Report(findings: [(isDown ? HealthCheck.noLeader : HealthCheck.checkFailed).finding("\(error)")])
-      }
+      do { report = try ask(in: directory, limits) } catch { report = Report(findings: [finding(for: error)]) }
       result.withLock { $0 = report }
       done.raise()
     }
@@ -152,14 +149,35 @@ extension ServiceCheck {
     return result.withLock { $0 }
   }
   private static func ask(in directory: String, _ limits: HealthCheck) throws -> Report {
-    if let leader = try LeaderClient(directory: directory) { return try leader.check(limits) }
-    return try ask(in: directory, ["limits": StoredJSON.encode(limits)])
+    guard let leader = try LeaderClient(directory: directory) else {
+      var report: Report = try ask(in: directory, ["limits": StoredJSON.encode(limits)])
+      if report.comparedClusters == nil { report.findings.append(ObsoleteProcess("`borealis serve`").finding) }
+      return report
+    }
+    // An obsolete leader does not name the obsolete machines, and may not know the request at all.
+    func obsolete() -> [HealthCheck.Finding] {
+      leader.reports.recent().map(\.report).sorted { $0.machine.name < $1.machine.name }
+        .compactMap { ObsoleteProcess("machine \($0.machine.name)", release: $0.release)?.finding }
+    }
+    var report: Report
+    do { report = try leader.check(limits) } catch { report = Report(findings: [finding(for: error)]) }
+    if report.comparedClusters == nil { report.findings += obsolete() }
+    return report
+  }
+  private static func finding(for error: any Error) -> HealthCheck.Finding {
+    let isDown: Bool = (error as? LifecycleError)?.code == .unavailable
+    return (isDown ? HealthCheck.noLeader : HealthCheck.checkFailed).finding("\(error)")
   }
   /// Sends a request to a service on one machine; blocks.
   static func ask<Value: Decodable>(in directory: String, _ arguments: [String: String]) throws -> Value {
     let request: String = StoredJSON.encode(ControlRequest("check", arguments))
     guard let line = try? platform.deliver(request, to: socketFolder(in: directory)).first else {
-      throw LifecycleError(.unavailable, nil, "`borealis serve` does not run in \(directory), or runs as another user")
+      // A service before release 0.5.0 has no socket, so it cannot be told from one that is not running.
+      let advice: String =
+        Files.exists(socketFolder(in: directory))
+        ? "" : "; if it runs a release before 0.5.0, stop it and start it with this release"
+      throw LifecycleError(
+        .unavailable, nil, "`borealis serve` does not run in \(directory), or runs as another user\(advice)")
     }
     guard case .done(let text) = try decode(line) as ControlReply else {
       throw ControlError("the service replied \(line)")
@@ -169,4 +187,8 @@ extension ServiceCheck {
   private static func decode<Value: Decodable>(_ text: String) throws -> Value {
     try JSONDecoder().decode(Value.self, from: Data(text.utf8))
   }
+}
+
+extension ObsoleteProcess {
+  fileprivate var finding: HealthCheck.Finding { HealthCheck.releaseObsolete.finding(description) }
 }

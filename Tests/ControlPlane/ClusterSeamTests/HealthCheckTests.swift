@@ -16,6 +16,7 @@ import Testing
     let status = """
       {"identifier": "shop", "engine": "sqlite", "replication": "aurora", "epoch": 1, "vdl": 9, "groups": 1,
        "instances": [\(instance("writer")), \(instance("reader"))], "endpoints": [], "failovers": [],
+       "release": "0.6.0",
        "nodes": [{"identifier": "n0", "zone": "a", "isRunning": true, "segments": 1, "usedBytes": 1, "lagRecords": 3,
          "lagMilliseconds": 0, "diskFreeBytes": 2000000000, "diskTotalBytes": 10000000000}],
        "redundancy": {"requiredCopies": 6, "availableCopies": 6, "hasWriteQuorum": true},
@@ -107,6 +108,7 @@ import Testing
       ("backup-disabled", { $0.status.backup?.place = nil }), ("backup-gap", { $0.status.backup?.gaps = 1 }),
       ("backup-damaged", { $0.status.backup?.problems = ["a snapshot is damaged"] }),
       ("definition-problem", { $0.clusterFileProblem = "invalid JSON" }),
+      ("release-obsolete", { $0.status.release = "0.5.0+1821.d8bf3f08" }),
       ("backup-stalled", { $0.status.backup?.trouble = "denied" }),
       ("backup-not-restorable", { $0.status.backup?.earliest = nil }),
       ("backup-behind", { $0.now += 300 * Self.second }), ("backup-unverified", { $0.status.backup?.verifiedAt = nil }),

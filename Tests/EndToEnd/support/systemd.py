@@ -11,7 +11,6 @@ case "$1 $3" in
 "show --property=MainPID") cat "$UNITS/$4" ;;
 "show --property=ExecStart") echo "{ path=$UNITS/../borealis ; argv[]=borealis }" ;;
 restart*) shift 2; echo "$@" >"$UNITS/request"; mv "$UNITS/request" "$UNITS/restart" ;;
-"daemon-reload ") ;;
 *) exit 1 ;;
 esac
 """

@@ -22,7 +22,7 @@ import Testing
        "groups": 1, "endpoints": [], "failovers": [], "nodes": [\(nodes.joined(separator: ","))],
        "instances": [{"identifier": "w", "role": "writer", "state": "available", "zone": "a", "size": "",
          "memoryBytes": 0, "tier": 1, "connections": 0, "connectionsMax": 1, "commits": 0, "commitNanoseconds": 0,
-         "queries": 0}],
+         "queries": 0}], "release": "0.6.0",
        "redundancy": {"requiredCopies": 6, "availableCopies": 6, "hasWriteQuorum": true, "criticalMachines": []}}
       """
     var fleet = FleetStatus(controllers: [], etcdMembers: [])
@@ -85,18 +85,8 @@ import Testing
     }
     #expect(apart == "a:host")
   }
-  @Test func theCopiesOfAnEarlierReleaseAreCountedFromItsNodes() throws {
-    func earlier(_ change: (inout ClusterStatus) -> Void) throws -> String {
-      try lacks { facts in
-        facts.status.redundancy = nil
-        change(&facts.status)
-      }
-    }
-    #expect(try earlier { _ in } == "")
-    #expect(try earlier { $0.nodes[5].isRunning = false } == "a:storage b:storage")
-    #expect(try earlier { $0.nodes[0].trouble = "it is no copy yet" } == "b:storage c:storage")
-    #expect(try earlier { $0.nodes[1].lagRecords = 400_000_000 } == "a:storage c:storage")
-    #expect(try earlier { $0.instances = [] } == "a:storage? b:storage? c:storage?")
+  @Test func copiesThatWereNotCountedAreUncertain() throws {
+    #expect(try lacks { $0.status.redundancy = nil } == "a:storage? b:storage? c:storage?")
   }
   @Test func theHealthCheckUsesTheVerdict() throws {
     func findings(_ change: (inout Facts) -> Void) throws -> [HealthCheck.Finding] {

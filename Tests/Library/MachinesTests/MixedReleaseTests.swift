@@ -6,27 +6,27 @@ import Testing
 
 @testable import BorealisMachines
 
-/// `Tests/EndToEnd/Upgrade/mixed.py` runs the real release 0.2.0.
-///
-/// These tests cover reports that no release sends yet.
+/// `Tests/EndToEnd/Upgrade/mixed.py` runs the real release 0.6.0, and these tests cover earlier and later ones.
 @Suite("Reports of other releases") struct MixedReleaseTests {
   private func decoded<Report: Decodable>(_ text: String, as _: Report.Type) throws -> Report {
     try JSONDecoder().decode(Report.self, from: Data(text.utf8))
   }
 
-  @Test("Only the fields that identify the sender are required") func missingFields() throws {
+  @Test("The reports of release 0.2.0 decode, so that its processes are named instead of being taken for failed")
+  func obsoleteReports() throws {
     let host = try decoded(
-      #"{"state":{"name":"a"},"number":1,"startedAt":2,"instances":[{"name":"i","role":"reader"}],"writer":{"epoch":3}}"#,
-      as: HostReport.self)
-    #expect(host.state.reachesQuorum && host.state.isCandidate && host.state.duty != .failed)
-    #expect(host.instances.map(\.name) == ["i"] && host.writer?.epoch == 3 && host.sessions.isEmpty)
+      #"{"state":{"name":"a"},"number":1,"startedAt":2,"instances":[],"sessions":[]}"#, as: HostReport.self)
     let machine = try decoded(
-      #"{"zone":"a","nodes":[{"number":1,"running":{"segments":[{"group":4}]}}]}"#, as: MachineState.self)
-    #expect(machine.nodes.first?.running?.segments.map(\.group) == [4] && !machine.hasWriter)
+      """
+      {"zone":"a","hasWriter":true,"hosts":[],"nodes":[{"number":1,"running":{"promisedEpoch":1,"isFull":false,
+       "pageBytes":0,"damageFound":0,"damageRepaired":0,"segments":[{"group":4,"scl":9,"usedBytes":1}]}}]}
+      """, as: MachineState.self)
+    #expect(machine.nodes.first?.running?.segments.map(\.group) == [4])
     let region = try decoded(
-      #"{"name":"eu","address":"a:1","cluster":"c","engine":"e","pageSize":1,"number":2,"secondaries":{"us":{}}}"#,
-      as: RegionReport.self)
-    #expect(region.secondaries["us"]?.isConnected == false && region.epoch == 0)
+      """
+      {"name":"eu","address":"a:1","cluster":"c","engine":"e","pageSize":1,"number":2,"epoch":1,"vdl":9,
+       "secondaries":{},"areCommitsWaiting":false,"sessions":[]}
+      """, as: RegionReport.self)
     let controller = try decoded("{}", as: ControlReport.self)
     for report in [host.process, machine.process, region.process, controller.process] {
       let status = KnownProcess("host", "a", peer: .instance(1), report).status
@@ -38,19 +38,21 @@ import Testing
     let host = try decoded(
       """
       {"later":[1],"state":{"name":"a","duty":"mirrors","later":{}},"number":1,"startedAt":2,
-       "instances":[{"name":"p","role":"proxy"},{"name":"w","role":"writer","later":1}],
-       "process":{"release":"0.9.0","highestFormatLevel":4,"later":null}}
+       "instances":[{"name":"w","role":"writer","zone":0,"isAvailable":true,"isDraining":false,"run":1,
+         "connections":0,"later":1}],"sessions":[],
+       "process":{"release":"0.9.0","highestFormatLevel":4,"dropped":[],"later":null}}
       """, as: HostReport.self)
     #expect(host.state.duty == .changes && host.instances.map(\.name) == ["w"])
     #expect(host.process == ProcessReport(release: "0.9.0", highestFormatLevel: 4))
-    #expect(try decoded(#"{"zone":"a","later":1}"#, as: MachineState.self).zone == "a")
+    let machine = #"{"zone":"a","nodes":[],"hasWriter":false,"hosts":[],"later":1}"#
+    #expect(try decoded(machine, as: MachineState.self).zone == "a")
     #expect(try decoded(#"{"reason":"r","later":1}"#, as: ControlReport.self).reason == "r")
     let region = try decoded(
       #"{"name":"eu","address":"a:1","state":"later","bytesSent":0}"#, as: GlobalStatus.Region.self)
     #expect(region.state == .changing && region.release == nil)
   }
 
-  @Test("A report with default values still has every field that release 0.2.0 requires") func requiredFields() throws {
+  @Test("A report with default values still has every field that its decoder requires") func requiredFields() throws {
     func keys(_ value: some Encodable) throws -> Set<String> {
       Set(try #require(JSONSerialization.jsonObject(with: Data(value.json)) as? [String: Any]).keys)
     }

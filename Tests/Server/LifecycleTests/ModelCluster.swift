@@ -12,6 +12,8 @@ struct ModelCluster {
   var network: ManagedNetwork?
   var isRunning = false
   var wasKilled = false
+  /// The release that the process reports.
+  var release: String? = ProcessStatus.currentRelease
   /// The rules that a plan has broken.
   var violations: [String] = []
 
@@ -40,7 +42,7 @@ struct ModelCluster {
     }
     return ClusterStatus(
       identifier: "c", engine: "postgresql", replication: "aurora", epoch: 1, vdl: 1, groups: 1, instances: instances,
-      nodes: [], endpoints: [], failovers: [])
+      nodes: [], endpoints: [], failovers: [], release: release)
   }
 
   /// Applies a step; if it `isInterrupted`, the directory and the process change but the catalog does not.

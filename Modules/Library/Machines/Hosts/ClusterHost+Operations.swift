@@ -29,8 +29,6 @@ extension ClusterHost {
         guard SystemClock.now.nanoseconds(since: other.at) < FailureDetector.silence else {
           return .failure(ManagementError(.failed, "host \(host) is unreachable"))
         }
-        // A host whose report lacks `process` runs release 0.2.0, which supports no `ManagementOperation`.
-        guard other.report.process != nil else { return .failure(.unsupported(operation, by: "host \(host)")) }
         do throws(ManagementError) {
           return .success(try await self.send(operation, to: other, while: { SystemClock.now < deadline }))
         } catch { return .failure(error) }

@@ -2,6 +2,9 @@ import Borealis
 import BorealisLeadership
 
 /// The heartbeat that a host broadcasts to other hosts and failover controllers, ten times a second and on each change.
+///
+/// A report that does not decode is dropped, so its sender appears to have failed. A new field of this or any other
+/// report must therefore be optional: Swift's synthesized decoder requires a field even if it has a default value.
 struct HostReport: Hashable, Sendable, Codable {
   struct Address: Hashable, Sendable, Codable {
     var host: String
@@ -13,26 +16,26 @@ struct HostReport: Hashable, Sendable, Codable {
   struct Instance: Hashable, Sendable, Codable {
     var name: String
     var role: InstanceRole
-    @Defaulted var zone: UInt8
-    @Defaulted var isAvailable: Bool
-    @Defaulted var isDraining: Bool
+    var zone: UInt8
+    var isAvailable: Bool
+    var isDraining: Bool
     /// A number that changes whenever the instance's engine is restarted.
-    @Defaulted var run: UInt64
+    var run: UInt64
     var address: Address?
-    @Defaulted var connections: Int
+    var connections: Int
     /// True for a reader that lags too much for the reader endpoint, and otherwise nil.
     var isStale: Bool?
     /// True for a new reader that is warming its cache, and otherwise nil.
     var isWarming: Bool?
     /// True for a reader whose data is known to differ from the writer's, and otherwise nil.
     ///
-    /// `isStale` is then true as well, so that hosts of release 0.5.0 prefer other readers.
+    /// `isStale` is then true as well.
     var differs: Bool?
   }
   /// The epoch, VDL and address of a writer that accepts connections.
   struct Writer: Hashable, Sendable, Codable {
     var epoch: UInt32
-    @Defaulted var vdl: UInt64
+    var vdl: UInt64
     var address: Address?
     /// A number that changes when the readers must attach again although `epoch` stays the same.
     ///
@@ -54,9 +57,7 @@ struct HostReport: Hashable, Sendable, Codable {
   /// The listening address, or nil for an application that only makes outgoing connections.
   var address: String?
   /// The instances that the host runs.
-  ///
-  /// Decoding leaves out an instance whose role this release does not know, so no endpoint routes to that instance.
-  @TolerantList var instances: [Instance] = []
+  var instances: [Instance] = []
   var writer: Writer?
   var region: Region?
   /// What the readers of other hosts follow instead of `writer` while this host has a secondary Region's volume open.
@@ -70,7 +71,7 @@ struct HostReport: Hashable, Sendable, Codable {
   /// The IDs of the SQL sessions that this host has open on other hosts.
   ///
   /// The host that serves a session closes it when its ID is no longer in this list.
-  @Defaulted var sessions: [UInt64] = []
+  var sessions: [UInt64] = []
   /// Why the engine would refuse to start a writer on this host.
   var writerObstacle: String?
   var process: ProcessReport?
@@ -133,7 +134,7 @@ enum HostRequest: Sendable, Codable {
   case lastFailover
   /// A request for the receiver's management service.
   case manage(ManagementRequest)
-  /// An operation for the receiver's management service; release 0.2.0 does not know it, and sends an empty reply.
+  /// An operation for the receiver's management service.
   case perform(ManagementOperation)
   /// Offers the writer's host a superuser password that the database accepts, to replace its outdated password file.
   case password(String)

@@ -82,7 +82,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
         var statistics = StorageNodeStatistics()
         (statistics.isFull, statistics.pageBytes) = (running.isFull, running.pageBytes)
         (statistics.damageFound, statistics.damageRepaired) = (running.damageFound, running.damageRepaired)
-        (statistics.messagesMalformed, statistics.scrub) = (running.messagesMalformed, running.scrub)
+        (statistics.messagesMalformed, statistics.scrub) = (running.messagesMalformed ?? 0, running.scrub)
         statistics.copy = running.copy
         (statistics.diskBytes, statistics.uncoalescedBytes) = (running.diskBytes, running.uncoalescedBytes)
         (statistics.indexBytes, statistics.memoryLimitBytes) = (running.indexBytes, running.memoryLimitBytes)

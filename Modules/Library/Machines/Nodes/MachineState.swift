@@ -32,13 +32,14 @@ struct MachineState: Equatable, Sendable, Codable {
     var trouble: String?
   }
   struct Running: Equatable, Sendable, Codable {
-    @Defaulted var promisedEpoch: UInt32
-    @Defaulted var isFull: Bool
-    @Defaulted var pageBytes: UInt64
-    @Defaulted var damageFound: UInt64
-    @Defaulted var damageRepaired: UInt64
-    @Defaulted var messagesMalformed: UInt64
-    @Defaulted var segments: [Segment]
+    var promisedEpoch: UInt32
+    var isFull: Bool
+    var pageBytes: UInt64
+    var damageFound: UInt64
+    var damageRepaired: UInt64
+    /// Nil from release 0.2.0, whose report has to stay decodable; see `ObsoleteProcess`.
+    var messagesMalformed: UInt64?
+    var segments: [Segment]
     var scrub: ScrubReport?
     var copy: CopyProgress?
     var log: NodeLogPosition?
@@ -53,22 +54,22 @@ struct MachineState: Equatable, Sendable, Codable {
   }
   struct Segment: Equatable, Sendable, Codable {
     var group: UInt32
-    @Defaulted var scl: UInt64
-    @Defaulted var usedBytes: UInt64
+    var scl: UInt64
+    var usedBytes: UInt64
   }
   var zone: String
   /// Nil until the machine has been assigned to a volume.
   var membership: Membership?
-  @Defaulted var nodes: [Node] = []
+  var nodes: [Node] = []
   /// The size of the disk and its free space, or nil if they are unknown.
   var totalBytes: UInt64?
   var freeBytes: UInt64?
   /// Whether nodes are running, but their storage backend does not measure free space.
   var isUnmeasurable: Bool { freeBytes == nil && nodes.contains { $0.running != nil } }
   /// Whether a writer of the volume is connected.
-  @Defaulted var hasWriter = false
+  var hasWriter = false
   /// The listening addresses of the hosts that have recently reported to this machine.
-  @Defaulted var hosts: [String] = []
+  var hosts: [String] = []
   var process: ProcessReport?
   var alerts: [StorageAlert]?
   /// A value that identifies the user's key, with which the nodes' data keys are wrapped; nil without encryption.
@@ -108,22 +109,14 @@ enum MachineRequest: Sendable, Codable {
   /// The receiver grants each generation only once, so that no two disks get the same node IDs.
   case grant(volume: String, machine: Int, generation: Int)
   /// Lists the group configurations of the machine's nodes.
-  ///
-  /// A machine that runs release 0.2.0 does not know this request, and sends an empty reply.
   case listGroups
   /// Starts a node, or stops it as `kill -9` would.
   case run(node: UInt32, isRunning: Bool)
   /// Raises the active format level of the volume.
-  ///
-  /// A machine that runs release 0.2.0 does not know this request, and sends an empty reply.
   case raiseFormatLevel(Int, volume: String)
   /// Checks that the machine can use an encryption key, and changes nothing.
-  ///
-  /// A machine that runs release 0.2.0 does not know this request, and sends an empty reply.
   case checkKey(VolumeKey)
   /// Asks for the state of a node's scrubber, and first starts a fast scrub if `starts` is set.
-  ///
-  /// A machine whose reports lack `ScrubReport.isUnverified` does not know this request, and sends an empty reply.
   case scrub(node: UInt32, starts: Bool)
 }
 

@@ -9,10 +9,10 @@ import BorealisTCP
 struct RegionReport: Sendable, Codable {
   /// A secondary, as its primary sees it.
   struct Secondary: Sendable, Codable {
-    @Defaulted var isConnected: Bool
-    @Defaulted var isComparing: Bool
+    var isConnected: Bool
+    var isComparing: Bool
     var lagMilliseconds: Double?
-    @Defaulted var bytesSent: UInt64
+    var bytesSent: UInt64
   }
   let name: String
   /// The addresses of the Region's hosts, separated by commas.
@@ -34,16 +34,16 @@ struct RegionReport: Sendable, Codable {
   /// The identity of the global database that the Region requests to join.
   var joining: UInt64?
   /// The epoch and the VDL of the open volume on which replication runs, or 0 if there is none.
-  @Defaulted var epoch: UInt32 = 0
-  @Defaulted var vdl: UInt64 = 0
+  var epoch: UInt32 = 0
+  var vdl: UInt64 = 0
   /// The writer, if this Region is the primary and the writer is available or is finishing its transactions.
   var writer: HostReport.Instance?
-  @Defaulted var secondaries: [String: Secondary] = [:]
-  @Defaulted var areCommitsWaiting = false
+  var secondaries: [String: Secondary] = [:]
+  var areCommitsWaiting = false
   /// The SQL sessions that this Region has opened on the primary for write forwarding.
   ///
   /// The primary closes a session when it is no longer listed here.
-  @Defaulted var sessions: [UInt64] = []
+  var sessions: [UInt64] = []
   /// The Region's current problem, if any; the property cannot be renamed, because its name is a JSON key.
   var trouble: String?
   var process: ProcessReport?

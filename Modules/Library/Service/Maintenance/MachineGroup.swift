@@ -17,6 +17,8 @@ package struct MachineGroup {
     /// Whether the machine runs the writer or the last reader of a multi-host cluster, and the status of that cluster.
     package var (runsWriter, runsLastReader): (Bool, Bool) = (false, false)
     var status: ClusterStatus?
+    /// The processes that a rolling upgrade cannot start from.
+    package var obsolete: [ObsoleteProcess] = []
 
     package init(machine: String, obstacles: [String], shortfalls: [String]) {
       (self.machine, self.obstacles, self.shortfalls) = (machine, obstacles, shortfalls)
@@ -45,6 +47,7 @@ package struct MachineGroup {
         machine: machine.name, obstacles: check.obstacles(toStopping: machine), shortfalls: shortfalls)
       (found.outages, found.status) = (check.outages(besides: machine), check.status)
       (found.runsWriter, found.runsLastReader) = (check.runsWriter(machine), check.runsLastReader(machine))
+      found.obsolete = check.status.obsoleteProcesses
       return found
     }
   }

@@ -3,8 +3,6 @@ import BorealisClusterDirectory
 import Foundation
 
 /// Decides whether a machine may be taken down, from two observations of the cluster that are a second apart.
-///
-/// The checks use only facts that release 0.2.0 reports, so that they also work during an upgrade from that release.
 package struct MaintenanceCheck {
   private let earlier: ClusterStatus
   package let status: ClusterStatus
@@ -37,9 +35,8 @@ package struct MaintenanceCheck {
   }
   /// The reasons why the cluster would not keep working without `machine`.
   package func obstacles(toStopping machine: FleetStatus.Machine) -> [String] {
-    // Release 0.2.0 does not report where its failover controllers run, so it can be uncertain whether stopping the
-    // machine stops a controller. Such an uncertain loss is ignored, because neither commits nor planned failovers need
-    // a controller.
+    // It can be unknown on which machine a failover controller runs. Such an uncertain loss is ignored, because neither
+    // commits nor planned failovers need a controller.
     let reasons = machine.loss.reasons.filter { $0.isCertain || $0.component != "controller" }.map(\.message)
     guard reasons.isEmpty else { return reasons }
     let isSecondary = global.map { $0.primary != $0.region } ?? false
@@ -57,10 +54,7 @@ package struct MaintenanceCheck {
     guard let fleet = status.fleet else { return [] }
     let machines = fleet.machines.filter { !$0.isReachable && $0.address != machine?.address }
     let hosts = fleet.hosts.filter { !$0.isReachable && $0.machine != machine?.address }
-    // Release 0.2.0 reports an unreachable host only as a message with this wording.
-    let reported = (status.hostTroubles ?? []).filter { $0.contains("has not been heard for") }
     return machines.map { "machine \($0.name) is unreachable" } + hosts.map { "host \($0.name) is unreachable" }
-      + reported
   }
   /// Whether the writer runs on `machine`.
   package func runsWriter(_ machine: FleetStatus.Machine) -> Bool {

@@ -1,6 +1,5 @@
 import Borealis
 import BorealisClusterDirectory
-import BorealisMachines
 import BorealisSystem
 
 // Upgrades a single-process Region by restarting it, so that it runs the installed release of Borealis.
@@ -23,7 +22,7 @@ extension RollingUpgrade {
       return "Region \(name) already runs release \(target)."
     }
     try wait(until: "this Region could be stopped", observe) { check throws(ControlError) in
-      try services.outdated().isEmpty ? [] : prepare(check, name, file)
+      try services.outdated().isEmpty ? [] : prepare(check, name)
     }
     try restart()
     try wait(until: "this Region had caught up", observe) { check throws(ControlError) in try resume(check, name) }
@@ -32,8 +31,7 @@ extension RollingUpgrade {
   }
 
   /// Makes this Region a secondary that may stop, or returns why it may not stop yet.
-  private func prepare(_ check: MaintenanceCheck, _ name: String, _ file: ClusterFile) throws(ControlError) -> [String]
-  {
+  private func prepare(_ check: MaintenanceCheck, _ name: String) throws(ControlError) -> [String] {
     let obstacles = check.obstacles(toStoppingRegion: name)
     guard obstacles.isEmpty, let global = check.global else { return obstacles }
     let isPrimary = global.primary == name
@@ -44,11 +42,8 @@ extension RollingUpgrade {
     }
     let pending = predecessors.compactMap { region -> String? in
       guard region.state == .following else { return "Region \(region.name) is not following the primary" }
-      do throws(MachinesError) {
-        let release = try ProcessStatus.release(
-          ofRegionAt: region.address, cluster: file.identifier, security: file.security(in: directory))
-        return release == target ? nil : "Region \(region.name) goes first, and still runs release \(release)"
-      } catch { return "Region \(region.name) is unreachable: \(error)" }
+      guard let release = region.release else { return "Region \(region.name) is unreachable" }
+      return release == target ? nil : "Region \(region.name) goes first, and still runs release \(release)"
     }
     guard pending.isEmpty, isPrimary else { return pending }
     do { try Files.write("\(global.generation + 1)\n", to: switchbackPath, mode: 0o644) } catch {

@@ -8,8 +8,8 @@ import Foundation
 /// Restarts this machine's systemd services with the installed release, when the cluster can run without them.
 ///
 /// A maintenance lock in etcd lets only one machine restart at a time. The running processes may be as old as release
-/// 0.2.0, so an upgrade sends only requests that this old release understands. Every step is derived from the current
-/// state, so a run that was interrupted continues when it is repeated. All calls block.
+/// 0.6.0, so an upgrade sends only requests that they understand. Every step is derived from the current state, so a
+/// run that was interrupted continues when it is repeated. All calls block.
 package struct RollingUpgrade {
   let directory: String
   let services: SystemdServices
@@ -24,6 +24,7 @@ package struct RollingUpgrade {
     -> String
   {
     let file: ClusterFile? = try ClusterFile.load(from: directory)
+    if file != nil { try refuseObsoleteProcesses(in: directory) }
     guard group != nil || file?.region != nil else {
       throw ControlError(
         "\(directory) is neither a host of a multi-host cluster nor a Region, so no other machine can take over; "
@@ -43,12 +44,22 @@ package struct RollingUpgrade {
         "\(directory) is not run by \(services.units[0]); restart its processes yourself, when `borealis maintenance` "
           + "allows it")
     }
-    try services.reload()
     let upgrade = RollingUpgrade(
       directory: directory, services: services, target: try services.installedRelease(),
       waiting: ProgressWait(timeout: timeout))
     if let group { return try upgrade.upgradeMachine(of: group) }
     return try upgrade.upgradeRegion(ClusterFile.existing(in: directory))
+  }
+
+  /// Throws if the cluster in a directory responds, and has a process that is too old for a rolling upgrade.
+  private static func refuseObsoleteProcesses(in directory: String) throws(ControlError) {
+    let probe: HealthProbe = HealthProbe(directory: directory, timeout: .seconds(10), awaitsTransitions: false)
+    if case .observed(let seen) = probe.observe() { try refuse(seen.status.obsoleteProcesses) }
+  }
+  private static func refuse(_ obsolete: [ObsoleteProcess]) throws(ControlError) {
+    guard let first = obsolete.first else { return }
+    let others: String = obsolete.dropFirst().map(\.title).joined(separator: ", ")
+    throw ControlError("nothing was changed, because \(first)" + (others.isEmpty ? "" : ". Do the same for \(others)"))
   }
 
   // MARK: Steps
@@ -99,10 +110,7 @@ package struct RollingUpgrade {
     func observe() throws(ControlError) -> MachineGroup.Condition { try group.observe(nil) }
     let lock: MaintenanceLock = group.lock
     let first = try wait(until: "this machine's host responded", observe) { _ in [] }
-    if target == FormatLevel.firstRelease, let level = first.status?.formatLevel, level > FormatLevel.first {
-      throw ControlError(
-        "release \(target) is installed, but the cluster runs at format level \(level); install a later release again")
-    }
+    try Self.refuse(first.obsolete)
     let own = MaintenanceLock.Holder(machine: first.machine, until: nil)
     var holdsLock = false
     try wait(until: "this machine could be stopped", observe) { check throws(ControlError) in
@@ -167,6 +175,7 @@ package struct RollingUpgrade {
 
   /// Raises the format level to the highest one of this release, and returns a summary.
   package static func finish(in directory: String, file: ClusterFile) throws -> String {
+    try refuseObsoleteProcesses(in: directory)
     guard file.nodes != nil else {
       _ = try ControlClient(directory: directory).perform(SecurityOperation.raiseFormatLevel)
       return "The cluster runs at format level \(FormatLevel.supported). Earlier releases can no longer open it."
@@ -174,7 +183,6 @@ package struct RollingUpgrade {
     let (check, level) = (try MaintenanceCheck(observing: directory), FormatLevel.supported)
     let older = (check.status.processes ?? []).filter { $0.highestFormatLevel < level }
     var obstacles = check.outages(besides: nil) + older.map { "\($0.title) runs release \($0.release)" }
-    if check.status.processes == nil { obstacles.append("this machine runs release \(FormatLevel.firstRelease)") }
     if let holder = try MaintenanceLock(file, in: directory)?.holder() { obstacles.append(holder.description) }
     let wasFinished = (check.status.formatLevel ?? FormatLevel.first) >= level
     guard !wasFinished else { return "The cluster already runs at format level \(check.status.formatLevel ?? level)." }
@@ -188,8 +196,4 @@ package struct RollingUpgrade {
       security: file.security(in: directory))
     return "The cluster runs at format level \(level). Releases that do not support this level can no longer join it."
   }
-}
-
-extension ProcessStatus {
-  fileprivate var title: String { name.isEmpty ? kind : "\(kind) \(name)" }
 }

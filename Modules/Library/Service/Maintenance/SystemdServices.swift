@@ -36,8 +36,6 @@ struct SystemdServices {
     }
     return found
   }
-  /// Makes systemd reload the unit files, because the package of release 0.2.0 does not do so when it is installed.
-  func reload() throws(ControlError) { _ = try Self.run(["systemctl", "daemon-reload"]) }
   /// Queues the restarts, which systemd completes even if this process ends, in the order that the unit files specify.
   func restart(_ units: [String]) throws(ControlError) {
     _ = try Self.run(["systemctl", "restart", "--no-block"] + units)

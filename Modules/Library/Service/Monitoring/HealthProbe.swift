@@ -73,7 +73,6 @@ package struct HealthProbe: Sendable {
         Thread.sleep(forTimeInterval: 0.25)
         seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)
       }
-      if let file { seen.status.describeEarlierFleet(file, in: directory) }
       // If the file is unreadable, the stricter rules for other clusters apply.
       seen.isInService = (try? ManagedNetwork.load(from: directory))?.service != nil
       if file == nil { seen.clusterFileProblem = fileProblem }

@@ -34,16 +34,6 @@ package enum SecurityOperation {
     (arguments["overlap"], arguments["interval"]) = (overlapSeconds.map(String.init), intervalSeconds.map(String.init))
     return ManagementOperation(rotateSecretName, arguments: arguments, runsOnWriterHost: true)
   }
-  /// Replaces the allow-list, the networks from which clients may connect; nil allows all networks.
-  package static func allow(_ networks: [String]?) -> ManagementOperation {
-    ManagementOperation(accessName, arguments: ["allow": networks?.joined(separator: ",") ?? "all"])
-  }
-  /// Replaces the allow-list and the file with the access keys for IAM database authentication.
-  package static func access(allow networks: [String]?, iamCredentials: String?) -> ManagementOperation {
-    var operation = allow(networks)
-    operation.arguments["iamCredentials"] = iamCredentials ?? ""
-    return operation
-  }
   /// Raises the format level of a cluster whose storage nodes run in its own process.
   package static let raiseFormatLevel = ManagementOperation("raise-format-level")
 }

@@ -34,8 +34,7 @@ enum ReplicationNotice {
     var status: ClusterStatus = first
     while true {
       if let found = status.instances.lazy.compactMap(\.externalReplication).first { return found }
-      // A process of an earlier release never reports.
-      guard status.release == ProcessStatus.currentRelease, .now < deadline else { return nil }
+      guard .now < deadline else { return nil }
       Thread.sleep(forTimeInterval: 0.1)
       try client.ask(ControlRequest(.status), within: timeoutSeconds) { if case .status(let now) = $0 { status = now } }
     }

@@ -26,11 +26,7 @@ struct StatusCommand: ParsableCommand {
     let client = try ControlClient(directory: directory)
     repeat {
       try client.ask(ControlRequest(.status), within: 2 * ControlClient.patience) { reply in
-        guard case .status(var status) = reply else { return }
-        // Release 0.2.0 reports neither its release number nor the machines of its hosts, so the machines are inferred.
-        if status.release == nil, let file = try? ClusterFile.load(from: directory) {
-          status.describeEarlierFleet(file, in: directory)
-        }
+        guard case .status(let status) = reply else { return }
         if json {
           let encoder = JSONEncoder()
           encoder.outputFormatting = [.sortedKeys]

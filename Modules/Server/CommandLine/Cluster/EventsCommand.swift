@@ -38,8 +38,7 @@ struct EventsCommand: ParsableCommand {
         guard error.code == .refused else { throw ControlError(error.description) }
         // A refusal after earlier replies means that the host is stopping, which ends `--follow` without an error.
         if last != nil { return true }
-        printToStderr(
-          "warning: only the events of this host are shown, because it is starting or runs an earlier release")
+        printToStderr("warning: only the events of this host are shown, because it is starting")
         return false
       }
       guard let events = MergedEvents(results) else {

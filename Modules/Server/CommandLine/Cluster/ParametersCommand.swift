@@ -73,10 +73,9 @@ struct ParametersCommand: ParsableCommand {
     }
     guard ControlClient.isRunning(directory) else { return try show(try changeFile(changes), nil, changes) }
     let client = try ControlClient(directory: directory)
-    if action == .reset {
-      noteUnset(changes, try ParameterReport(client.perform(ParameterReport.operation(changing: [:]))))
-    }
-    let report = try ParameterReport(client.perform(ParameterReport.operation(changing: changes)))
+    if action == .reset { noteUnset(changes, try ParameterReport(client.perform(ParameterReport.request))) }
+    if !changes.isEmpty { _ = try client.perform(ParameterReport.operation(changing: changes)) }
+    let report = try ParameterReport(client.perform(ParameterReport.request))
     var status: ClusterStatus?
     try client.ask(ControlRequest(.status)) { if case .status(let found) = $0 { status = found } }
     try show(report, status, changes)

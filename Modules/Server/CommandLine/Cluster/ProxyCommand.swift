@@ -124,7 +124,7 @@ struct ProxyCommand: ParsableCommand {
     try ControlClient.checkIsNotManaged(directory, insteadUse: "create-db-proxy")
     try known.require(.proxy)
     let new = try change(known.proxy)
-    try SettingsChange(in: directory, as: { ProxyOperation.set($0.proxy) }, { $0.proxy = new })
+    try SettingsChange(in: directory, naming: ["proxy"]) { $0.proxy = new }
     guard !ControlClient.isRunning(directory) else { return try show(directory) }
     print(
       new.map { "The proxy will listen on port \($0.port) when the cluster starts." } ?? "The cluster has no proxy.")

@@ -68,6 +68,7 @@ extension LeaderClient {
     print(table(header, rows.map { $0.map(printable) }).joined(separator: "\n"))
     for problem in status.machines.flatMap(\.problems) + (status.peerProblems ?? []) { print(printable(problem)) }
     for finding in status.machines.flatMap({ $0.findings ?? [] }) { print(printable(finding.message)) }
+    for process in status.obsoleteProcesses { print(printable(process.description)) }
     let lists: [(title: String, clusters: [String])] = [
       ("These clusters lack a copy", status.degraded),
       ("These clusters have not confirmed their copies recently", status.unconfirmed ?? []),

@@ -36,7 +36,7 @@ struct AllowCommand: ParsableCommand {
     if !networks.isEmpty || none || all {
       try ControlClient.checkIsNotManaged(directory, insteadUse: "authorize-db-security-group-ingress")
       file.allow = try changed(file.allow)
-      try SettingsChange(in: directory, as: { SecurityOperation.allow($0.allow) }, { $0.allow = file.allow })
+      try SettingsChange(in: directory, naming: ["allow"]) { $0.allow = file.allow }
     }
     guard let list = file.allow else { return print("Clients may connect from all networks.") }
     print("Clients may connect from the cluster's own machines" + (list.isEmpty ? " only." : ", and from:"))

@@ -24,11 +24,8 @@ package struct BranchRequest: Sendable {
     throws(LifecycleError)
   {
     // A machine that does not respond is no obstacle, because no earlier release serves the branch too soon.
-    let machines = supervisor.driver?.status(of: catalog, countsClusters: false).machines ?? []
-    if let other = machines.first(where: { $0.release != nil && $0.release != ProcessStatus.currentRelease }) {
-      throw LifecycleError(
-        .invalidCombination, nil,
-        "Machine \(other.record.name) runs another release. To create a branch, upgrade all machines first.")
+    if let process = supervisor.driver?.status(of: catalog, countsClusters: false).obsoleteProcesses.first {
+      throw LifecycleError(.invalidCombination, nil, "No branch was created, because \(process).")
     }
     (cluster.parameterGroup, cluster.securityGroups) = (parent.parameterGroup, parent.securityGroups)
     cluster.pendingPassword = ServerDirectories.randomPassword()

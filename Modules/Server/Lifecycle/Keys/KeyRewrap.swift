@@ -182,7 +182,6 @@ struct KeyRewrap {
         taught.insert(cluster.id)
       } catch {
         // Until a later attempt succeeds, `due(among:_:)` leaves the sources as they are, and gives that as the reason.
-        if (error as? ManagementError)?.reason == .unsupportedOperation { taught.insert(cluster.id) }
       }
     }
   }

@@ -34,8 +34,10 @@ extension ServiceStatus {
       reasons.append("not every zone has an etcd member")
     }
     let isLast: Bool = !others.contains { $0.record.state == .active }
-    return MachineGroup.Condition(
+    var found: MachineGroup.Condition = MachineGroup.Condition(
       machine: own.record.name, obstacles: reasons + (isLast ? ["all other machines are drained"] : []),
       shortfalls: reasons + own.problems)
+    found.obsolete = obsoleteProcesses
+    return found
   }
 }

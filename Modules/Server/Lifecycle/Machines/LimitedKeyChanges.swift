@@ -14,14 +14,9 @@ extension LimitedKeyFile.Change {
       try store(in: directory, caller: caller, audit: AuditTrail(ofServiceIn: directory)) {}
       return true
     }
-    if case .add = self {
-      // A leader of an earlier release would drop the file.
-      let release: String = ProcessStatus.currentRelease
-      if let other = try leader.status().machines.first(where: { $0.release ?? release != release }) {
-        throw ControlError(
-          "no key was added, because machine \(other.record.name) does not run release \(release); upgrade all "
-            + "machines first")
-      }
+    // An obsolete leader would drop the file.
+    if case .add = self, let process = try leader.status().obsoleteProcesses.first {
+      throw ControlError("no key was added, because \(process)")
     }
     guard case .done = try leader.ask(.change(.changeLimitedKeys(self, caller: caller))) else {
       throw ControlError("the service has no leader that is ready, so nothing was changed; try again")

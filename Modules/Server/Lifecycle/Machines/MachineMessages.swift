@@ -190,6 +190,8 @@ package struct MachineStatus: Codable, Equatable, Sendable {
   package var findings: [HealthCheck.Finding]?
   /// Whether the machine fails to provide copies that other machines provide; nil if the leader runs release 0.5.0.
   var lacksCopies: Bool?
+  /// The machine's agent, if it responds and is obsolete.
+  var obsoleteProcess: ObsoleteProcess? { release.flatMap { ObsoleteProcess("machine \(record.name)", release: $0) } }
 }
 
 /// The state of a service on several machines.
@@ -205,6 +207,9 @@ package struct ServiceStatus: Codable, Equatable, Sendable {
   package var peerProblems: [String]?
   /// The names of the keys that clusters use, which a leader must have; nil if the leader runs release 0.5.0.
   var keyNames: [String]?
+
+  /// The machines that respond and are obsolete.
+  package var obsoleteProcesses: [ObsoleteProcess] { machines.compactMap(\.obsoleteProcess) }
 }
 
 enum MachineRequest: Codable, Sendable {

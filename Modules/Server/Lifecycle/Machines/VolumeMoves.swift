@@ -127,7 +127,7 @@ extension Catalog {
     guard let report = view.report(of: target.name), report.canWrite else {
       return "\(name) does not respond or cannot write; repair it, or choose another one"
     }
-    guard report.largestVolumes != nil else { return "\(name) runs release \(report.release); upgrade it first" }
+    if let process = ObsoleteProcess(name, release: report.release) { return process.description }
     let key: String? = clusters.first { $0.placement?.volume == placement.volume }?.keyName.flatMap { keys?[$0] }
     if let key, MachineComparison(machines.compactMap { view.report(of: $0.name) }).lacksKey(key, on: target.name) {
       return "\(name) cannot use the cluster's key; `borealis check` shows why"
@@ -173,14 +173,7 @@ extension LeaderClient {
   package func moveVolume(of cluster: String, from source: String, to target: String?, onProgress: (String) -> Void)
     throws
   {
-    // An agent or a leader of an earlier release would not understand the request.
-    let known: [MachineStatus] = try status().machines
-    let older: [MachineReport] = reports.recent().map(\.report).filter { report in
-      report.largestVolumes == nil && known.contains { $0.record.name == report.machine.name }
-    }
-    if let first = older.first {
-      throw ControlError("machine \(first.machine.name) runs release \(first.release); upgrade all machines first")
-    }
+    if let process = try status().obsoleteProcesses.first { throw ControlError(process.description) }
     var shown: [String] = []
     try request(
       .moveVolume(cluster: cluster, from: source, to: target), poll: .awaitMove(cluster: cluster, from: source)

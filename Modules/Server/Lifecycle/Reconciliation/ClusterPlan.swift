@@ -172,6 +172,8 @@ struct ClusterPlan {
     // production addresses, which take effect at a restart. It must leave before that restart, because clients of those
     // addresses expect to write.
     if needsProcess, hasToLeaveDeployment, !seen.failing.contains(.deployment) { return [.leaveDeployment] }
+    // An obsolete process may lack what `needsRestart` compares, so it runs until a user stops it.
+    if needsProcess, needsRestart, !status.obsoleteProcesses.isEmpty { return snapshots }
     guard needsProcess, !needsRestart else { return snapshots.isEmpty ? [.stop] : snapshots }
     var steps = record.isRecovering == true ? [ClusterStep.confirmRecovery] : []
     guard target.staysUp else { return steps + snapshots }
@@ -260,10 +262,7 @@ struct ClusterPlan {
   var settingChanges: [ClusterStep.Subject: [String: String]] {
     guard let file = seen.file, case let wanted = target.settingsApplied(to: file), wanted != file else { return [:] }
     let values: [String: String] = wanted.values
-    // A process of a release before 0.6.0 would refuse the scrub period, and the other changes along with it.
-    let release: [Int] = (seen.status?.release ?? "").split(separator: ".").prefix(2).compactMap { Int($0) }
-    let unknown: String? = release.lexicographicallyPrecedes([0, 6]) ? TaggedSettings.scrubDays : nil
-    return wanted.changedNames(from: file).filter { $0 != unknown }.reduce(into: [:]) { changes, name in
+    return wanted.changedNames(from: file).reduce(into: [:]) { changes, name in
       let subject: ClusterStep.Subject =
         name.hasPrefix("parameters.") ? .parameters : name == "proxy" ? .proxy : .settings
       changes[subject, default: [:]][name] = values[name] ?? "null"

@@ -23,6 +23,7 @@ final class ClusterWorker: Sendable {
     var lastEvent: UInt64
     var network: String
     var hasReportedUnreadableFile: Bool = false
+    var reportedProcesses: Set<ObsoleteProcess> = []
     /// Whether a machine has reported a change of the cluster's hosts.
     var isOutdated = false
     var window: (times: ClosedRange<UInt64>?, until: ContinuousClock.Instant)?
@@ -171,12 +172,19 @@ final class ClusterWorker: Sendable {
     observing.withLock { _ in
       let seen = supervisor.views?.observe(id) ?? observeDirectory(record)
       let failed = (seen.status?.instances ?? []).filter { $0.knownState == .failed }.map(\.identifier)
+      if let status = seen.status { report(status.obsoleteProcesses, of: record) }
       state.withLock { [seen] state in
         state.failedSince = Dictionary(failed.map { ($0, state.failedSince[$0] ?? platform.now) }) { first, _ in first }
         (state.seen, state.seenAt) = (seen, platform.now)
         state.seen?.failedInstances.formUnion(state.failedSince.filter { platform.now - $0.value > .seconds(60) }.keys)
       }
       if seen.status != nil { importEvents(of: record) }
+    }
+  }
+  /// Adds an event for each obsolete process, once.
+  private func report(_ obsolete: [ObsoleteProcess], of record: ClusterRecord) {
+    for process in obsolete where state.withLock({ $0.reportedProcesses.insert(process).inserted }) {
+      supervisor.log.add("The cluster keeps running, but \(process)", "maintenance", of: record)
     }
   }
   private func observeDirectory(_ record: ClusterRecord) -> ClusterObservation {

@@ -27,12 +27,11 @@ struct StepRunner {
     case .setUpDatabase where record.needsCleaning: try cleanBranch()
     case .setUpDatabase, .setPassword: if try admit() { try setUpMasterUser() }
     case .finishImport: try finishImport()
-    case .set(_, let values): try set(values)
+    case .set(_, let values): try process.perform(ManagedOperation.set(values))
     case .forgetRegion(let name): try process.send(.global(.detach(name)))
     case .setNames:
       try target.network.save(in: directory)
-      // Clusters of earlier releases do not support this operation. A failure can be ignored, because the operation
-      // only makes the cluster read the saved file sooner.
+      // A failure can be ignored, because the operation only makes the cluster read the saved file sooner.
       _ = try? process.perform(ManagedOperation.names)
     case .recordVersion(let version): try update { $0.engineVersion = version }
     case .addInstance(let instance):
@@ -65,15 +64,6 @@ struct StepRunner {
     case .leaveDeployment: try leaveDeployment()
     case .perform(let command): try perform(command)
     case .abandon(let command): try finish(command, failure: "the cluster is not running")
-    }
-  }
-
-  private func set(_ values: [String: String]) throws {
-    do { try process.perform(ManagedOperation.set(values)) } catch let error as ManagementError {
-      guard error.reason == .unsupportedOperation, let file = plan.seen.file.map(target.settingsApplied),
-        let former = ManagedOperation.formerOperation(setting: values.keys.sorted(), to: file)
-      else { throw error }
-      try process.perform(former)
     }
   }
 

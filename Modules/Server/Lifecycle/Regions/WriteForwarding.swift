@@ -10,10 +10,9 @@ package enum WriteForwarding: String, Sendable {
     let isWanted: Bool = cluster.forwardsWrites ?? true
     var applied: [Bool] = hosts.map { $0.forwardsWrites ?? true }
     if let seen, let status = seen.status {
-      // A process of a release before 0.6.0 always forwards, and the file of a peer's cluster is not observed.
-      let release: [Int] = (status.release ?? "").split(separator: ".").prefix(2).compactMap { Int($0) }
+      // An obsolete process always forwards, and the file of a peer's cluster is not observed.
       let written: Bool = seen.network.map { $0.forwardsWrites ?? true } ?? isWanted
-      applied.append(written || release.lexicographicallyPrecedes([0, 6]))
+      applied.append(written || ObsoleteProcess(cluster.identifier, release: status.release) != nil)
     }
     let isApplied: Bool = applied.allSatisfy { $0 == isWanted }
     self = isWanted ? (isApplied ? .enabled : .enabling) : (isApplied ? .disabled : .disabling)

@@ -64,10 +64,7 @@ package struct TransferClient {
 
   /// Returns where a snapshot is stored; `region` is needed only if several Regions have one of that name.
   package func locate(snapshot: String, in region: String?) throws -> SnapshotLocation {
-    let current: String = ProcessStatus.currentRelease
-    if let other = try leader?.status().machines.first(where: { $0.release ?? current != current }) {
-      throw ControlError("machine \(other.record.name) runs another release; upgrade all machines first")
-    }
+    if let process = try leader?.status().obsoleteProcesses.first { throw ControlError(process.description) }
     guard let found = try ask(.locate(snapshot: snapshot, region: region, caller: caller)).snapshot else {
       throw ControlError("the service has sent an unexpected reply")
     }
@@ -84,7 +81,7 @@ package struct TransferClient {
     } else {
       do { reply = try ServiceCheck.ask(in: directory, ["transfer": StoredJSON.encode(request)]) } catch is ControlError
       {
-        throw ControlError("the service runs an earlier release; restart `borealis serve` with this one")
+        throw ControlError(ObsoleteProcess("`borealis serve`").description)
       }
     }
     if let refusal = reply.refusal { throw ControlError(refusal) }

@@ -239,7 +239,7 @@
       return """
         {"identifier": "", "engine": "", "replication": "", "epoch": 1, "vdl": 1, "groups": 1, "nodes": [],
         "endpoints": [], "failovers": [], \(world.imports[network.prefix]?.status(at: world.now) ?? "")
-         "instances": [\(instances.joined(separator: ","))],
+        "release": "\(ProcessStatus.currentRelease)", "instances": [\(instances.joined(separator: ","))],
         "redundancy": {"requiredCopies": 6, "availableCopies": \(2 * world.machines.count(where: reachesNodes)),
         "hasWriteQuorum": \(hasQuorum)}}
         """

@@ -173,20 +173,15 @@
       defer { state.withLock { $0.starts[order.name] = nil } }
       try process.start(program: program) { state.withLock { $0.orders[order.name]?.file != nil && !$0.isStopped } }
     }
-    /// Updates the addresses and the reader scaler in the files of a running host, which rereads them.
+    /// Updates the addresses in the files of a running host, which rereads them.
     ///
-    /// The leader sends all other changes through the host's control socket. Only release 0.4.0 orders a scaler.
+    /// The leader sends all other changes through the host's control socket.
     private func updateRunning(_ order: MachineOrders.Host) throws {
       let directory = process(order.name).directory
       let old = try ManagedNetwork.load(from: directory)
       var network = order.addresses
       network?.port = old?.port ?? order.addresses?.port ?? 0
       if network != old { try platform.writing { try network?.save(in: directory) } }
-      guard var file = try ClusterFile.load(from: directory), file.readerScaling != order.file?.readerScaling else {
-        return
-      }
-      file.readerScaling = order.file?.readerScaling
-      try file.save(in: directory)
     }
 
     /// Performs the next step in stopping a host, and returns whether the host's thread can exit.
