@@ -18,7 +18,9 @@ package struct DefinitionState: Codable, Equatable, Sendable {
 
   static func path(in directory: String) -> String { directory + "/definition.json" }
 
-  /// Creates the state of a directory that has none, because it is new or was written by an earlier release.
+  /// Creates the state of a directory that has none.
+  ///
+  /// Migration: the directories of release 0.2.0 have none, just like new ones.
   ///
   /// The file's values do not count as edits, so any revision overrides them. If the directory's first start is
   /// incomplete (`file.isBegun`), however, the settings that apply only to its own host or Region do count as edits.

@@ -257,8 +257,10 @@ package struct PageChange: Sendable {
   /// Returns the changes that produce a page, newest first, from its logged changes and its image in a base backup.
   ///
   /// The image already contains the changes up to `begin`, at which the base backup began, and up to its own LSN.
-  /// They are left out, because a copy delta must be applied exactly once. Images of earlier releases all have the LSN
-  /// 0, but they contain no copy delta, and other changes can be applied again.
+  /// They are left out, because a copy delta must be applied exactly once.
+  ///
+  /// Migration: the base backups of releases up to 0.4.0, whose images all have the LSN 0. They contain no copy delta,
+  /// and other changes can be applied again.
   ///
   /// - Parameter logged: The changes in the log files, newest first.
   package static func needed(of logged: [PageChange], base image: PageChange?, begin: LSN) -> [PageChange] {

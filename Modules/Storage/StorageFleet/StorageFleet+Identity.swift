@@ -110,8 +110,8 @@ extension StorageFleet {
       }
       for node in found { add(node.disk) }
       for node in found { for disk in node.disks { add(disk) } }
-      // A group member without a recorded disk identity was formatted by a release that stored none. Such a disk has
-      // the identifier (`incarnation`) 0, which is recorded here so that an empty disk is not accepted in its place.
+      // Migration: the disks that were formatted by a release that stored no identities. Such a disk has the identifier
+      // (`incarnation`) 0, which is recorded here so that an empty disk is not accepted in its place.
       for node in found { for member in node.members { add(NodeDisk(node: member, incarnation: 0)) } }
       known.sort { $0.node < $1.node }
     }

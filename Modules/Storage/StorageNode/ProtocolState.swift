@@ -269,8 +269,9 @@ extension SegmentFacts {
   static let promoted: UInt32 = 4
   /// The flag for `Segment.canAbandonCopy`.
   ///
-  /// Earlier releases ignore it, and may remove pages without clearing it. The replay of the journal therefore clears
-  /// it wherever a page may have been removed, and this release repeats it with each page job and after a compaction.
+  /// Migration: the journals of releases up to 0.4.0, which ignore the flag and may have removed pages without clearing
+  /// it. The replay of the journal therefore clears it wherever a page may have been removed, and this release repeats
+  /// it with each page job and after a compaction.
   static let abandonable: UInt32 = 8
   /// The flag for `Segment.awaitsLogOfCopy`; earlier releases ignore it.
   static let copied: UInt32 = 16

@@ -32,8 +32,10 @@ package enum Rewind: UInt8, CaseIterable, Sendable {
 extension VolumeWriterHost {
   /// Returns the rewind on which no engine has acted yet; blocks.
   ///
-  /// - Parameter witness: A page that the engine changes whenever it starts. Release 0.5.0 and earlier record no
-  ///   rewinds, so one of theirs is recognized by this page still being inherited.
+  /// Migration: the volumes that releases up to 0.5.0 have rewound, which have no record of that. Such a rewind is
+  /// recognized by `witness` still being inherited.
+  ///
+  /// - Parameter witness: A page that the engine changes whenever it starts.
   package func pendingRewind(witness: PageID?) throws(VolumeError) -> Rewind? {
     guard rawPagesInUse(of: Rewind.page.object, from: 0) != nil else { return nil }
     do throws(VolumeError) { if let recorded = Rewind(page: try ownPage(Rewind.page)) { return recorded } } catch {

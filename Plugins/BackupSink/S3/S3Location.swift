@@ -10,9 +10,10 @@
   /// - `s3+https://HOST[:PORT]/BUCKET/PREFIX`, or the same with `http`, is on another store.
   ///
   /// The last two forms are percent-encoded, and take the query parameters `region`, `addressing` (the S3 addressing
-  /// style) and `path` (the path in the endpoint's URL). These forms have schemes of their own for the sake of Borealis
-  /// 0.2.0. That release would read the query of an `s3://` location as part of the prefix, and would silently start
-  /// another backup under that prefix.
+  /// style) and `path` (the path in the endpoint's URL).
+  ///
+  /// Migration: the locations that cluster files, catalogs and backups store in these forms. They have schemes of their
+  /// own because release 0.2.0 read the query of an `s3://` location as part of the prefix.
   package struct S3Location: Equatable, Sendable {
     /// The bucket and the prefix, as they were written.
     private var path: String

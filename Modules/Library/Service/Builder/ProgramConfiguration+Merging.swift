@@ -31,7 +31,9 @@ extension ProgramConfiguration {
     try file.checkKeyLocation(in: path)
     return file
   }
-  /// Returns whether the program's policy is a default, now or in earlier releases, which yields to that of a volume.
+  /// Returns whether the program's policy is a default, which yields to that of a volume.
+  ///
+  /// Migration: the volumes that programs have created while `aurora` was the default policy.
   private func keepsPolicy(of found: ClusterFile, isFirstStart: Bool) -> Bool {
     guard found.program?.contains("replication") != true else { return false }
     guard declared.replication == blank.replication else {

@@ -100,9 +100,8 @@ struct FirstStartOptions: ParsableArguments {
     guard readers >= 0 else { throw ControlError("--readers must be from 0 to 15, not \(readers)") }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
     file.storage = try address()?.text ?? known?.storage
-    // Earlier releases used the replication policy `aurora` by default. If such a release left the first start
-    // incomplete, that policy remains the default here. The check below would otherwise refuse to continue without
-    // `--replication`.
+    // Migration: a directory whose first start was left incomplete by a release whose default policy was `aurora`. That
+    // policy remains the default here. The check below would otherwise refuse to continue without `--replication`.
     if known?.replication == AuroraPolicy().name { file.replication = AuroraPolicy().name }
     file.replication =
       replication ?? (file.storage == nil ? file.replication : zonePools == nil ? "single" : "majority")

@@ -1,7 +1,7 @@
 /// The reason why a cluster has failed, stored together with whether it is a branch that has not been cleaned.
 ///
-/// Such a branch is stored as a failed cluster. Release 0.5.0 drops the fields that it does not know, but it keeps this
-/// one, and never gives a failed cluster a client or a copy.
+/// Migration: the catalogs of release 0.6.0, which store such a branch as a failed cluster with a particular text. If
+/// that text were misread, the branch would fail, or would open with its parent's passwords.
 @propertyWrapper
 struct StoredFailure: Codable, Equatable, Sendable {
   /// This text is a part of the catalog's format.

@@ -86,7 +86,8 @@ struct KeyRewrap {
     case .directory(let id):
       try supervisor.betweenSteps(of: id) { try platform.rewrap(.cluster(supervisor.layout.directory(of: id)), change) }
     case .backup(let backup):
-      // Earlier releases let services share a destination, in which their audit chains cannot be told apart.
+      // Migration: the destinations that earlier releases let services share, in which their audit chains cannot be
+      // told apart.
       if backup.cluster == "service", try supervisor.store.backup.hasOtherServices() {
         throw ControlError("another service has its catalog in the same destination, and may own some of the chains")
       }

@@ -151,7 +151,8 @@ final class Fleet: Sendable {
   }
   /// Returns the last replica of the latest generation among the machines that respond.
   ///
-  /// Each machine's replica is fetched, because the versions of releases up to 0.5.0 do not show the generation.
+  /// Migration: the replicas of releases up to 0.5.0, whose versions do not show the generation. Each machine's replica
+  /// is therefore fetched.
   func newestReplica() -> ServiceReplica? {
     let versions: [String] = Set(reports.recent().compactMap(\.report.replica)).sorted()
     return versions.compactMap(fetch).max { ($0.generation, $0.version) < ($1.generation, $1.version) }

@@ -61,8 +61,8 @@ package struct InvitedMachines: Equatable, Sendable {
 
   /// Records the zones of a service unless they are recorded, and returns whether that has changed any machine's zone.
   ///
-  /// Releases up to 0.5.0 renamed the zones when one of the first three machines was removed. The original order is
-  /// that in which those machines got their certificates.
+  /// Migration: the key directories of releases up to 0.5.0, which renamed the zones when one of the first three
+  /// machines was removed. The original order is that in which those machines got their certificates.
   ///
   /// - Parameter issued: The machine of each certificate that was ever issued, oldest first.
   package mutating func fixZones(issued: [String]) -> Bool {

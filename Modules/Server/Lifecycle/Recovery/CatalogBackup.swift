@@ -149,9 +149,9 @@ extension CatalogBackup {
       (identity.id, identity.generation) = (copy.service.id, copy.service.generation + 1)
     }
     let (own, stored) = (local?.revision ?? 0, copy?.revision ?? 0)
-    // An earlier release writes the catalog without a revision. If the directory already has an identity, such a
-    // catalog indicates a downgrade. It is then preferred to the backup, provided that it lists all clusters in the
-    // directory.
+    // Migration: the catalogs that earlier releases have written without a revision. If the directory already has an
+    // identity, such a catalog indicates a downgrade. It is then preferred to the backup, provided that it lists all
+    // clusters in the directory.
     let wasDowngraded = known != nil && local.map { $0.revision == nil && layout.unlistedClusters($0).isEmpty } == true
     let newer = try local == nil || stored > own && !wasDowngraded ? copy?.contents(keyring) : nil
     if known == nil { try identity.save(in: layout.path) }
@@ -165,8 +165,8 @@ extension CatalogBackup {
     among copies: [CatalogCopy], of layout: ServiceDirectory, _ local: Catalog?, _ keyring: Keyring?
   ) throws(ControlError) -> CatalogCopy? {
     if let local {
-      // Earlier releases let services share a destination, so the right copy is the one with a cluster in common. A
-      // copy that these keys cannot decrypt is treated as another service's, and is left unchanged.
+      // Migration: the destinations that earlier releases let services share. The right copy is the one with a cluster
+      // in common. A copy that these keys cannot decrypt is treated as another service's, and is left unchanged.
       let ids = Set(local.clusters.map(\.id))
       return copies.first { copy in
         guard let other = try? copy.contents(keyring).catalog else { return false }

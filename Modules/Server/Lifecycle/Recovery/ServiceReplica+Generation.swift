@@ -7,7 +7,9 @@ import BorealisSystem
 extension ServiceReplica {
   /// The number of times that the service had been rebuilt when it wrote the replica.
   var generation: UInt32 { Self.generation(of: files) }
-  /// Whether a release up to 0.5.0 has numbered the replica of a rebuilt service without its generation.
+  /// Whether the replica's version lacks its generation.
+  ///
+  /// Migration: the replicas of a rebuilt service that releases up to 0.5.0 have numbered.
   var lacksGeneration: Bool { Self.generation(ofVersion: version) < generation }
 
   /// Returns the generation that a version shows, which is at most that of its replica.

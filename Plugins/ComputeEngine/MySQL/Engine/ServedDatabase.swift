@@ -167,7 +167,8 @@
       let isForked: Bool = record.isForked(volume: volume.access.volume.value, generation: generation)
       var history: WriterHistory = WriterHistory(hasUnusedRelayLog: data.hasOnlyFirstRelayLog)
       history.rewind = try volume.pendingRewind(witness: nil)
-      // Release 0.5.0 and earlier do not record a rewind. Another volume that inherits nothing means a switchover.
+      // Migration: the volumes that releases up to 0.5.0 have rewound, which have no record of that. Another volume
+      // that inherits nothing means a switchover.
       if history.rewind == nil, isForked, generation != nil {
         history.rewind = record.volume == volume.access.volume.value ? .backtrack : .restore
       }

@@ -55,9 +55,10 @@
       }
     }
 
-    /// Takes over a source that release 0.5.0 or earlier has configured, and returns any sign that it was not running.
+    /// Takes over a source that has no record, and returns any sign that it was not running.
     ///
-    /// The server's own files are the same after `STOP REPLICA` as after a shutdown, so the evidence is indirect.
+    /// Migration: the databases in which releases up to 0.5.0 have configured a source. The server's own files are the
+    /// same after `STOP REPLICA` as after a shutdown, so the evidence is indirect.
     private func adopt(
       _ source: SourceStatus, of server: MySQLServer, _ session: MySQLSession, _ history: WriterHistory
     )
@@ -104,7 +105,9 @@
         return nil
       }
     }
-    /// Returns the user's binary log retention, also from a database whose system objects are those of release 0.5.0.
+    /// Returns the user's binary log retention.
+    ///
+    /// Migration: the databases whose system objects are those of release 0.5.0, which lack the view.
     func retentionHours() throws(SQLError) -> Int? {
       let rows: [SQLRow]? =
         if let current = try rowsIfExists("SELECT hours FROM \(SystemObjects.retentionView)") { current } else {

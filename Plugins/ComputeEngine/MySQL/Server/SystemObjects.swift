@@ -44,7 +44,7 @@
       let (head, tail): (String, String) = ("\(create) \(Self.retentionView) AS SELECT CAST(", " AS SIGNED) AS hours")
       return [
         head + (retentionHours.map { "\($0)" } ?? "NULL") + tail,
-        // This was a table up to release 0.5.0, which still reads the view after a rollback.
+        // Migration: the databases of releases up to 0.5.0, in which this is a table.
         "DROP TABLE IF EXISTS mysql.rds_configuration",
         """
         \(create) mysql.rds_configuration AS SELECT 'binlog retention hours' AS name, hours AS value, \

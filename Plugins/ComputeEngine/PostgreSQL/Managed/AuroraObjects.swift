@@ -12,8 +12,9 @@ extension AdminClient {
   package func installAuroraObjects() throws(SQLError) {
     let lacksCorrections = [try lacks("borealis_record_grants"), try lacksOriginStatus()].contains(true)
     guard lacksCorrections else {
-      // On version 14, the access library of release 0.5.0 lets ANALYZE copy password verifiers into the statistics,
-      // which `pg_read_all_data` can read. That can happen again after a rollback, so no marker records the removal.
+      // Migration: the databases of version 14 that release 0.5.0 has served. Its access library let ANALYZE copy
+      // password verifiers into the statistics, which `pg_read_all_data` can read. No marker records the removal,
+      // because 0.5.0 may have run again after one.
       guard try majorVersion() == 14 else { return }
       let verifiers = "FROM pg_statistic WHERE starelid = 'pg_authid'::regclass AND staattnum = 11"
       for database in try texts("SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2") {
@@ -23,7 +24,7 @@ extension AdminClient {
       }
       return
     }
-    // A cluster of an earlier release lacks only the corrections.
+    // Migration: the databases of earlier releases, which lack only the corrections.
     let isNew = try lacks("aurora_version")
     let statements = isNew ? "\(Self.functions);\n\(Self.corrections)" : Self.corrections
     if isNew { try run(Self.roles) }
