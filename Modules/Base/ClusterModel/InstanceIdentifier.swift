@@ -17,18 +17,18 @@ public struct InstanceIdentifier: Hashable, Comparable, Sendable, ExpressibleByS
   /// Orders identifiers by name.
   public static func < (lhs: InstanceIdentifier, rhs: InstanceIdentifier) -> Bool { lhs.name < rhs.name }
   /// What is wrong with the name, or nil if it may be used.
-  public var problem: String? { IdentifierRules.problem(of: name) }
+  package var problem: String? { IdentifierRules.problem(of: name) }
 }
 
 /// The naming rules for clusters, instances and endpoints.
-public enum IdentifierRules {
+package enum IdentifierRules {
   /// The maximum length of a name.
   ///
   /// Source: `CreateDBCluster`, DBClusterIdentifier; also the limit of a label in DNS.
-  public static let charactersMax = 63
+  package static let charactersMax = 63
 
   /// What is wrong with a name, or nil if it may be used.
-  public static func problem(of name: String) -> String? {
+  package static func problem(of name: String) -> String? {
     let bytes = Array(name.utf8)
     let isLower: (UInt8) -> Bool = { (97...122).contains($0) }
     guard let first = bytes.first else {

@@ -1,7 +1,7 @@
 /// Why bytes were refused by a decoder: what was malformed, in which structure, and where.
-public struct DecodeError: Error, Hashable, Sendable, CustomStringConvertible {
+@usableFromInline package struct DecodeError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The kinds of malformed input.
-  public enum Code: String, Hashable, Sendable {
+  @usableFromInline package enum Code: String, Hashable, Sendable {
     /// Fewer bytes than the structure needs or its length field says.
     case truncated
     /// The input does not start with the structure's magic number.
@@ -16,26 +16,26 @@ public struct DecodeError: Error, Hashable, Sendable, CustomStringConvertible {
     case trailingBytes
   }
   /// What was malformed.
-  public let code: Code
+  package let code: Code
   /// The name of the structure, followed by that of the field if it is known, as in `record.length`.
-  public let structure: StaticString
+  package let structure: StaticString
   /// Byte offset into the input.
-  public let offset: Int
+  package let offset: Int
 
   /// Creates an error.
-  public init(_ code: Code, _ structure: StaticString, offset: Int = 0) {
+  @usableFromInline package init(_ code: Code, _ structure: StaticString, offset: Int = 0) {
     self.code = code
     self.structure = structure
     self.offset = offset
   }
   /// A one-line message with the cause.
-  public var description: String { "\(structure): \(code.rawValue) at byte \(offset)" }
+  @usableFromInline package var description: String { "\(structure): \(code.rawValue) at byte \(offset)" }
   /// Returns whether two errors have the same code, structure and offset.
-  public static func == (lhs: DecodeError, rhs: DecodeError) -> Bool {
+  @usableFromInline package static func == (lhs: DecodeError, rhs: DecodeError) -> Bool {
     lhs.code == rhs.code && lhs.offset == rhs.offset && lhs.structure.description == rhs.structure.description
   }
   /// Hashes code and offset.
-  public func hash(into hasher: inout Hasher) {
+  @usableFromInline package func hash(into hasher: inout Hasher) {
     hasher.combine(code)
     hasher.combine(offset)
   }

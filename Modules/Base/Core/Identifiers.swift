@@ -43,33 +43,33 @@ public struct VolumeEpoch: Hashable, Comparable, Sendable, CustomStringConvertib
 ///
 /// If the volume's metadata store is restored from an older copy, two recoveries can choose the same epoch. A storage
 /// node promises an epoch to only one `OpeningID`, so at most one of those attempts ever reaches a write quorum.
-public struct OpeningID: Hashable, Sendable, CustomStringConvertible {
+@usableFromInline package struct OpeningID: Hashable, Sendable, CustomStringConvertible {
   /// The number, or 0 if it is unspecified.
-  public let value: UInt32
+  @usableFromInline package let value: UInt32
   /// Creates an ID from its number.
-  @inlinable public init(_ value: UInt32) { self.value = value }
+  @inlinable package init(_ value: UInt32) { self.value = value }
   /// The unspecified ID, which appears in data that was written before these IDs existed.
-  @inlinable public static var none: OpeningID { OpeningID(0) }
+  @inlinable package static var none: OpeningID { OpeningID(0) }
   /// Eight hexadecimal digits.
-  public var description: String { hexadecimal(UInt64(value), digits: 8) }
+  @usableFromInline package var description: String { hexadecimal(UInt64(value), digits: 8) }
 }
 
 /// The membership epoch of one protection group: bumped at every change of its members or quorum rules.
 ///
 /// Source: P18 §4.1.
-public struct MembershipEpoch: Hashable, Comparable, Sendable, CustomStringConvertible {
+@usableFromInline package struct MembershipEpoch: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The number; 0 means "no members yet".
-  public let value: UInt32
+  @usableFromInline package let value: UInt32
   /// Creates an epoch from its number.
-  @inlinable public init(_ value: UInt32) { self.value = value }
+  @inlinable package init(_ value: UInt32) { self.value = value }
   /// No members yet.
-  @inlinable public static var zero: MembershipEpoch { MembershipEpoch(0) }
+  @inlinable package static var zero: MembershipEpoch { MembershipEpoch(0) }
   /// The next epoch.
-  @inlinable public var next: MembershipEpoch { MembershipEpoch(value + 1) }
+  @inlinable package var next: MembershipEpoch { MembershipEpoch(value + 1) }
   /// Whether `lhs` is older.
-  @inlinable public static func < (lhs: MembershipEpoch, rhs: MembershipEpoch) -> Bool { lhs.value < rhs.value }
+  @inlinable package static func < (lhs: MembershipEpoch, rhs: MembershipEpoch) -> Bool { lhs.value < rhs.value }
   /// The number in decimal.
-  public var description: String { String(value) }
+  @usableFromInline package var description: String { String(value) }
 }
 
 /// The identity of a volume, with which a storage node detects messages that are meant for another volume.
@@ -89,7 +89,7 @@ public struct ObjectID: Hashable, Comparable, Sendable, CustomStringConvertible 
   /// Creates an object identity from its number.
   @inlinable public init(_ value: UInt64) { self.value = value }
   /// The volume's own catalog of extents and protection groups; the volume's users never write to it.
-  @inlinable public static var catalog: ObjectID { ObjectID(0) }
+  @inlinable package static var catalog: ObjectID { ObjectID(0) }
   /// Orders by number.
   @inlinable public static func < (lhs: ObjectID, rhs: ObjectID) -> Bool { lhs.value < rhs.value }
   /// The number in decimal.
@@ -199,7 +199,7 @@ public struct ByteCount: Hashable, Comparable, Sendable, CustomStringConvertible
 }
 
 /// `value` in hexadecimal, padded with zeros to `digits`.
-public func hexadecimal(_ value: UInt64, digits: Int) -> String {
+@usableFromInline package func hexadecimal(_ value: UInt64, digits: Int) -> String {
   let text = String(value, radix: 16)
   return String(repeating: "0", count: max(0, digits - text.count)) + text
 }

@@ -118,7 +118,7 @@ public struct GroupConfiguration: Hashable, Sendable {
   /// The group.
   public var group: ProtectionGroupID
   /// The membership epoch.
-  public var epoch: MembershipEpoch
+  @usableFromInline package var epoch: MembershipEpoch
   /// The volume epoch of the proposing writer; a configuration with a higher one supersedes this one.
   public var proposedBy: VolumeEpoch
   /// Members, old and new; a member's index is its bit in a `MemberSet`.
@@ -139,7 +139,7 @@ public struct GroupConfiguration: Hashable, Sendable {
   public var geometry: UInt32
 
   /// Creates a configuration.
-  public init(
+  package init(
     group: ProtectionGroupID, epoch: MembershipEpoch, proposedBy: VolumeEpoch, members: [SegmentMember],
     rule: QuorumRule, pending: QuorumRule? = nil, hydrationTarget: LSN = .zero, geometry: UInt32 = 0
   ) {
@@ -172,7 +172,7 @@ public struct GroupConfiguration: Hashable, Sendable {
   /// so a later writer's proposals build on those. The proposals that recovery did not find were not decided, and
   /// must lose however high their membership epochs are. If membership epochs were compared first, such a proposal on a
   /// partitioned node could replace a later writer's decided configuration that has a lower membership epoch.
-  public func supersedes(_ other: GroupConfiguration) -> Bool {
+  @usableFromInline package func supersedes(_ other: GroupConfiguration) -> Bool {
     proposedBy == other.proposedBy ? epoch > other.epoch : proposedBy > other.proposedBy
   }
 }
@@ -233,7 +233,9 @@ extension GroupConfiguration {
     return b
   }
   /// Reads the encoded form.
-  public static func decode(_ bytes: UnsafeRawBufferPointer) throws(DecodeError) -> GroupConfiguration {
+  @usableFromInline package static func decode(_ bytes: UnsafeRawBufferPointer) throws(DecodeError)
+    -> GroupConfiguration
+  {
     var r = ByteReader(bytes, structure: "configuration")
     let value = try GroupConfiguration(from: &r)
     try r.finish()

@@ -1,38 +1,38 @@
 public import BorealisCore
 
 /// LSNs above `after` up to and including `through`.
-public struct LSNRange: Hashable, Sendable, CustomStringConvertible {
+@usableFromInline package struct LSNRange: Hashable, Sendable, CustomStringConvertible {
   /// Exclusive lower bound.
-  public var after: LSN
+  @usableFromInline package var after: LSN
   /// Inclusive upper bound.
-  public var through: LSN
+  @usableFromInline package var through: LSN
   /// Creates a range; `after` must not be above `through`.
-  public init(after: LSN, through: LSN) {
+  @usableFromInline package init(after: LSN, through: LSN) {
     self.after = after
     self.through = through
   }
   /// Whether the range holds `lsn`.
-  @inlinable public func contains(_ lsn: LSN) -> Bool { after < lsn && lsn <= through }
+  @inlinable package func contains(_ lsn: LSN) -> Bool { after < lsn && lsn <= through }
   /// The range in interval notation, such as `(10, 20]`.
-  public var description: String { "(\(after), \(through)]" }
+  @usableFromInline package var description: String { "(\(after), \(through)]" }
 }
 
 /// The complete list of truncation ranges of a volume, stamped with the volume epoch that wrote it.
 ///
 /// A list completely replaces any list with a lower epoch. Every record inside a range is void for ever. Source: P17
 /// §4.3, P18 §2.4, protocol §6.
-public struct TruncationList: Hashable, Sendable {
+@usableFromInline package struct TruncationList: Hashable, Sendable {
   /// The volume epoch whose recovery wrote this list.
-  public var epoch: VolumeEpoch
+  package var epoch: VolumeEpoch
   /// Ascending, not overlapping.
-  public var ranges: [LSNRange]
+  package var ranges: [LSNRange]
   /// Creates a list.
-  public init(epoch: VolumeEpoch = .zero, ranges: [LSNRange] = []) {
+  @usableFromInline package init(epoch: VolumeEpoch = .zero, ranges: [LSNRange] = []) {
     self.epoch = epoch
     self.ranges = ranges
   }
   /// Whether the record at `lsn` is void.
-  public func isVoid(_ lsn: LSN) -> Bool {
+  @usableFromInline package func isVoid(_ lsn: LSN) -> Bool {
     // Nearly always the LSN is above the last range.
     guard let last = ranges.last, lsn <= last.through else { return false }
     for range in ranges where range.contains(lsn) { return true }
@@ -47,20 +47,20 @@ public struct TruncationList: Hashable, Sendable {
 /// with a lower `epoch`, or with the same `epoch` and a lower `sequence`.
 ///
 /// No writer sets a retention at present, so all LSNs are visible and nothing is pinned (protocol §12).
-public struct Retention: Hashable, Sendable {
+@usableFromInline package struct Retention: Hashable, Sendable {
   /// The volume epoch; a retention with a higher one replaces this one completely.
-  public var epoch: VolumeEpoch
+  package var epoch: VolumeEpoch
   /// The number that orders retentions within an epoch.
-  public var sequence: UInt32
+  package var sequence: UInt32
   /// Visible intervals, ascending, not overlapping; `[(0, max]]` if no record is hidden.
-  public var visible: [LSNRange]
+  package var visible: [LSNRange]
   /// The read points that stay readable after PGMRPL has passed them, in ascending order.
-  public var pins: [LSN]
+  package var pins: [LSN]
   /// The LSN above which no record may be coalesced, or `.max` for no such limit.
-  public var floor: LSN
+  package var floor: LSN
 
   /// Creates a retention; by default everything is visible and nothing is pinned.
-  public init(
+  package init(
     epoch: VolumeEpoch = .zero, sequence: UInt32 = 0,
     visible: [LSNRange] = [LSNRange(after: .zero, through: .max)], pins: [LSN] = [], floor: LSN = .max
   ) {
@@ -71,13 +71,13 @@ public struct Retention: Hashable, Sendable {
     self.floor = floor
   }
   /// Whether the record at `lsn` is visible.
-  public func isVisible(_ lsn: LSN) -> Bool {
+  @usableFromInline package func isVisible(_ lsn: LSN) -> Bool {
     if visible.count == 1 { return visible[0].contains(lsn) }
     for interval in visible where interval.contains(lsn) { return true }
     return false
   }
   /// Whether this one replaces `other`.
-  public func supersedes(_ other: Retention) -> Bool {
+  @usableFromInline package func supersedes(_ other: Retention) -> Bool {
     epoch == other.epoch ? sequence > other.sequence : epoch > other.epoch
   }
 }
@@ -110,12 +110,12 @@ extension LSNRange {
 
 extension TruncationList {
   /// Appends the encoded form.
-  public func encode(into b: inout [UInt8]) {
+  @usableFromInline package func encode(into b: inout [UInt8]) {
     b.appendInteger(epoch.value)
     LSNRange.encode(ranges, into: &b)
   }
   /// Reads the encoded form.
-  public init(from r: inout ByteReader) throws(DecodeError) {
+  @usableFromInline package init(from r: inout ByteReader) throws(DecodeError) {
     epoch = VolumeEpoch(try r.u32())
     ranges = try LSNRange.list(from: &r)
   }
@@ -123,7 +123,7 @@ extension TruncationList {
 
 extension Retention {
   /// Appends the encoded form.
-  public func encode(into b: inout [UInt8]) {
+  @usableFromInline package func encode(into b: inout [UInt8]) {
     b.appendInteger(epoch.value)
     b.appendInteger(sequence)
     LSNRange.encode(visible, into: &b)
@@ -132,7 +132,7 @@ extension Retention {
     b.append(floor)
   }
   /// Reads the encoded form.
-  public init(from r: inout ByteReader) throws(DecodeError) {
+  package init(from r: inout ByteReader) throws(DecodeError) {
     epoch = VolumeEpoch(try r.u32())
     sequence = try r.u32()
     visible = try LSNRange.list(from: &r)

@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 
 // The writer encodes records directly into an `append` message, and knows the other fields only when it sends the
 // message. These functions access the fields in place, so that the batch need not be decoded or copied.

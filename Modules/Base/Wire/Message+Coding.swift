@@ -13,7 +13,7 @@ private let versionWithOpening: UInt8 = 2
 
 extension Message {
   /// The byte that names the kind of message on the wire.
-  public var kind: UInt8 {
+  package var kind: UInt8 {
     switch self {
     case .append: 1
     case .appendAck: 2
@@ -58,7 +58,7 @@ extension Message {
   package static func asksForPages(_ bytes: [UInt8]) -> Bool { isRead(bytes) || bytes.count > 5 && bytes[5] == 33 }
 
   /// The whole message as bytes.
-  public func encoded(_ header: MessageHeader) -> [UInt8] {
+  @usableFromInline package func encoded(_ header: MessageHeader) -> [UInt8] {
     var b = Message.begin(kind: kind, header, capacity: 64)
     encodeBody(into: &b)
     Message.seal(&b)
@@ -66,7 +66,7 @@ extension Message {
   }
 
   /// Begins a message's bytes: the envelope, whose length and checksum `seal` fills in.
-  public static func begin(kind: UInt8, _ h: MessageHeader, capacity: Int) -> [UInt8] {
+  package static func begin(kind: UInt8, _ h: MessageHeader, capacity: Int) -> [UInt8] {
     var b: [UInt8] = []
     b.reserveCapacity(MessageHeader.encodedSize + capacity)
     b.appendInteger(magic)
@@ -84,7 +84,7 @@ extension Message {
   }
 
   /// Fills in length and checksum.
-  public static func seal(_ b: inout [UInt8]) {
+  @usableFromInline package static func seal(_ b: inout [UInt8]) {
     b.storeInteger(UInt32(b.count), at: 8)
     let sum = b.withUnsafeBytes { checksum($0) }
     b.storeInteger(sum, at: 12)
@@ -215,7 +215,7 @@ extension Message {
   ///
   /// - Parameter verifying: Whether to verify the message's checksum. Pass false only if the bytes never left this
   ///   process.
-  public static func decode(
+  package static func decode(
     _ bytes: [UInt8], verifying: Bool = true
   ) throws(DecodeError) -> (header: MessageHeader, message: Message) {
     try bytes.withUnsafeBytesTyped { raw throws(DecodeError) in
@@ -387,12 +387,12 @@ extension ByteReader {
 
 extension PageID {
   /// Appends object and index, 16 bytes.
-  public func encode(into b: inout [UInt8]) {
+  @usableFromInline package func encode(into b: inout [UInt8]) {
     b.appendInteger(object.value)
     b.appendInteger(index)
   }
   /// Reads object and index.
-  public init(from r: inout ByteReader) throws(DecodeError) {
+  @usableFromInline package init(from r: inout ByteReader) throws(DecodeError) {
     self.init(object: ObjectID(try r.u64()), index: try r.u64())
   }
 }

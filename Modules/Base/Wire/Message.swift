@@ -1,27 +1,27 @@
 public import BorealisCore
 
 /// The envelope of every message, which identifies the sender, the volume, the protection group and their epochs.
-public struct MessageHeader: Hashable, Sendable {
+@usableFromInline package struct MessageHeader: Hashable, Sendable {
   /// Bytes before the body.
-  public static let encodedSize = 48
+  @usableFromInline package static let encodedSize = 48
   /// The maximum size of a message, in bytes.
-  public static let messageSizeMax = 64 << 20
+  @usableFromInline package static let messageSizeMax = 64 << 20
   /// The volume that the message is about.
-  public var volume: VolumeID
+  package var volume: VolumeID
   /// Who sent it.
-  public var sender: PeerID
+  package var sender: PeerID
   /// The sender's volume epoch.
-  public var volumeEpoch: VolumeEpoch
+  package var volumeEpoch: VolumeEpoch
   /// The group that the message is about (0 where it is about the whole volume or node).
-  public var group: ProtectionGroupID
+  package var group: ProtectionGroupID
   /// The sender's membership epoch of the group (0 where it knows none).
-  public var membershipEpoch: MembershipEpoch
+  package var membershipEpoch: MembershipEpoch
   /// The random ID of the attempt that opened the volume at `volumeEpoch`, as known to the sender.
   ///
   /// It distinguishes two recoveries that have chosen the same epoch.
-  public var opening: OpeningID
+  package var opening: OpeningID
   /// Creates an envelope.
-  public init(
+  package init(
     volume: VolumeID, sender: PeerID, volumeEpoch: VolumeEpoch,
     group: ProtectionGroupID = ProtectionGroupID(0), membershipEpoch: MembershipEpoch = .zero,
     opening: OpeningID = .none
@@ -36,23 +36,23 @@ public struct MessageHeader: Hashable, Sendable {
 }
 
 /// Consecutive encoded records, which share the buffer of their message without copying it.
-public struct RecordBatch: Sendable, Hashable {
+@usableFromInline package struct RecordBatch: Sendable, Hashable {
   /// The bytes of the whole message.
-  public var bytes: [UInt8]
+  package var bytes: [UInt8]
   /// The range of the records in `bytes`.
-  public var range: Range<Int>
+  package var range: Range<Int>
   /// Creates a batch over part of `bytes`.
-  public init(bytes: [UInt8], range: Range<Int>) {
+  @usableFromInline package init(bytes: [UInt8], range: Range<Int>) {
     precondition(range.lowerBound >= 0 && range.upperBound <= bytes.count)
     self.bytes = bytes
     self.range = range
   }
   /// A batch that is all of `bytes`.
-  public init(_ bytes: [UInt8]) { self.init(bytes: bytes, range: 0..<bytes.count) }
+  @usableFromInline package init(_ bytes: [UInt8]) { self.init(bytes: bytes, range: 0..<bytes.count) }
   /// Whether there is no record.
-  public var isEmpty: Bool { range.isEmpty }
+  @usableFromInline package var isEmpty: Bool { range.isEmpty }
   /// Calls `body` with each record's header and encoded bytes (header and payload), in order.
-  public func forEach(
+  package func forEach(
     verifying: Bool = true, _ body: (RecordHeader, UnsafeRawBufferPointer) -> Void
   ) throws(DecodeError) {
     try bytes.withUnsafeBytesTyped { raw throws(DecodeError) in
@@ -66,7 +66,7 @@ public struct RecordBatch: Sendable, Hashable {
     }
   }
   /// The headers, in order.
-  public func headers() throws(DecodeError) -> [RecordHeader] {
+  @usableFromInline package func headers() throws(DecodeError) -> [RecordHeader] {
     var result: [RecordHeader] = []
     try forEach { header, _ in result.append(header) }
     return result
@@ -75,7 +75,7 @@ public struct RecordBatch: Sendable, Hashable {
 
 extension Array where Element == UInt8 {
   /// `withUnsafeBytes` with a typed error.
-  @inlinable public func withUnsafeBytesTyped<R, E: Error>(
+  @inlinable package func withUnsafeBytesTyped<R, E: Error>(
     _ body: (UnsafeRawBufferPointer) throws(E) -> R
   ) throws(E) -> R {
     let result: Result<R, E> = withUnsafeBytes { raw in
@@ -86,17 +86,17 @@ extension Array where Element == UInt8 {
 }
 
 /// The back-links of a record, with which recovery follows the volume's log without reading payloads.
-public struct RecordLink: Hashable, Sendable {
+@usableFromInline package struct RecordLink: Hashable, Sendable {
   /// The record.
-  public var lsn: LSN
+  package var lsn: LSN
   /// The record before it in the volume.
-  public var previousInVolume: LSN
+  package var previousInVolume: LSN
   /// The record before it in its group.
-  public var previousInGroup: LSN
+  package var previousInGroup: LSN
   /// Whether it is a consistency point.
-  public var isConsistencyPoint: Bool
+  package var isConsistencyPoint: Bool
   /// Creates a link.
-  public init(lsn: LSN, previousInVolume: LSN, previousInGroup: LSN, isConsistencyPoint: Bool) {
+  @usableFromInline package init(lsn: LSN, previousInVolume: LSN, previousInGroup: LSN, isConsistencyPoint: Bool) {
     self.lsn = lsn
     self.previousInVolume = previousInVolume
     self.previousInGroup = previousInGroup
@@ -105,23 +105,23 @@ public struct RecordLink: Hashable, Sendable {
 }
 
 /// The progress and health of a segment.
-public struct SegmentStatus: Hashable, Sendable {
+@usableFromInline package struct SegmentStatus: Hashable, Sendable {
   /// Segment complete LSN: durable and without gap up to and including here.
-  public var scl: LSN
+  package var scl: LSN
   /// The LSN up to which the log may have been discarded, which a full segment does after coalescing it.
-  public var gcPoint: LSN
+  package var gcPoint: LSN
   /// The highest VDL that the segment has received.
-  public var knownVDL: LSN
+  package var knownVDL: LSN
   /// The highest PGMRPL that the segment has received.
-  public var minReadPoint: LSN
+  package var minReadPoint: LSN
   /// The volume epoch of the recovery that wrote the node's truncation list.
-  public var truncationEpoch: VolumeEpoch
+  package var truncationEpoch: VolumeEpoch
   /// Bytes of pages and log held for this segment.
-  public var usedBytes: UInt64
+  package var usedBytes: UInt64
   /// Whether damage is known and not yet repaired.
-  public var isDamaged: Bool
+  package var isDamaged: Bool
   /// Creates a status.
-  public init(
+  package init(
     scl: LSN, gcPoint: LSN, knownVDL: LSN, minReadPoint: LSN, truncationEpoch: VolumeEpoch, usedBytes: UInt64 = 0,
     isDamaged: Bool = false
   ) {
@@ -136,15 +136,15 @@ public struct SegmentStatus: Hashable, Sendable {
 }
 
 /// A page image that a page copy transfers to another segment.
-public struct PageVersion: Hashable, Sendable {
+@usableFromInline package struct PageVersion: Hashable, Sendable {
   /// The page.
-  public var page: PageID
+  package var page: PageID
   /// LSN of the last record applied to the image.
-  public var lsn: LSN
+  package var lsn: LSN
   /// The image, trailing zeros left out.
-  public var image: [UInt8]
+  package var image: [UInt8]
   /// Creates a version.
-  public init(page: PageID, lsn: LSN, image: [UInt8]) {
+  @usableFromInline package init(page: PageID, lsn: LSN, image: [UInt8]) {
     self.page = page
     self.lsn = lsn
     self.image = image
@@ -152,13 +152,13 @@ public struct PageVersion: Hashable, Sendable {
 }
 
 /// Last LSN issued to a group at or below some read point.
-public struct GroupTail: Hashable, Sendable {
+@usableFromInline package struct GroupTail: Hashable, Sendable {
   /// The group.
-  public var group: ProtectionGroupID
+  package var group: ProtectionGroupID
   /// `tail(g, P)`.
-  public var lsn: LSN
+  package var lsn: LSN
   /// Creates a tail.
-  public init(group: ProtectionGroupID, lsn: LSN) {
+  @usableFromInline package init(group: ProtectionGroupID, lsn: LSN) {
     self.group = group
     self.lsn = lsn
   }
@@ -196,7 +196,7 @@ public enum RejectReason: UInt8, Hashable, Sendable {
 ///
 /// `Modules/Storage/Formats.md` has the byte layouts. Every message is idempotent, and may be lost, delayed,
 /// reordered or duplicated.
-public enum Message: Hashable, Sendable {
+@usableFromInline package enum Message: Hashable, Sendable {
   // MARK: Writer to node
 
   /// Carries records of one group with the current VDL and PGMRPL; all members receive the same bytes.
@@ -303,5 +303,5 @@ public enum Message: Hashable, Sendable {
 
 extension PageID {
   /// The cursor in the reply to a `pullBaseline` that requested no pages.
-  public static let unlisted = PageID(object: ObjectID(.max), index: .max)
+  @usableFromInline package static let unlisted = PageID(object: ObjectID(.max), index: .max)
 }

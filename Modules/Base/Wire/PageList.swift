@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 
 /// Pages and the LSNs of their newest versions, which two storage nodes compare so that only changed pages are copied.
 ///

@@ -4,17 +4,17 @@ public import BorealisCore
 ///
 /// Each version is encoded as `u64 LSN | u32 length | image`. An image can be shorter than a page, because storage
 /// nodes omit its trailing zeros. A page that does not exist has the LSN `.zero` and an empty image.
-public struct PageRun: Sendable {
+@usableFromInline package struct PageRun: Sendable {
   /// The bytes that each encoded version takes in addition to its image.
-  public static let overhead = 12
+  @usableFromInline package static let overhead = 12
   /// The bytes of the whole message.
-  public let bytes: [UInt8]
+  package let bytes: [UInt8]
   /// The range of the versions in `bytes`.
-  public let range: Range<Int>
+  package let range: Range<Int>
   /// How many pages there are.
-  public let count: Int
+  package let count: Int
   /// Creates a run from the versions of consecutive pages, in page order.
-  public init(_ pages: [(lsn: LSN, image: [UInt8])]) {
+  @usableFromInline package init(_ pages: [(lsn: LSN, image: [UInt8])]) {
     var bytes: [UInt8] = []
     for page in pages { page.image.withUnsafeBytes { PageRun.append(page.lsn, $0, to: &bytes) } }
     self.bytes = bytes
@@ -34,13 +34,13 @@ public struct PageRun: Sendable {
   }
 
   /// Appends one version to a message.
-  public static func append(_ lsn: LSN, _ image: UnsafeRawBufferPointer, to bytes: inout [UInt8]) {
+  @usableFromInline package static func append(_ lsn: LSN, _ image: UnsafeRawBufferPointer, to bytes: inout [UInt8]) {
     bytes.append(lsn)
     bytes.appendInteger(UInt32(image.count))
     bytes.append(contentsOf: image)
   }
   /// Calls `body` with the zero-based position, the LSN and the image of each version.
-  public func forEach(_ body: (Int, LSN, UnsafeRawBufferPointer) -> Void) {
+  package func forEach(_ body: (Int, LSN, UnsafeRawBufferPointer) -> Void) {
     bytes.withUnsafeBytes { raw in
       var at = range.lowerBound
       for number in 0..<count {
@@ -56,11 +56,11 @@ public struct PageRun: Sendable {
 
 extension PageRun: Hashable {
   /// Returns whether the versions are equal, regardless of the messages that contain them.
-  public static func == (a: PageRun, b: PageRun) -> Bool {
+  @usableFromInline package static func == (a: PageRun, b: PageRun) -> Bool {
     a.count == b.count && a.bytes[a.range] == b.bytes[b.range]
   }
   /// Hashes the versions.
-  public func hash(into hasher: inout Hasher) {
+  @usableFromInline package func hash(into hasher: inout Hasher) {
     hasher.combine(count)
     hasher.combine(bytes[range])
   }

@@ -1,7 +1,7 @@
 public import BorealisCore
 
 /// What a log record does to its page.
-public enum RecordKind: UInt8, Sendable, Hashable {
+@usableFromInline package enum RecordKind: UInt8, Sendable, Hashable {
   /// Overwrites byte ranges of the page.
   case delta = 1
   /// Replaces the whole page; missing trailing bytes are zero.
@@ -14,38 +14,38 @@ public enum RecordKind: UInt8, Sendable, Hashable {
 ///
 /// `Modules/Storage/Formats.md` specifies the layout. The back-links are the three `previous…` properties, which follow
 /// P18 §2.2.
-public struct RecordHeader: Hashable, Sendable {
+@usableFromInline package struct RecordHeader: Hashable, Sendable {
   /// Bytes of the header on the wire and in the log; the payload follows.
-  public static let encodedSize = 80
+  @usableFromInline package static let encodedSize = 80
   /// The size of the largest record, which is a header plus twice the largest page size of 64 KiB.
   ///
   /// A delta can be larger than its page, because it also stores the offset and length of each changed byte range.
-  public static let encodedSizeMax = 80 + 2 * 65536
+  @usableFromInline package static let encodedSizeMax = 80 + 2 * 65536
 
   /// Position in the volume's order.
-  public var lsn: LSN
+  @usableFromInline package var lsn: LSN
   /// The LSN of the previous record of the volume that is not void.
-  public var previousInVolume: LSN
+  @usableFromInline package var previousInVolume: LSN
   /// LSN of the previous record of this protection group; a segment follows these links to compute its SCL.
-  public var previousInGroup: LSN
+  @usableFromInline package var previousInGroup: LSN
   /// The LSN of the previous record of this page, which is only a diagnostic hint.
   ///
   /// It is `.zero` for the page's first record, and also if the writer changed the page without having it in its cache.
-  public var previousOfPage: LSN
+  @usableFromInline package var previousOfPage: LSN
   /// The page that changes.
-  public var page: PageID
+  @usableFromInline package var page: PageID
   /// The protection group that holds the page.
-  public var group: ProtectionGroupID
+  @usableFromInline package var group: ProtectionGroupID
   /// The volume epoch of the writer that issued the record.
-  public var epoch: VolumeEpoch
+  @usableFromInline package var epoch: VolumeEpoch
   /// What the payload is.
-  public var kind: RecordKind
+  @usableFromInline package var kind: RecordKind
   /// Whether this is a consistency point (CPL): the last record of its mini-transaction.
-  public var isConsistencyPoint: Bool
+  @usableFromInline package var isConsistencyPoint: Bool
   /// The time of the mini-transaction in nanoseconds since 1970 if this record is a consistency point, or else 0.
-  public var timestamp: UInt64
+  @usableFromInline package var timestamp: UInt64
   /// Bytes of payload after the header.
-  public var payloadSize: Int
+  @usableFromInline package var payloadSize: Int
   /// Whether the payload is a `CompressedImage`.
   ///
   /// Such a record replaces the whole page, although its kind is `delta`. Its payload begins with a marker that
@@ -55,7 +55,7 @@ public struct RecordHeader: Hashable, Sendable {
   package var isCopyDelta = false
 
   /// Creates a header.
-  public init(
+  package init(
     lsn: LSN, previousInVolume: LSN, previousInGroup: LSN, previousOfPage: LSN, page: PageID,
     group: ProtectionGroupID, epoch: VolumeEpoch, kind: RecordKind, isConsistencyPoint: Bool,
     timestamp: UInt64 = 0, payloadSize: Int
@@ -74,7 +74,7 @@ public struct RecordHeader: Hashable, Sendable {
   }
 
   /// Bytes of header and payload together.
-  @inlinable public var encodedSize: Int { RecordHeader.encodedSize + payloadSize }
+  @inlinable package var encodedSize: Int { RecordHeader.encodedSize + payloadSize }
 }
 
 extension RecordHeader {
@@ -88,7 +88,7 @@ extension RecordHeader {
   package static let versionCopyDelta: UInt8 = 3
 
   /// Appends header and payload to `buffer`; `payload.count` must equal `payloadSize`.
-  public func encode(payload: UnsafeRawBufferPointer, into buffer: inout [UInt8]) {
+  @usableFromInline package func encode(payload: UnsafeRawBufferPointer, into buffer: inout [UInt8]) {
     precondition(payload.count == payloadSize)
     let start = beginEncoding(into: &buffer)
     buffer.append(contentsOf: payload)
@@ -96,7 +96,7 @@ extension RecordHeader {
   }
 
   /// Appends the header only and returns its offset; the caller appends the payload, then calls `seal`.
-  public func beginEncoding(into buffer: inout [UInt8]) -> Int {
+  package func beginEncoding(into buffer: inout [UInt8]) -> Int {
     let start = buffer.count
     let version = isCopyDelta ? Self.versionCopyDelta : isCompressed ? Self.versionCompressed : Self.version
     withUnsafeTemporaryAllocation(byteCount: RecordHeader.encodedSize, alignment: 8) { raw in
@@ -121,7 +121,7 @@ extension RecordHeader {
   }
 
   /// Fills in the length and the checksum of the record that extends from `start` to the end of `buffer`.
-  public static func seal(at start: Int, in buffer: inout [UInt8]) {
+  @usableFromInline package static func seal(at start: Int, in buffer: inout [UInt8]) {
     let length = buffer.count - start
     precondition(length >= encodedSize && length <= encodedSizeMax)
     buffer.withUnsafeMutableBytes { raw in
@@ -135,7 +135,7 @@ extension RecordHeader {
   ///
   /// - Parameter verifying: Whether to verify the checksum. Pass false only if the same bytes were verified before in
   ///   this process.
-  public static func decode(
+  package static func decode(
     _ bytes: UnsafeRawBufferPointer, at offset: Int = 0, verifying: Bool = true
   ) throws(DecodeError) -> RecordHeader {
     guard offset >= 0, bytes.count - offset >= encodedSize else {

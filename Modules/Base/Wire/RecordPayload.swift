@@ -6,19 +6,21 @@ public import BorealisCore
 /// overlap, and are not empty. An image is the page's bytes with trailing zeros left out. A discard has no payload.
 /// From format level 2 on, a delta may instead hold a compressed image, which replaces the whole page.
 /// From level 4 on, it may also copy bytes within the page, and then applies only to the page's previous version.
-public enum RecordPayload {
+@usableFromInline package enum RecordPayload {
   /// Bytes that a range of a delta costs besides its contents.
-  public static let rangeOverhead = 8
+  @usableFromInline package static let rangeOverhead = 8
 
   /// Appends one range of a delta.
-  public static func appendRange(offset: Int, bytes: UnsafeRawBufferPointer, to buffer: inout [UInt8]) {
+  @usableFromInline package static func appendRange(
+    offset: Int, bytes: UnsafeRawBufferPointer, to buffer: inout [UInt8]
+  ) {
     buffer.appendInteger(UInt32(offset))
     buffer.appendInteger(UInt32(bytes.count))
     buffer.append(contentsOf: bytes)
   }
 
   /// Checks a payload against a page size without applying it.
-  public static func validate(
+  package static func validate(
     kind: RecordKind, payload: UnsafeRawBufferPointer, pageSize: Int
   ) throws(DecodeError) {
     if let block = CompressedImage.block(kind: kind, payload: payload) {
@@ -51,7 +53,7 @@ public enum RecordPayload {
   /// Applies a payload to `page`, whose count is the page size; a malformed one is refused before any byte changes.
   ///
   /// So is a delta that copies from another version of the page, with the code `checksumMismatch`.
-  public static func apply(
+  package static func apply(
     kind: RecordKind, payload: UnsafeRawBufferPointer, to page: UnsafeMutableRawBufferPointer
   ) throws(DecodeError) {
     if let block = CompressedImage.block(kind: kind, payload: payload) {

@@ -8,7 +8,7 @@ import BorealisSystem
 import BorealisWire
 import BorealisReplicationPolicy
 import BorealisClusterModel
-public import BorealisComputeEngine
+import BorealisComputeEngine
 import BorealisCore
 import BorealisEndpointResolver
 import BorealisStorageNode
@@ -289,7 +289,7 @@ extension Cluster {
   /// Sets the address that `status()` shows for an endpoint (`cluster`, `reader`, or a name).
   ///
   /// A router calls this with the address on which it accepts the endpoint's clients.
-  public nonisolated func setAddress(_ address: EngineAddress?, ofEndpoint name: String) {
+  package nonisolated func setAddress(_ address: EngineAddress?, ofEndpoint name: String) {
     directory.setAddress(address, of: name)
   }
   /// The writer's statistics since it opened the volume, or nil if there is no writer.

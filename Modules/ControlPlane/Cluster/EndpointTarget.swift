@@ -33,7 +33,7 @@ extension ClusterEndpoint {
   /// The result is false as soon as the cluster considers the instance failed or replaced, even if the instance is only
   /// unreachable and still runs. In a planned failover, the result stays true until open transactions have had time to
   /// finish.
-  public func isCurrent(_ target: EndpointTarget) -> Bool {
+  package func isCurrent(_ target: EndpointTarget) -> Bool {
     directory.entry(of: target.instance).map {
       ($0.isAvailable || $0.isDraining) && $0.role == target.role && $0.engine === target.engine
     } ?? false

@@ -75,17 +75,17 @@ public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertib
 }
 
 /// The rule that chooses the reader to promote when the writer fails.
-public enum FailoverChoice {
+package enum FailoverChoice {
   /// An instance that could be promoted.
-  public struct Candidate: Hashable, Sendable {
+  package struct Candidate: Hashable, Sendable {
     /// The instance.
-    public var instance: InstanceIdentifier
+    package var instance: InstanceIdentifier
     /// The instance's promotion tier.
-    public var tier: PromotionTier
+    package var tier: PromotionTier
     /// The instance's capacity.
-    public var capacity: InstanceCapacity
+    package var capacity: InstanceCapacity
     /// Creates a candidate.
-    public init(_ instance: InstanceIdentifier, tier: PromotionTier, capacity: InstanceCapacity) {
+    package init(_ instance: InstanceIdentifier, tier: PromotionTier, capacity: InstanceCapacity) {
       self.instance = instance
       self.tier = tier
       self.capacity = capacity
@@ -95,7 +95,7 @@ public enum FailoverChoice {
   ///
   /// Source: Aurora user guide, "Fault tolerance". Aurora breaks the last tie arbitrarily; Borealis uses the name, so
   /// that the choice is predictable.
-  public static func order(_ candidates: [Candidate]) -> [Candidate] {
+  package static func order(_ candidates: [Candidate]) -> [Candidate] {
     candidates.sorted {
       if $0.tier != $1.tier { return $0.tier < $1.tier }
       if $0.capacity != $1.capacity { return $0.capacity > $1.capacity }

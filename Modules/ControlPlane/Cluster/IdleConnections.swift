@@ -1,4 +1,4 @@
-package import BorealisComputeEngine
+import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 

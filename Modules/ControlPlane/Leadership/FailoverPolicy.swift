@@ -1,13 +1,13 @@
-public import BorealisCore
+import BorealisCore
 
 /// Decides when the writer moves to another host; this is the deterministic logic of `borealis controller`.
 ///
 /// Any number of failover controllers can run without electing a leader. Each proposes a writer assignment by
 /// compare-and-swap in the cluster store, and only the first proposal succeeds. A failover therefore never has to wait
 /// for a lease to expire.
-public struct FailoverPolicy: Sendable {
+package struct FailoverPolicy: Sendable {
   /// The reason for a new writer assignment.
-  public enum Reason: String, Hashable, Sendable {
+  package enum Reason: String, Hashable, Sendable {
     case first = "no host was appointed yet"
     case ended = "the writer's process has ended"
     case silent = "nobody hears the writer's host"
@@ -33,13 +33,13 @@ public struct FailoverPolicy: Sendable {
     }
   }
   /// A compare-and-swap of the writer assignment that the caller should attempt.
-  public struct Proposal: Hashable, Sendable {
+  package struct Proposal: Hashable, Sendable {
     /// The assignment that the store must currently have.
-    public var expected: WriterAssignment?
+    package var expected: WriterAssignment?
     /// The new assignment, which is announced to the hosts only after the store has accepted it.
-    public var appointment: WriterAssignment
+    package var appointment: WriterAssignment
     /// The reason for the new assignment.
-    public var reason: Reason
+    package var reason: Reason
   }
   private static let second: UInt64 = 1_000_000_000
   /// The thresholds for decisions, in nanoseconds.
@@ -50,7 +50,7 @@ public struct FailoverPolicy: Sendable {
   private static let (problemTimeout, unreachableMax, settling) = (3 * second, 30 * second, 2 * second)
 
   /// The failure detector, which holds the hosts' reports.
-  public var roll: FailureDetector
+  package var roll: FailureDetector
   /// Whether the controller waits the longest time before it replaces an assigned host that it has never reached.
   ///
   /// The hosts of a service do so, because its leader meanwhile moves the hosts that cannot reach their writer.
@@ -73,18 +73,18 @@ public struct FailoverPolicy: Sendable {
   private var engineFailures: (count: Int, last: WriterAssignment?) = (0, nil)
 
   /// Creates a policy that has no reports and has not read the store.
-  public init(now: Instant) { roll = FailureDetector(now: now) }
+  package init(now: Instant) { roll = FailureDetector(now: now) }
 
   /// Records the stored assignment, after a read or a successful compare-and-swap.
-  public mutating func read(_ appointment: WriterAssignment?, now: Instant) {
+  package mutating func read(_ appointment: WriterAssignment?, now: Instant) {
     stored = .some(appointment)
     roll.learn(appointment, now: now)
   }
   /// Records that the store is unreachable or has rejected a swap, which suspends proposals until the next `read`.
-  public mutating func loseStore() { stored = nil }
+  package mutating func loseStore() { stored = nil }
 
   /// Returns the assignment to propose now, if any; call it at least ten times a second.
-  public mutating func decide(now: Instant) -> Proposal? {
+  package mutating func decide(now: Instant) -> Proposal? {
     roll.tick(now: now)
     let hosts = roll.heard(now: now)
     if !hosts.isEmpty, firstReportAt == nil { firstReportAt = now }

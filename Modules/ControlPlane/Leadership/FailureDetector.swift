@@ -1,9 +1,9 @@
-public import BorealisCore
+import BorealisCore
 
 /// Uses heartbeats to track which hosts are reachable, and remembers the writer assignment with the highest term.
-public struct FailureDetector: Sendable {
+package struct FailureDetector: Sendable {
   /// The time without a heartbeat after which a host counts as unreachable, in nanoseconds.
-  public static let silence: UInt64 = 1_200_000_000
+  package static let silence: UInt64 = 1_200_000_000
   /// The gap between two calls of `tick` above which this process is assumed to have been suspended, in nanoseconds.
   private static let pause: UInt64 = 500_000_000
 
@@ -16,33 +16,33 @@ public struct FailureDetector: Sendable {
     var steadySince: Instant?
   }
   /// The highest writer assignment that is known.
-  public private(set) var appointment: WriterAssignment?
+  package private(set) var appointment: WriterAssignment?
   /// The time at which that assignment became known.
-  public private(set) var appointedAt: Instant
+  package private(set) var appointedAt: Instant
   /// The time since which this process has run without being suspended.
   ///
   /// A suspended process receives no heartbeats, so a host's silence is counted from this time at the earliest.
-  public private(set) var listeningSince: Instant
+  package private(set) var listeningSince: Instant
   private var tickedAt: Instant
   /// The known hosts, sorted by name.
   private var entries: [Entry] = []
   package var plantedBug: LeadershipBug?
 
   /// Creates a detector that knows no hosts.
-  public init(now: Instant) { (appointedAt, listeningSince, tickedAt) = (now, now, now) }
+  package init(now: Instant) { (appointedAt, listeningSince, tickedAt) = (now, now, now) }
 
   /// Records that this process is running; call it at least ten times a second.
-  public mutating func tick(now: Instant) {
+  package mutating func tick(now: Instant) {
     if now.nanoseconds(since: tickedAt) > Self.pause { listeningSince = now }
     tickedAt = now
   }
   /// Adopts a writer assignment if it is higher than the known one.
-  public mutating func learn(_ other: WriterAssignment?, now: Instant) {
+  package mutating func learn(_ other: WriterAssignment?, now: Instant) {
     guard let other, appointment.map({ $0 < other }) ?? true else { return }
     (appointment, appointedAt) = (other, now)
   }
   /// Records a host's heartbeat.
-  public mutating func hear(_ state: HostState, now: Instant) {
+  package mutating func hear(_ state: HostState, now: Instant) {
     learn(state.appointment, now: now)
     let since = entries.first { $0.state.name == state.name && Self.isReachable($0, now) }?.steadySince ?? now
     entries.removeAll { $0.state.name == state.name }
@@ -53,11 +53,11 @@ public struct FailureDetector: Sendable {
   ///
   /// The host counts as unreachable until its next heartbeat. Because the process may restart, `silence(of:now:)`
   /// reports the termination only for `silence` nanoseconds, counted from the tick before this call.
-  public mutating func noteEnd(of name: String) {
+  package mutating func noteEnd(of name: String) {
     for i in entries.indices where entries[i].state.name == name { entries[i].endedAt = tickedAt }
   }
   /// Forgets a host, unless the writer assignment names it.
-  public mutating func forget(_ name: String) {
+  package mutating func forget(_ name: String) {
     if name != appointment?.host { entries.removeAll { $0.state.name == name } }
   }
 
@@ -66,7 +66,7 @@ public struct FailureDetector: Sendable {
   /// The names of the known hosts that can run the writer, including unreachable ones.
   var candidates: [String] { entries.filter(\.state.isCandidate).map(\.state.name) }
   /// Returns the last reported state of each reachable host, sorted by name.
-  public func heard(now: Instant) -> [HostState] {
+  package func heard(now: Instant) -> [HostState] {
     entries.filter { Self.isReachable($0, now) }.map(\.state)
   }
   private static func isReachable(_ entry: Entry, _ now: Instant) -> Bool {
@@ -82,7 +82,7 @@ public struct FailureDetector: Sendable {
   /// Returns the nanoseconds without a heartbeat from a host while this process was running.
   ///
   /// The result is nil if `noteEnd` has recently recorded that the host's process has terminated.
-  public func silence(of name: String, now: Instant) -> UInt64? {
+  package func silence(of name: String, now: Instant) -> UInt64? {
     guard let entry = entries.first(where: { $0.state.name == name }) else {
       return now.nanoseconds(since: max(listeningSince, appointedAt))
     }
@@ -102,7 +102,7 @@ extension FailureDetector {
   /// In a planned failover, the predecessor first finishes its transactions, unless it is unreachable or times out. The
   /// result can become false again if the predecessor becomes reachable, so a host must not stop a running writer
   /// because of this result. A host gives up the writer role only when another host is assigned.
-  public func isToWrite(_ name: String, now: Instant) -> Bool {
+  package func isToWrite(_ name: String, now: Instant) -> Bool {
     guard let appointment, appointment.host == name else { return false }
     guard now.nanoseconds(since: appointedAt) < Self.handover, plantedBug != .skipDrain,
       let former = heard(now: now).first(where: { $0.name == appointment.predecessor && $0.name != name })
@@ -110,7 +110,7 @@ extension FailureDetector {
     return former.duty == .follows
   }
   /// Returns whether the assigned host is reachable and reports that it reaches a write quorum of storage nodes.
-  public func hearsWriter(now: Instant) -> Bool {
+  package func hearsWriter(now: Instant) -> Bool {
     heard(now: now).contains { $0.name == appointment?.host && $0.reachesQuorum }
   }
 }

@@ -3,31 +3,31 @@
 /// Failover controllers replace it in the cluster store by compare-and-swap, and every process reports the highest one
 /// that it knows. The safety of commits does not depend on it: if two hosts both act as the writer, the volume epoch
 /// fences one of them.
-public struct WriterAssignment: Hashable, Comparable, Sendable, Codable {
+package struct WriterAssignment: Hashable, Comparable, Sendable, Codable {
   /// A number that starts at 1 and increases with each assignment.
-  public var term: UInt64
+  package var term: UInt64
   /// The host's name.
-  public var host: String
+  package var host: String
   /// The host that hands the writer over in a planned failover, or nil for any other assignment.
-  public var predecessor: String?
+  package var predecessor: String?
   /// The instance to promote, or nil to let the host choose.
-  public var instance: String?
+  package var instance: String?
 
   /// Creates a writer assignment.
-  public init(term: UInt64, host: String, predecessor: String? = nil, instance: String? = nil) {
+  package init(term: UInt64, host: String, predecessor: String? = nil, instance: String? = nil) {
     (self.term, self.host, self.predecessor, self.instance) = (term, host, predecessor, instance)
   }
   /// Orders assignments by term; the other fields break ties, which can occur after the store has lost its data.
-  public static func < (lhs: WriterAssignment, rhs: WriterAssignment) -> Bool {
+  package static func < (lhs: WriterAssignment, rhs: WriterAssignment) -> Bool {
     (lhs.term, lhs.host, lhs.predecessor ?? "", lhs.instance ?? "")
       < (rhs.term, rhs.host, rhs.predecessor ?? "", rhs.instance ?? "")
   }
 }
 
 /// The state that a host reports in its heartbeat, ten times a second.
-public struct HostState: Hashable, Sendable, Codable {
+package struct HostState: Hashable, Sendable, Codable {
   /// A host's role with respect to the volume.
-  public enum Duty: String, Hashable, Sendable, Codable {
+  package enum Duty: String, Hashable, Sendable, Codable {
     /// The host has no writer.
     case follows
     /// The host is starting its writer, or is handing the role over.
@@ -38,32 +38,32 @@ public struct HostState: Hashable, Sendable, Codable {
     case failed
   }
   /// The host's name, which is unique in the cluster.
-  public var name: String
+  package var name: String
   /// The highest writer assignment that the host knows.
-  public var appointment: WriterAssignment?
+  package var appointment: WriterAssignment?
   /// The host's current role.
-  public var duty = Duty.follows
+  package var duty = Duty.follows
   /// Whether the host can be assigned the writer; false for an application that only joins the cluster.
-  public var isCandidate = true
+  package var isCandidate = true
   /// Whether the host has recently received reports from a write quorum of storage nodes.
-  public var reachesQuorum = false
+  package var reachesQuorum = false
   /// Whether the host that `appointment` names is reachable from this host, and reports `reachesQuorum` as true.
-  public var hearsWriter = false
+  package var hearsWriter = false
   /// The lowest promotion tier of the host's instances; hosts with lower tiers are preferred.
-  public var tier = 1
+  package var tier = 1
   /// True if the host has opened the volume but its engine did not start.
   ///
   /// Another failover is then unlikely to help, because every host would start its engine on the same data.
   package var engineFailed: Bool?
 
   /// Creates the state of a host that has just started.
-  public init(name: String) { self.name = name }
+  package init(name: String) { self.name = name }
 
   /// Decodes the state of a host of any release.
   ///
   /// Only the name is required. Missing fields and unknown values of `duty` get values that do not make the reporting
   /// host appear to have failed.
-  public init(from decoder: any Decoder) throws {
+  package init(from decoder: any Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
     name = try fields.decode(String.self, forKey: .name)
     appointment = try fields.decodeIfPresent(WriterAssignment.self, forKey: .appointment)

@@ -2,9 +2,9 @@ import Foundation
 import BorealisSystem
 
 /// The directory in which a cluster is stored.
-public enum ClusterDirectory {
+package enum ClusterDirectory {
   /// Returns the path of a cluster's control socket.
-  public static func socketPath(in directory: String) -> String { directory + "/control.sock" }
+  package static func socketPath(in directory: String) -> String { directory + "/control.sock" }
 
   /// Creates the directory if it is missing, and refuses one to which another user could have written.
   ///
@@ -12,7 +12,7 @@ public enum ClusterDirectory {
   /// shared parent such as `/tmp`, another user could have created the directory first.
   ///
   /// - Throws: An error that says what is wrong with the directory and what to do.
-  public static func prepare(_ directory: String) throws(ControlError) {
+  package static func prepare(_ directory: String) throws(ControlError) {
     let longest = MemoryLayout.size(ofValue: sockaddr_un().sun_path) - 1
     let socket = ClusterDirectory.socketPath(in: directory)
     guard socket.utf8.count <= longest else {

@@ -93,7 +93,7 @@ extension ClusterFile {
   /// Puts the spool in front of the backup destination, if the spool is enabled.
   ///
   /// The spool starts forwarding at once, so only the process that runs the cluster may call this.
-  public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
+  package func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
     // A directory sink records the mount point of its file system at its first use, so that it does not write to the
     // wrong disk after an unmount. A host would not use the sink until it is assigned the writer, and the mount could
     // be gone by then. This listing makes the sink record the mount point now. An error is ignored, because the next
@@ -108,7 +108,7 @@ extension ClusterFile {
   ///
   /// Names that begin with `zz.` are ignored, because they hold the spool's own state and are not backup objects. The
   /// result is true if the spool cannot be read, because it may then hold objects that the destination lacks.
-  public static func hasSpooled(in directory: String) -> Bool {
+  package static func hasSpooled(in directory: String) -> Bool {
     guard let spool = opendir(directory + "/spool") else { return errno != ENOENT && errno != ENOTDIR }
     closedir(spool)
     return Files.names(in: directory + "/spool").contains { !$0.hasPrefix(".") && !$0.hasPrefix("zz.") }

@@ -4,17 +4,17 @@ import Foundation
 // Users may edit `cluster.json` while the cluster runs, so the cluster merges its own changes with theirs.
 extension ClusterFile {
   /// The outcome of writing a cluster's changes to its file.
-  public struct Written: Sendable {
+  package struct Written: Sendable {
     /// The contents of the file after the save, or the cluster's own settings if an invalid file was left in place.
-    public let file: ClusterFile
+    package let file: ClusterFile
     /// If the file was invalid and has been moved aside, its new path and the error.
-    public let putAside: (path: String, reason: String)?
+    package let putAside: (path: String, reason: String)?
   }
 
   /// Writes what has changed since `before`, and keeps the user's edits of other settings.
   ///
   /// If the file is invalid and there are changes to write, it is first renamed to `cluster.json.edited`.
-  public func save(in directory: String, since before: ClusterFile) throws(ControlError) -> Written {
+  package func save(in directory: String, since before: ClusterFile) throws(ControlError) -> Written {
     let found: ClusterFile?
     var aside: (path: String, reason: String)?
     do throws(ControlError) { found = try ClusterFile.load(from: directory) } catch {

@@ -215,7 +215,7 @@ public struct ClusterFile: Sendable, Hashable {
   }
   private static let lastRead = LastResult<Data, ClusterFile>()
   /// Replaces the file atomically.
-  public func save(in directory: String) throws(ControlError) {
+  package func save(in directory: String) throws(ControlError) {
     let path = ClusterFile.path(in: directory)
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
@@ -242,7 +242,7 @@ public struct ClusterFile: Sendable, Hashable {
   }
 
   /// Records the instances, endpoints and ports that a running cluster has now.
-  public mutating func update(from status: ClusterStatus, _ customEndpoints: [CustomEndpoint]) {
+  package mutating func update(from status: ClusterStatus, _ customEndpoints: [CustomEndpoint]) {
     let before = instances
     // A reader that auto scaling has added is normally omitted, because the scaler adds it again. It is saved only if
     // it has become the writer, or if a custom endpoint lists it, because listed instances must exist when the cluster

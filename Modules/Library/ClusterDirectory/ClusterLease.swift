@@ -7,9 +7,9 @@ import BorealisSystem
 /// killed. A graceful stop or `borealis down` empties the file. The file contains nothing but the ID, so that
 /// `kill $(cat up.pid)` works. The file's inode number is recorded in `up.inode`, so that `isCopy` can recognize a copy
 /// of the directory.
-public final class ClusterLease: Sendable {
+package final class ClusterLease: Sendable {
   /// The state of the cluster's process.
-  public enum State: Hashable, Sendable {
+  package enum State: Hashable, Sendable {
     /// The cluster is stopped.
     case none
     /// A process is starting, running or stopping the cluster; `process` is 0 if the file contains no ID.
@@ -18,7 +18,7 @@ public final class ClusterLease: Sendable {
     case left(process: Int32)
   }
   /// Returns the path of the file in a directory.
-  public static func path(in directory: String) -> String { directory + "/up.pid" }
+  package static func path(in directory: String) -> String { directory + "/up.pid" }
 
   private static func inodePath(in directory: String) -> String { directory + "/up.inode" }
 
@@ -32,7 +32,7 @@ public final class ClusterLease: Sendable {
   deinit { Files.closeLocked(descriptor) }
 
   /// Returns the state of the cluster in a directory, without changing anything.
-  public static func state(of directory: String) -> State {
+  package static func state(of directory: String) -> State {
     let file = open(path(in: directory), O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return .none }
     defer { Files.closeLocked(file) }
@@ -44,7 +44,7 @@ public final class ClusterLease: Sendable {
   ///
   /// The process has recorded the inode number of `up.pid` in `up.inode`. In a copy of the directory, `up.pid` has a
   /// different inode number.
-  public static func isCopy(_ directory: String) -> Bool {
+  package static func isCopy(_ directory: String) -> Bool {
     let file = open(path(in: directory), O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return false }
     defer { close(file) }
@@ -60,7 +60,7 @@ public final class ClusterLease: Sendable {
   /// Takes the lease, or returns nil if another process has it.
   ///
   /// - Throws: An error if the file cannot be written.
-  public static func take(_ directory: String) throws(ControlError) -> ClusterLease? {
+  package static func take(_ directory: String) throws(ControlError) -> ClusterLease? {
     let path = path(in: directory)
     let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
     guard file >= 0 else { throw ControlError("cannot write \(path): \(String(cString: strerror(errno)))") }
@@ -71,7 +71,7 @@ public final class ClusterLease: Sendable {
   /// Writes this process's ID to the file, and returns whether it replaced the ID of a process that was killed.
   ///
   /// - Throws: An error if `up.pid` or `up.inode` cannot be written.
-  public func mark() throws(ControlError) -> Bool {
+  package func mark() throws(ControlError) -> Bool {
     let wasMarked = Self.number(in: descriptor, as: Int32.self) != nil
     // `up.inode` is written first, because `isCopy` would otherwise be true while `up.pid` already has an ID and
     // `up.inode` still has an outdated number.
@@ -88,7 +88,7 @@ public final class ClusterLease: Sendable {
   /// Records that the cluster is stopped.
   ///
   /// If this fails, the cluster counts as killed, which only makes commands more cautious.
-  public func clear() {
+  package func clear() {
     _ = ftruncate(descriptor, 0)
     unlink(inodePath)
   }

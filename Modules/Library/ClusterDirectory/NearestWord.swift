@@ -1,9 +1,9 @@
 /// Suggests a correction for a misspelled word.
-public enum NearestWord {
+package enum NearestWord {
   /// Returns the closest candidate, or nil if none is close enough.
   ///
   /// A candidate may differ by one edit for every three characters of the word, and one edit is always allowed.
-  public static func of(_ word: String, among candidates: [String]) -> String? {
+  package static func of(_ word: String, among candidates: [String]) -> String? {
     let wanted = word.lowercased()
     let best = candidates.map { (name: $0, distance: distance(Array(wanted), Array($0.lowercased()))) }
       .min { $0.distance < $1.distance }

@@ -3,20 +3,20 @@ import BorealisParsing
 import Foundation
 
 /// Parses and describes the points in time that commands accept.
-public enum PointInTimeParser {
+package enum PointInTimeParser {
   /// The most common forms, for help texts.
-  public static let forms =
+  package static let forms =
     """
     latest, '10 min ago', '2026-12-21 14:03:10' (local time, unless followed by Z, an offset such as +01:00 or a time \
     zone), 14:03 (today), 'yesterday 14:03', the output of `date`, @SECONDS since 1970, lsn:8123311, or snapshot:NAME
     """
 
   /// Parses a point in time, with local times in the time zone of the C library, which `date` also uses.
-  public static func point(_ written: String, now: Date = Date()) throws(ControlError) -> PointInTime {
+  package static func point(_ written: String, now: Date = Date()) throws(ControlError) -> PointInTime {
     try point(written, now: now, local: .local)
   }
   /// Parses a point in time, with local times in the given time zone.
-  public static func point(_ written: String, now: Date = Date(), zone: TimeZone) throws(ControlError) -> PointInTime {
+  package static func point(_ written: String, now: Date = Date(), zone: TimeZone) throws(ControlError) -> PointInTime {
     let rules = TimeZoneRules(name: zone.identifier) { moment in
       TimeZoneRules.Offset(
         seconds: zone.secondsFromGMT(for: Date(timeIntervalSince1970: Double(moment))), abbreviation: "")
@@ -24,7 +24,7 @@ public enum PointInTimeParser {
     return try point(written, now: now, local: rules)
   }
   /// Parses a duration such as `7d`, `10 min` or `1h30m`, and returns nil if the text is not one.
-  public static func span(_ written: String) -> Duration? { DurationParser.duration(written) }
+  package static func span(_ written: String) -> Duration? { DurationParser.duration(written) }
 
   /// Formats a `.time` or `.ago` point as a date and time, and returns nil for other points, such as an LSN.
   package static func describe(_ point: PointInTime, now: Date = Date()) -> String? {

@@ -1,10 +1,10 @@
 import Borealis
 
 /// Quotes the words of a command line that users will copy.
-public enum ShellWord {
+package enum ShellWord {
   /// Returns a text as one shell word.
   ///
   /// `quotes` is the preferred quotation mark, or empty for none. A text with special characters is put in single
   /// quotes instead.
-  public static func quoted(_ text: String, in quotes: String = "") -> String { text.asShellWord(in: quotes) }
+  package static func quoted(_ text: String, in quotes: String = "") -> String { text.asShellWord(in: quotes) }
 }

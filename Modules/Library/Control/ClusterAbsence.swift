@@ -70,7 +70,7 @@ enum ClusterAbsence {
 }
 
 /// Information about other processes, from `/proc`.
-public enum ProcessTable {
+package enum ProcessTable {
   /// Returns the letter of a process's state, such as `T` for a stopped one, or nil if it is unknown.
   static func state(of process: Int32) -> Character? {
     let text = try? String(contentsOfFile: "/proc/\(process)/stat", encoding: .utf8)
@@ -78,7 +78,7 @@ public enum ProcessTable {
     return text?.split(separator: ")").last?.first { $0 != " " }
   }
   /// Describes the holder of a file lock, as in "process 4711 (borealis sql …)", or returns nil if it is unknown.
-  public static func holder(ofLock path: String) -> String? {
+  package static func holder(ofLock path: String) -> String? {
     var status = stat()
     guard stat(path, &status) == 0, let locks = try? String(contentsOfFile: "/proc/locks", encoding: .utf8) else {
       return nil

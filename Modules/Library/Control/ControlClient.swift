@@ -2,9 +2,9 @@ import BorealisClusterDirectory
 import Foundation
 
 /// A blocking client of a cluster that another process runs, for one thread at a time.
-public final class ControlClient {
+package final class ControlClient {
   /// The timeout in seconds for a process's first answer, which is immediate unless the process hangs.
-  public static let patience = 10
+  package static let patience = 10
 
   private let socket: LineSocket
   private let directory: String
@@ -12,7 +12,7 @@ public final class ControlClient {
   /// Connects to the cluster in a directory.
   ///
   /// - Throws: An error with advice if no process runs the cluster, or if it does not accept requests yet.
-  public convenience init(directory: String) throws(ControlError) {
+  package convenience init(directory: String) throws(ControlError) {
     try self.init(directory: directory, duringStart: false)
   }
   /// Connects to the cluster in a directory, optionally while it is starting.
@@ -20,7 +20,7 @@ public final class ControlClient {
   /// - Parameters:
   ///   - duringStart: Whether to accept a starting cluster, which performs only the requests `events` and `stop`.
   ///   - seconds: The timeout for the first answer.
-  public init(
+  package init(
     directory: String, duringStart: Bool, seconds: Int = ControlClient.patience
   ) throws(ControlError) {
     self.directory = directory
@@ -45,11 +45,11 @@ public final class ControlClient {
     }
   }
   /// Returns whether a process is starting or running the cluster in a directory.
-  public static func isRunning(_ directory: String) -> Bool {
+  package static func isRunning(_ directory: String) -> Bool {
     (try? LineSocket(path: ClusterDirectory.socketPath(in: directory))) != nil
   }
   /// The outcome of probing a control socket.
-  public enum Presence: Hashable, Sendable {
+  package enum Presence: Hashable, Sendable {
     /// No process is listening.
     case nobody
     /// A process is listening but does not answer, because it hangs or is exiting.
@@ -58,7 +58,7 @@ public final class ControlClient {
     case answers
   }
   /// Probes the control socket of a directory, with a timeout in seconds; blocks.
-  public static func presence(in directory: String, seconds: Int) -> Presence {
+  package static func presence(in directory: String, seconds: Int) -> Presence {
     guard let socket = try? LineSocket(path: ClusterDirectory.socketPath(in: directory)) else { return .nobody }
     socket.limitReads(seconds: seconds)
     guard (try? socket.write(ControlRequest("hello"))) != nil, (try? socket.readLine()) != nil else {
@@ -69,13 +69,14 @@ public final class ControlClient {
   /// Makes a blocked call on any thread fail; the client cannot be used afterwards.
   ///
   /// May be called from a signal handler.
-  public func interrupt() { socket.shutdown() }
+  package func interrupt() { socket.shutdown() }
 
   /// Sends a request, passes each line of the reply before the final `done` to `body`, and returns the text of `done`.
   ///
   /// - Throws: The error in the reply, or an error for a broken connection.
   @discardableResult
-  public func ask(_ request: ControlRequest, _ body: (ControlReply) -> Void = { _ in }) throws(ControlError) -> String {
+  package func ask(_ request: ControlRequest, _ body: (ControlReply) -> Void = { _ in }) throws(ControlError) -> String
+  {
     try socket.write(request)
     while let reply = try socket.read(ControlReply.self) {
       switch reply {
@@ -92,7 +93,7 @@ public final class ControlClient {
   ///
   /// - Throws: The errors of `ask(_:_:)`, or an error if the timeout expires.
   @discardableResult
-  public func ask(
+  package func ask(
     _ request: ControlRequest, within seconds: Int, _ body: (ControlReply) -> Void = { _ in }
   ) throws(ControlError) -> String {
     socket.limitReads(seconds: seconds)
@@ -102,7 +103,7 @@ public final class ControlClient {
     }
   }
   /// Waits for the cluster's process to exit after a request to stop, and returns whether it did so in time.
-  public func waitForEnd(seconds: Int) -> Bool {
+  package func waitForEnd(seconds: Int) -> Bool {
     socket.limitReads(seconds: seconds)
     // No more replies follow, and the connection closes when the process exits.
     do throws(ControlError) { return try socket.readLine() == nil } catch { return !error.isTimeout }

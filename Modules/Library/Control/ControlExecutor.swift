@@ -1,5 +1,5 @@
 import BorealisClusterDirectory
-public import BorealisSQLShell
+import BorealisSQLShell
 import Borealis
 import Foundation
 
@@ -12,14 +12,14 @@ private struct EngineFailure: Error, CustomStringConvertible {
 }
 
 /// Runs a shell's statements on a cluster that another process runs.
-public final class ControlExecutor: SQLExecutor {
+package final class ControlExecutor: SQLExecutor {
   private let directory: String
   private let endpoint: String
   private var client: ControlClient
   /// The name of the instance to which the executor is connected.
-  public private(set) var instance = ""
+  package private(set) var instance = ""
   /// Whether a transaction is open.
-  public private(set) var isInTransaction = false
+  package private(set) var isInTransaction = false
   private var isBroken = false
   private var isRunning = false
   /// Whether the current statement has been interrupted.
@@ -29,7 +29,7 @@ public final class ControlExecutor: SQLExecutor {
   private var progress: ((String) -> Void)?
 
   /// Connects to an endpoint of the cluster in a directory: `cluster`, `reader`, a custom endpoint or an instance.
-  public init(directory: String, endpoint: String) throws(ControlError) {
+  package init(directory: String, endpoint: String) throws(ControlError) {
     self.directory = directory
     self.endpoint = endpoint
     client = try ControlClient(directory: directory)
@@ -37,7 +37,7 @@ public final class ControlExecutor: SQLExecutor {
   }
 
   /// Reports the progress of long statements to `report`.
-  public func onProgress(_ report: ((String) -> Void)?) { progress = report }
+  package func onProgress(_ report: ((String) -> Void)?) { progress = report }
 
   /// The maximum size of a statement in bytes.
   ///
@@ -83,7 +83,7 @@ public final class ControlExecutor: SQLExecutor {
     return SQLiteError(code: 9, message: "interrupted", sql: sql, isOutcomeUnknown: !isHarmless)
   }
   /// Runs one statement.
-  public func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary {
+  package func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary {
     try prepare([sql])
     isRunning = true
     defer { isRunning = false }
@@ -119,7 +119,7 @@ public final class ControlExecutor: SQLExecutor {
     }
   }
   /// Runs statements with one request.
-  public func run(batch: [String]) -> (done: Int, failure: (any Error)?) {
+  package func run(batch: [String]) -> (done: Int, failure: (any Error)?) {
     do { try prepare(batch) } catch { return (0, error) }
     isRunning = true
     defer { isRunning = false }
@@ -147,7 +147,7 @@ public final class ControlExecutor: SQLExecutor {
   }
 
   /// Interrupts a running statement by closing the connection; the next statement reconnects.
-  public func interrupt() {
+  package func interrupt() {
     guard isRunning else { return }
     isBroken = true
     isInterrupted = true
@@ -155,7 +155,7 @@ public final class ControlExecutor: SQLExecutor {
   }
 
   /// Makes the cluster's writer import a database from a local file.
-  public func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport {
+  package func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport {
     guard !isInTransaction else {
       throw SQLiteError(code: 21, message: "an import cannot be part of a transaction")
     }

@@ -2,18 +2,18 @@ import Borealis
 import Foundation
 
 /// A request to a running cluster: one line of JSON on its socket.
-public struct ControlRequest: Codable, Sendable, Hashable {
+package struct ControlRequest: Codable, Sendable, Hashable {
   /// What to do: `status`, `events`, `add-reader`, `remove`, `modify`, `failover`, `chaos`, `endpoint` (with the action
   /// `add`, `modify` or `remove`), `connect`, `sql`, `batch` (see `ControlBatch`), `import`, `stop`,
   /// `operation` (a `ManagementOperation` in the argument `json`).
-  public var command: String
+  package var command: String
   /// Arguments by name.
-  public var arguments: [String: String]
+  package var arguments: [String: String]
   /// Parameters of a SQL statement.
-  public var parameters: [ControlValue]?
+  package var parameters: [ControlValue]?
 
   /// Makes a request.
-  public init(_ command: String, _ arguments: [String: String] = [:], parameters: [ControlValue]? = nil) {
+  package init(_ command: String, _ arguments: [String: String] = [:], parameters: [ControlValue]? = nil) {
     self.command = command
     self.arguments = arguments
     self.parameters = parameters
@@ -21,7 +21,7 @@ public struct ControlRequest: Codable, Sendable, Hashable {
 }
 
 /// A line of an answer; `done` or `error` is the last one of a request.
-public enum ControlReply: Codable, Sendable, Hashable {
+package enum ControlReply: Codable, Sendable, Hashable {
   /// The cluster's status.
   case status(ClusterStatus)
   /// An event: its time in nanoseconds since 1970, its level (`info`, `warning` or `error`), and its text.
@@ -49,7 +49,7 @@ public enum ControlReply: Codable, Sendable, Hashable {
 }
 
 /// A SQL value in JSON: null, an integer, a string, `{"real": BITS}` or `{"blob": "00ff"}`.
-public enum ControlValue: Codable, Sendable, Hashable {
+package enum ControlValue: Codable, Sendable, Hashable {
   case null
   case integer(Int64)
   case real(Double)
@@ -59,7 +59,7 @@ public enum ControlValue: Codable, Sendable, Hashable {
   private enum Key: String, CodingKey { case real, blob }
 
   /// Converts from a `SQLValue`.
-  public init(_ value: SQLValue) {
+  package init(_ value: SQLValue) {
     switch value {
     case .null: self = .null
     case .integer(let value): self = .integer(value)
@@ -69,7 +69,7 @@ public enum ControlValue: Codable, Sendable, Hashable {
     }
   }
   /// The value as a `SQLValue`.
-  public var sqlValue: SQLValue {
+  package var sqlValue: SQLValue {
     switch self {
     case .null: .null
     case .integer(let value): .integer(value)
@@ -79,7 +79,7 @@ public enum ControlValue: Codable, Sendable, Hashable {
     }
   }
   /// Reads a value.
-  public init(from decoder: any Decoder) throws {
+  package init(from decoder: any Decoder) throws {
     if let object = try? decoder.container(keyedBy: Key.self) {
       if let bits = try object.decodeIfPresent(UInt64.self, forKey: .real) {
         self = .real(Double(bitPattern: bits))
@@ -101,7 +101,7 @@ public enum ControlValue: Codable, Sendable, Hashable {
     }
   }
   /// Writes a value; a floating-point number is written as its bit pattern, so that it is not rounded.
-  public func encode(to encoder: any Encoder) throws {
+  package func encode(to encoder: any Encoder) throws {
     switch self {
     case .null:
       var single = encoder.singleValueContainer()

@@ -7,7 +7,7 @@ import BorealisClusterDirectory
 
 extension ControlRequest {
   /// Encodes a management request.
-  public init(_ request: ManagementRequest) {
+  package init(_ request: ManagementRequest) {
     func line(_ command: String, _ arguments: [String: String?]) -> ControlRequest {
       ControlRequest(command, arguments.compactMapValues { $0 })
     }

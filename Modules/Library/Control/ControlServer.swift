@@ -1,11 +1,11 @@
-public import Borealis
+import Borealis
 import BorealisClusterDirectory
 import Foundation
 import Synchronization
 import BorealisSystem
 
 /// Lets other processes of the same user see and change a running cluster, and run SQL on it, over a local socket.
-public final class ControlServer: Sendable {
+package final class ControlServer: Sendable {
   /// The error code that means that the cluster is starting or stopping.
   static let changing = "changing"
 
@@ -27,7 +27,7 @@ public final class ControlServer: Sendable {
   /// Listens in `directory` for a running cluster; only the same user can connect.
   ///
   /// - Throws: An error if another process listens there.
-  public convenience init(_ service: ManagementService, directory: String) throws(ControlError) {
+  package convenience init(_ service: ManagementService, directory: String) throws(ControlError) {
     try self.init(directory, .running(service))
     keepSocket(for: service.cluster)
   }
@@ -38,7 +38,7 @@ public final class ControlServer: Sendable {
   ///   - start: The source of the progress reports.
   ///   - onStop: Called if a client requests a stop before `serve` is called.
   /// - Throws: An error if another process listens there.
-  public convenience init(
+  package convenience init(
     starting start: ClusterStart, directory: String, onStop: @escaping @Sendable () -> Void
   ) throws(ControlError) {
     try self.init(directory, .starting(start, onStop: onStop))
@@ -98,12 +98,12 @@ public final class ControlServer: Sendable {
   }
 
   /// Passes all further requests to `service`, once its cluster has started.
-  public func serve(_ service: ManagementService) {
+  package func serve(_ service: ManagementService) {
     subject.withLock { $0 = .running(service) }
     keepSocket(for: service.cluster)
   }
   /// Tells new clients that the cluster is stopping, while connected clients can finish their work.
-  public func beginStop() {
+  package func beginStop() {
     subject.withLock { subject in
       let cluster: Cluster? = if case .running(let service) = subject { service.cluster } else { nil }
       subject = .stopping(since: SystemClock.now, cluster)
@@ -111,7 +111,7 @@ public final class ControlServer: Sendable {
   }
 
   /// Stops listening.
-  public func stop() {
+  package func stop() {
     guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
     socketLock.withLock { _ in
       unlink(path)

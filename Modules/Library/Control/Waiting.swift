@@ -53,7 +53,7 @@ private final class EventIterator: @unchecked Sendable {
 }
 
 /// Runs `body` as a task and blocks until it ends; the thread must not belong to Swift's cooperative thread pool.
-public func wait<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
+package func wait<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
   try Work(body).result()
 }
 

@@ -3,7 +3,7 @@
 /// It also converts CR line ends, and adapts the statements of a `pg_dumpall` script that affect the cluster's own
 /// roles or drop the database `postgres`. All other bytes are unchanged, because they need not be UTF-8 and may be data
 /// for `COPY … FROM stdin`.
-public struct PSQLScript {
+package struct PSQLScript {
   private var reader = StatementReader(.postgresql)
   /// Whether the following lines are COPY data, which ends with `\.`.
   private var isInData = false
@@ -18,10 +18,10 @@ public struct PSQLScript {
   /// - Parameter owner: The role that runs the script; statements of a `pg_dumpall` script that create or drop this
   ///   role, or change its password, are omitted, so that psql can still log in when the script connects to the next
   ///   database.
-  public init(owner: String? = nil) { self.owner = owner }
+  package init(owner: String? = nil) { self.owner = owner }
 
   /// Returns the text for psql of one line of the script.
-  public mutating func translated(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+  package mutating func translated(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     number += 1
     if isInData {
       if line.starts(with: Array("\\.".utf8)), line.dropFirst(2).allSatisfy({ $0 <= 32 }) { isInData = false }
@@ -81,7 +81,7 @@ public struct PSQLScript {
     line.last == 13 ? line.dropLast() + [10] : line
   }
   /// Whether a statement, or psql's `\copy`, is followed by data.
-  public static func copiesFromInput(_ statement: String) -> Bool {
+  package static func copiesFromInput(_ statement: String) -> Bool {
     let statement = statement.drop { $0.isWhitespace || $0 == "\\" }
     guard statement.prefix(4).lowercased() == "copy" else { return false }
     return statement.firstMatch(of: /(?i)\sfrom\s+p?stdin\b/) != nil
@@ -101,14 +101,14 @@ public struct PSQLScript {
     "DO \(SQLDump.quoted("BEGIN RAISE EXCEPTION USING MESSAGE = \(SQLDump.quoted(text)); END"));"
   }
   /// Returns whether a text contains a psql command, which a server would not understand.
-  public static func isNeeded(for text: String) -> Bool {
+  package static func isNeeded(for text: String) -> Bool {
     var reader = StatementReader(.postgresql)
     reader.add(text)
     while let statement = reader.next() { if statement.hasBackslash { return true } }
     return reader.hasBackslash
   }
   /// Returns whether psql has an equivalent of a command of this shell.
-  public static func hasCommand(for line: String) -> Bool {
+  package static func hasCommand(for line: String) -> Bool {
     guard let words = try? SQLShell.words(line), !words.isEmpty else { return false }
     return command(words) != nil
   }

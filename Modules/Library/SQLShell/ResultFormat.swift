@@ -1,7 +1,7 @@
 import BorealisSQLite
 
 /// How a shell shows results.
-public enum ResultFormat: String, CaseIterable, Sendable {
+package enum ResultFormat: String, CaseIterable, Sendable {
   /// An aligned table, with numbers aligned to the right.
   case table
   /// Comma-separated values (RFC 4180), in which NULL is an empty field and an empty string is `""`.

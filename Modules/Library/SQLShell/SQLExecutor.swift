@@ -1,9 +1,9 @@
-public import BorealisSQLite
+import BorealisSQLite
 
 /// Runs a shell's statements, in a session of this process or in the cluster of another one.
 ///
 /// All calls except `interrupt` come from one thread.
-public protocol SQLExecutor: AnyObject {
+package protocol SQLExecutor: AnyObject {
   /// Runs one statement, and passes its columns and then its rows to `sink` as they arrive.
   ///
   /// An error from `sink` ends the statement and is rethrown.
@@ -27,37 +27,37 @@ public protocol SQLExecutor: AnyObject {
 }
 
 /// A part of a statement's result.
-public enum SQLResultPart {
+package enum SQLResultPart {
   /// The names of the columns, which come first.
   case columns([String])
   case row([SQLValue])
 }
 
 /// The row count and duration of a completed statement.
-public struct SQLSummary: Sendable {
+package struct SQLSummary: Sendable {
   /// The number of rows that it has inserted, updated or deleted, or nil for a read.
-  public var changes: Int?
+  package var changes: Int?
   /// The time from the call until the last row, or for a commit until it is durable.
-  public var elapsed: Duration
+  package var elapsed: Duration
   /// A line about how the statement ran, such as what Parallel Query has saved, or an empty string.
   package var note = ""
   /// Creates a summary.
-  public init(changes: Int?, elapsed: Duration) {
+  package init(changes: Int?, elapsed: Duration) {
     self.changes = changes
     self.elapsed = elapsed
   }
 }
 
 /// What an import has copied.
-public struct SQLImportReport: Sendable, Equatable {
+package struct SQLImportReport: Sendable, Equatable {
   /// The number of tables, excluding SQLite's internal tables.
-  public var tables: Int
+  package var tables: Int
   /// The number of rows in all tables.
-  public var rows: Int
+  package var rows: Int
   /// The size of the database after the import.
-  public var bytes: Int
+  package var bytes: Int
   /// Creates a report.
-  public init(tables: Int, rows: Int, bytes: Int) {
+  package init(tables: Int, rows: Int, bytes: Int) {
     self.tables = tables
     self.rows = rows
     self.bytes = bytes
@@ -66,16 +66,16 @@ public struct SQLImportReport: Sendable, Equatable {
 
 extension SQLExecutor {
   /// Reports nothing.
-  public func onProgress(_ report: ((String) -> Void)?) {}
+  package func onProgress(_ report: ((String) -> Void)?) {}
   /// Runs each statement separately.
-  public func run(batch: [String]) -> (done: Int, failure: (any Error)?) {
+  package func run(batch: [String]) -> (done: Int, failure: (any Error)?) {
     for (done, sql) in batch.enumerated() {
       do { try execute(sql) } catch { return (done, error) }
     }
     return (batch.count, nil)
   }
   /// Runs one statement and returns all its rows.
-  public func rows(_ sql: String) throws -> [[SQLValue]] {
+  package func rows(_ sql: String) throws -> [[SQLValue]] {
     var rows: [[SQLValue]] = []
     _ = try run(sql) { part in
       if case .row(let row) = part { rows.append(row) }
@@ -83,5 +83,5 @@ extension SQLExecutor {
     return rows
   }
   /// Runs a statement and discards its rows.
-  public func execute(_ sql: String) throws { _ = try run(sql) { _ in } }
+  package func execute(_ sql: String) throws { _ = try run(sql) { _ in } }
 }

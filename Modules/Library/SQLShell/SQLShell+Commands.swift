@@ -3,7 +3,7 @@ import Foundation
 
 extension SQLShell {
   /// The text of `.help`.
-  public static let help = """
+  package static let help = """
     .tables [PATTERN]         List the tables and views that match a LIKE pattern.
     .schema [NAME]            Show the CREATE statements of a table, view, index or trigger.
     .indexes [TABLE]          List the indexes.
@@ -30,7 +30,7 @@ extension SQLShell {
     """
 
   /// Returns the lines of a local file.
-  public static func localFile(_ path: String) throws -> any ShellInput { try FileInput(path) }
+  package static func localFile(_ path: String) throws -> any ShellInput { try FileInput(path) }
 
   /// Runs a shell command, which is a line that begins with a dot or a backslash.
   func run(command line: String) throws {
@@ -69,7 +69,7 @@ extension SQLShell {
     }
   }
   /// Splits a line at spaces, except within quotes.
-  public static func words(_ line: String) throws -> [String] {
+  package static func words(_ line: String) throws -> [String] {
     var words: [String] = []
     var word: String?
     var quote: Character?

@@ -8,29 +8,29 @@ import BorealisSQLite
 ///     let show = { (text: String) in print(text, terminator: "") }
 ///     let shell = SQLShell(SessionExecutor(session), name: "orders", output: show, errors: show)
 ///     let isFine = shell.run(TextInput("SELECT * FROM orders;\n.tables"))
-public final class SQLShell {
+package final class SQLShell {
   /// How results are shown.
-  public var format = ResultFormat.table
+  package var format = ResultFormat.table
   /// Whether results begin with the names of their columns.
-  public var hasHeaders = true
+  package var hasHeaders = true
   /// Whether the duration of each statement is shown.
-  public var isTimed = false
+  package var isTimed = false
   /// Whether the first error ends a script; `.bail off` disables this.
-  public var stopsAtErrors = true
+  package var stopsAtErrors = true
   /// Whether each statement is shown before its result.
-  public var isEchoing = false
+  package var isEchoing = false
   /// Whether the number of changed rows is shown.
-  public var showsChanges: Bool
+  package var showsChanges: Bool
   /// The column separator that the user has chosen for the list format and for `.import`, or nil for their defaults.
   var separator: String?
   /// The command line of the engine's own client, which error messages suggest for an engine other than SQLite.
-  public var otherShell = "psql"
+  package var otherShell = "psql"
   /// Dumps a database or a table of an engine other than SQLite to standard output as SQL, with rows if `hasData`.
-  public var dump: ((_ table: String?, _ hasData: Bool) throws -> Void)?
+  package var dump: ((_ table: String?, _ hasData: Bool) throws -> Void)?
   /// The interval at which a long statement, import or dump reports its progress.
-  public var progressInterval = Duration.seconds(10)
+  package var progressInterval = Duration.seconds(10)
   /// The text that is shown for NULL in tables and lists.
-  public var nullText = "[null]"
+  package var nullText = "[null]"
   let executor: any SQLExecutor
   let dialect: StatementReader.Dialect
   let output: (String) -> Void
@@ -55,7 +55,7 @@ public final class SQLShell {
   ///   - files: Opens the files that `.read` names.
   ///   - output: Receives the results in pieces.
   ///   - errors: Receives one error message, warning or progress report in each call.
-  public init(
+  package init(
     _ executor: any SQLExecutor, name: String, dialect: StatementReader.Dialect = .sqlite, isInteractive: Bool = false,
     files: @escaping (String) throws -> any ShellInput = SQLShell.localFile,
     output: @escaping (String) -> Void, errors: @escaping (String) -> Void
@@ -74,7 +74,7 @@ public final class SQLShell {
   /// Runs `input` until its end or `.quit`, or in a script with `stopsAtErrors` until the first error.
   ///
   /// - Returns: False if an error has ended it.
-  public func run(_ input: any ShellInput) -> Bool { run(input, isTyped: isInteractive, file: nil) }
+  package func run(_ input: any ShellInput) -> Bool { run(input, isTyped: isInteractive, file: nil) }
 
   /// Runs `input`, and includes the name `file` in error messages.
   func run(_ input: any ShellInput, isTyped: Bool, file: String?) -> Bool {

@@ -2,7 +2,7 @@
 ///
 /// If the first line ends with CR LF, every CR LF in the script is returned as LF. If the first line ends with a plain
 /// LF, CR is an ordinary character. If the script has no LF at all, it is split after each CR.
-public struct ScriptLines {
+package struct ScriptLines {
   private enum Ending { case unknown, feed, returnAndFeed, carriageReturn }
   private static let (feed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
   private var text = ScriptText()
@@ -13,15 +13,15 @@ public struct ScriptLines {
   private var isOver = false
 
   /// Creates a splitter with no input.
-  public init() {}
+  package init() {}
 
   /// Whether the input is in an unsupported encoding; its last line is then invalid UTF-8, and the rest is dropped.
   package var isRefused: Bool { text.isRefused }
 
   /// Adds the next bytes of the file.
-  public mutating func add(_ part: [UInt8]) { append(text.add(part, isLast: false)) }
+  package mutating func add(_ part: [UInt8]) { append(text.add(part, isLast: false)) }
   /// Marks the end of the input, so that the remainder is a line.
-  public mutating func end() {
+  package mutating func end() {
     guard !isOver else { return }
     append(text.add([], isLast: true))
     isOver = true
@@ -30,7 +30,7 @@ public struct ScriptLines {
     scanned = start
   }
   /// Discards the lines that have not been returned yet.
-  public mutating func discard() { (bytes, start, scanned) = ([], 0, 0) }
+  package mutating func discard() { (bytes, start, scanned) = ([], 0, 0) }
 
   private mutating func append(_ part: [UInt8]) {
     // Lines that `next` has returned are removed only here, so that the buffer is not shifted after every line.
@@ -48,7 +48,7 @@ public struct ScriptLines {
   }
 
   /// Whether `next` has a line.
-  public var hasNext: Bool {
+  package var hasNext: Bool {
     mutating get {
       find(ending == .carriageReturn ? Self.carriageReturn : Self.feed) != nil || isOver && start < bytes.count
     }
@@ -56,7 +56,7 @@ public struct ScriptLines {
   /// Returns the next line with its line end, or nil if more input is needed or the script has ended.
   ///
   /// The last line of the script may lack a line end.
-  public mutating func next() -> ArraySlice<UInt8>? {
+  package mutating func next() -> ArraySlice<UInt8>? {
     guard let end = find(ending == .carriageReturn ? Self.carriageReturn : Self.feed) else {
       guard isOver, start < bytes.count else { return nil }
       defer { start = bytes.count }

@@ -1,25 +1,25 @@
-public import BorealisSQLite
+import BorealisSQLite
 import CBorealisSQLite
 import Foundation
 
 /// Runs a shell's statements on a session in this process.
-public final class SessionExecutor: SQLExecutor {
+package final class SessionExecutor: SQLExecutor {
   private let session: SQLiteSession
 
   /// Creates an executor, which must be the only user of the session.
-  public init(_ session: SQLiteSession) { self.session = session }
+  package init(_ session: SQLiteSession) { self.session = session }
 
   /// Whether a transaction is in progress.
-  public var isInTransaction: Bool { !session.isAutocommit }
+  package var isInTransaction: Bool { !session.isAutocommit }
   /// Cancels the running statement.
-  public func interrupt() { sqlite3_interrupt(session.handle) }
+  package func interrupt() { sqlite3_interrupt(session.handle) }
   /// Sets the callback that receives the progress of long statements.
-  public func onProgress(_ report: ((String) -> Void)?) { session.onProgress(report) }
+  package func onProgress(_ report: ((String) -> Void)?) { session.onProgress(report) }
 
   /// Runs one statement; if it writes, its result rows are passed to `sink` only once it has completed.
   ///
   /// Outside a transaction, the write is durable by then.
-  public func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary {
+  package func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary {
     let start = ContinuousClock.now
     let shape = try session.describe(sql)
     var changes: Int?
@@ -51,7 +51,7 @@ public final class SessionExecutor: SQLExecutor {
   // MARK: Import
 
   /// Copies a database from a file with SQLite's backup, as one transaction.
-  public func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport {
+  package func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport {
     guard session.isAutocommit else {
       throw SQLiteError(
         code: SQLITE_MISUSE, message: "cannot import a database inside a transaction; commit or roll back first")

@@ -1,5 +1,5 @@
 /// A source of input lines for a shell.
-public protocol ShellInput: AnyObject {
+package protocol ShellInput: AnyObject {
   /// Returns the next line with its line feed, and shows `prompt` if the input is interactive.
   func next(prompt: String) -> ShellLine
   /// Whether the next line is already available, so that statements can be batched.
@@ -9,13 +9,13 @@ public protocol ShellInput: AnyObject {
 }
 extension ShellInput {
   /// The default is false, so each statement runs as soon as its line is read.
-  public var hasLine: Bool { false }
+  package var hasLine: Bool { false }
   /// The default is nil, for input that cannot end prematurely.
-  public var failure: String? { nil }
+  package var failure: String? { nil }
 }
 
 /// The result of reading a line.
-public enum ShellLine: Equatable, Sendable {
+package enum ShellLine: Equatable, Sendable {
   /// A line with its line feed; the last one may have none.
   case line(String)
   /// A line with invalid UTF-8.
@@ -27,15 +27,15 @@ public enum ShellLine: Equatable, Sendable {
 }
 
 /// Shell input that reads its lines from a string.
-public final class TextInput: ShellInput {
+package final class TextInput: ShellInput {
   private var rest: Substring.UTF8View
 
   /// Creates an input that returns the lines of `text`.
-  public init(_ text: String) { rest = text[...].utf8 }
+  package init(_ text: String) { rest = text[...].utf8 }
   /// Whether any text remains.
-  public var hasLine: Bool { !rest.isEmpty }
+  package var hasLine: Bool { !rest.isEmpty }
   /// Returns the next line, and ignores the prompt.
-  public func next(prompt: String) -> ShellLine {
+  package func next(prompt: String) -> ShellLine {
     guard !rest.isEmpty else { return .end }
     let end = rest.firstIndex(of: 10).map { rest.index(after: $0) } ?? rest.endIndex
     defer { rest = rest[end...] }

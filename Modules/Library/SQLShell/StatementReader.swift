@@ -2,9 +2,9 @@
 ///
 /// It treats quotes, comments and the bodies of triggers and routines as the engine's own shell does. When text is
 /// added, scanning continues where it stopped.
-public struct StatementReader {
+package struct StatementReader {
   /// The grammar of the statements.
-  public enum Dialect: Sendable {
+  package enum Dialect: Sendable {
     /// The grammar of `sqlite3_complete`: triggers have bodies, and `[name]` and `` `name` `` are quoted.
     case sqlite
     /// The grammar of psql: `E'…'` has escapes, comments nest, and a semicolon within parentheses or `BEGIN ATOMIC …
@@ -15,11 +15,11 @@ public struct StatementReader {
     case mysql
   }
   /// A statement as it was written.
-  public struct Statement: Equatable, Sendable {
+  package struct Statement: Equatable, Sendable {
     /// The text without leading space; it includes the final semicolon, except in the MySQL dialect.
-    public var text: String
+    package var text: String
     /// The line that it begins in, counted from 1.
-    public var line: Int
+    package var line: Int
     /// Whether it is an INSERT or REPLACE without RETURNING, so that it returns no rows and the shell can batch it.
     var isPlainInsert = false
     /// Whether it contains a backslash outside quotes, which indicates a psql command.
@@ -77,10 +77,10 @@ public struct StatementReader {
   private var hasEscapes = true
 
   /// Creates a reader with no input.
-  public init(_ dialect: Dialect = .sqlite) { self.dialect = dialect }
+  package init(_ dialect: Dialect = .sqlite) { self.dialect = dialect }
 
   /// Adds text, which must consist of whole lines unless no more text follows.
-  public mutating func add(_ text: String) {
+  package mutating func add(_ text: String) {
     var text = text
     text.withUTF8 { add(bytes: $0) }
   }
@@ -95,10 +95,10 @@ public struct StatementReader {
   }
 
   /// Counts a line that was not SQL.
-  public mutating func skipLine() { line += 1 }
+  package mutating func skipLine() { line += 1 }
 
   /// Returns the next complete statement, or nil if more input is needed.
-  public mutating func next() -> Statement? {
+  package mutating func next() -> Statement? {
     guard dialect != .mysql else {
       return nextMySQL().map { Statement(text: String(decoding: $0.bytes, as: UTF8.self), line: $0.line) }
     }
@@ -110,19 +110,19 @@ public struct StatementReader {
     return nil
   }
   /// Removes and returns the incomplete statement, or nil if only spaces and comments remain.
-  public mutating func rest() -> Statement? {
+  package mutating func rest() -> Statement? {
     let rest = start.map { Statement(text: text($0..<bytes.count), line: startLine) }
     discard()
     return rest
   }
   /// Whether a statement or a comment is incomplete, which is meaningful after `next` has returned nil.
-  public var isInside: Bool {
+  package var isInside: Bool {
     if start != nil { return true }
     if case .blockComment = quote { return true }
     return false
   }
   /// Discards the incomplete statement.
-  public mutating func discard() {
+  package mutating func discard() {
     bytes = []
     at = 0
     state = 1

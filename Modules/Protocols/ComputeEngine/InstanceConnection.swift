@@ -1,4 +1,4 @@
-package import BorealisClusterModel
+import BorealisClusterModel
 import Synchronization
 
 /// The engine-independent logic of a connection whose statements run on a dedicated thread.

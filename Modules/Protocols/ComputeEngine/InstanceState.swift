@@ -1,4 +1,4 @@
-package import BorealisClusterModel
+import BorealisClusterModel
 import BorealisSystem
 import BorealisCore
 import BorealisVolumeHost

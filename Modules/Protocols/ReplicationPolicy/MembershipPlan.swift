@@ -1,8 +1,8 @@
-public import BorealisCore
+import BorealisCore
 public import BorealisWire
 
 /// A change of a group's members, as asked for by an operator or by repair.
-public enum MembershipPlan: Sendable, Hashable {
+package enum MembershipPlan: Sendable, Hashable {
   /// Starts a transition that replaces a member, or that promotes a tail segment to a full one on the same node.
   case replace(NodeID, with: SegmentMember)
   /// Starts a transition that removes the members in a zone.
@@ -25,7 +25,7 @@ extension ReplicationPolicy {
   /// - Parameters:
   ///   - target: The current PGCL. The new members must copy at least the records up to it.
   ///   - epoch: the volume epoch of the proposing writer.
-  public func configuration(
+  package func configuration(
     after plan: MembershipPlan, from current: GroupConfiguration, target: LSN, by epoch: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
     switch plan {
@@ -41,7 +41,7 @@ extension ReplicationPolicy {
   ///
   /// - Throws: `.notMember`, `.alreadyMember`, `.tooManyMembers`, `.unsupported`, or a validation error of the new
   ///   rule.
-  public func replacing(
+  package func replacing(
     _ old: NodeID, with new: SegmentMember, in current: GroupConfiguration, target: LSN, by epoch: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
     guard let index = current.index(of: old), current.targetMembers.contains(MemberSet(member: index)) else {
@@ -60,7 +60,7 @@ extension ReplicationPolicy {
   /// Starts a transition to the policy's rule for a lost zone, without the members in `zone`.
   ///
   /// - Throws: `.notMember` if the group has no member there, or `.unsupported` if the policy has no such rule.
-  public func losingZone(
+  package func losingZone(
     _ zone: ZoneID, in current: GroupConfiguration, target: LSN, by epoch: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
     let lost = current.targetMembers.filter(current.members) { $0.zone == zone }
@@ -74,7 +74,7 @@ extension ReplicationPolicy {
   /// Starts a transition that restores the full number of copies by adding new or returning members.
   ///
   /// - Throws: `.alreadyMember`, or `.unsupported` if the result differs from the policy's number of copies.
-  public func returningZone(
+  package func returningZone(
     _ members: [SegmentMember], in current: GroupConfiguration, target: LSN, by epoch: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
     var next = current
@@ -93,7 +93,7 @@ extension ReplicationPolicy {
   /// the copies have been declared permanently lost (see `VolumeRecovery+Rebuild`).
   ///
   /// - Throws: `.notMember` if the group has no member there, or `.unsupported` if the policy has no such rule.
-  public func givingUp(
+  package func givingUp(
     _ zone: ZoneID, in current: GroupConfiguration, by epoch: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
     let members = current.rule.members
@@ -153,7 +153,7 @@ extension GroupConfiguration {
   /// crash during the switch therefore still knows both the old and the new members.
   ///
   /// - Throws: `.noTransition` or `.epochExhausted`.
-  public func committing(by epoch: VolumeEpoch) throws(ReplicationPolicyError) -> GroupConfiguration {
+  package func committing(by epoch: VolumeEpoch) throws(ReplicationPolicyError) -> GroupConfiguration {
     guard let pending else { throw ReplicationPolicyError(.noTransition, detail: "commit of \(group)") }
     var next = try following(by: epoch)
     next.rule = pending
@@ -168,7 +168,7 @@ extension GroupConfiguration {
   /// This is safe at any point of a transition, because every durable record is on a write quorum of the old rule.
   ///
   /// - Throws: `.noTransition`, `.epochExhausted`.
-  public func reverting(by epoch: VolumeEpoch) throws(ReplicationPolicyError) -> GroupConfiguration {
+  package func reverting(by epoch: VolumeEpoch) throws(ReplicationPolicyError) -> GroupConfiguration {
     guard pending != nil else { throw ReplicationPolicyError(.noTransition, detail: "revert of \(group)") }
     var next = try following(by: epoch)
     next.pending = nil

@@ -76,7 +76,7 @@ extension ReplicationPolicy {
   /// The configuration with which a new group begins: membership epoch 1.
   ///
   /// - Parameter geometry: The volume's number of groups, which only group 0 stores; pass 0 for any other group.
-  public func firstConfiguration(
+  package func firstConfiguration(
     group: ProtectionGroupID, over nodes: [NodePlacement], geometry: UInt32 = 0, proposedBy: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
     let members = try place(group: group, over: nodes)

@@ -1,12 +1,12 @@
-public import BorealisCore
-public import BorealisVolume
+import BorealisCore
+import BorealisVolume
 import Synchronization
 
 /// An in-memory page space for testing engines.
 ///
 /// It keeps every mini-transaction, so that a test can examine any prefix of the log. Each mini-transaction has one
 /// LSN, starting at 1.
-public final class InMemoryPageSpace: WritablePageSpace {
+package final class InMemoryPageSpace: WritablePageSpace {
   fileprivate struct Step: Sendable {
     var page: PageID
     var offset: Int
@@ -24,23 +24,23 @@ public final class InMemoryPageSpace: WritablePageSpace {
   private static let extentPages = 32
 
   /// The page size in bytes.
-  public let pageSize: Int
+  package let pageSize: Int
   fileprivate let state = Mutex(State())
 
   /// Creates an empty page space.
-  public init(pageSize: Int = 8192) { self.pageSize = pageSize }
+  package init(pageSize: Int = 8192) { self.pageSize = pageSize }
 
   /// The LSN of the last mini-transaction.
-  public var lastLSN: LSN { state.withLock { LSN(UInt64($0.history.count)) } }
+  package var lastLSN: LSN { state.withLock { LSN(UInt64($0.history.count)) } }
   /// The number of pages of each object that has any.
-  public var objects: [ObjectID: Int] {
+  package var objects: [ObjectID: Int] {
     state.withLock { state in state.pages.keys.reduce(into: [:]) { $0[$1.object, default: 0] += 1 } }
   }
   /// Makes all later commits fail with `error`, or succeed again if it is nil.
-  public func failCommits(_ error: VolumeError?) { state.withLock { $0.failure = error } }
+  package func failCommits(_ error: VolumeError?) { state.withLock { $0.failure = error } }
 
   /// Returns an independent copy that contains the mini-transactions up to `lsn`.
-  public func prefix(upTo lsn: LSN) -> InMemoryPageSpace {
+  package func prefix(upTo lsn: LSN) -> InMemoryPageSpace {
     let history = state.withLock { Array($0.history.prefix(Int(clamping: lsn.value))) }
     let copy = InMemoryPageSpace(pageSize: pageSize)
     copy.state.withLock { state in
@@ -57,7 +57,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
   /// Applies the mini-transactions of `other` up to `lsn` that this space lacks.
   ///
   /// The history of this space must be a prefix of that of `other`.
-  public func advance(along other: InMemoryPageSpace, to lsn: LSN) {
+  package func advance(along other: InMemoryPageSpace, to lsn: LSN) {
     let mine = lastLSN
     guard lsn > mine else { return }
     let steps = other.state.withLock { Array($0.history[Int(mine.value)..<Int(lsn.value)]) }
@@ -65,7 +65,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
   }
 
   /// Reads a page.
-  public func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
+  package func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     state.withLock { state in
       guard let found = state.pages[page] else {
         UnsafeMutableRawBufferPointer(rebasing: buffer[..<pageSize]).initializeMemory(as: UInt8.self, repeating: 0)
@@ -76,7 +76,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
     }
   }
   /// Returns the first range of consecutive pages at or after `index` that were written and not discarded.
-  public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
+  package func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     state.withLock { state in
       var first: UInt64?
       for page in state.pages.keys where page.object == object && page.index >= index {
@@ -89,7 +89,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
     }
   }
   /// Applies a mini-transaction.
-  public func commit(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
+  package func commit(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
     var steps: [Step] = []
     transaction.forEach { page, offset, bytes in
       steps.append(Step(page: page, offset: offset, bytes: bytes.map { Array($0) }))
@@ -121,7 +121,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
     }
   }
   /// Frees all pages of an object, in several mini-transactions if it is large.
-  public func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
+  package func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
     var last: LSN?
     while true {
       let some = state.withLock { state in
@@ -132,12 +132,12 @@ public final class InMemoryPageSpace: WritablePageSpace {
     }
   }
   /// Returns immediately, because there is no storage to wait for.
-  public func waitUntilDurable(_ lsn: LSN) throws(VolumeError) {}
+  package func waitUntilDurable(_ lsn: LSN) throws(VolumeError) {}
 }
 
 extension InMemoryPageSpace {
   /// Returns, for each mini-transaction after `lsn`, the page of each of its writes and discards.
-  public func changes(after lsn: LSN) -> [[PageID]] {
+  package func changes(after lsn: LSN) -> [[PageID]] {
     state.withLock { state in state.history.dropFirst(Int(clamping: lsn.value)).map { $0.map(\.page) } }
   }
 }

@@ -15,7 +15,7 @@ extension OverlaySpace {
   ///
   /// If the object is followed now or later, the base's pages from `end` on are hidden. They stay hidden even if the
   /// file grows again, except for each page that `drop` removes from the overlay afterwards.
-  public func cut(_ object: ObjectID, to end: UInt64) {
+  package func cut(_ object: ObjectID, to end: UInt64) {
     state.withLock { state in
       if state.followed == nil {
         state.cuts[object] = min(state.cuts[object] ?? .max, end)

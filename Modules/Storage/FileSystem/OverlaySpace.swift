@@ -1,6 +1,6 @@
-public import BorealisCore
+import BorealisCore
 import BorealisSystem
-public import BorealisVolume
+import BorealisVolume
 import Synchronization
 
 /// A copy-on-write view of a base page space, whose changes are private and never durable.
@@ -9,25 +9,25 @@ import Synchronization
 /// should be immutable, such as a `ReadPointSpace`; otherwise its changes are visible in all pages that the overlay has
 /// not changed. `ViewFollower` and `ViewPreserver` replace the base with newer read points, after copying the pages
 /// that must not change into the overlay.
-public final class OverlaySpace: WritablePageSpace {
+package final class OverlaySpace: WritablePageSpace {
   /// The size and the counters of an overlay.
-  public struct Statistics: Sendable, Hashable {
+  package struct Statistics: Sendable, Hashable {
     /// The number of pages with data in the overlay.
-    public var pages = 0
+    package var pages = 0
     /// The bytes that count toward the limit: the pages and the bookkeeping for pages and discards.
-    public var bytes: UInt64 = 0
+    package var bytes: UInt64 = 0
     /// The number of pages that were discarded or overwritten with zeros.
-    public var discardedPages = 0
+    package var discardedPages = 0
     /// The number of discarded objects for which the overlay keeps an entry that hides their pages in the base.
-    public var discardedObjects = 0
+    package var discardedObjects = 0
     /// The number of mini-transactions that were applied.
-    public var commits: UInt64 = 0
+    package var commits: UInt64 = 0
     /// The number of mini-transactions that were rejected because of the limit.
-    public var refused: UInt64 = 0
+    package var refused: UInt64 = 0
     /// The number of pages that were removed from the overlay, so that the base's version is read again.
-    public var dropped: UInt64 = 0
+    package var dropped: UInt64 = 0
     /// The number of pages that were copied from a base before it was replaced.
-    public var kept: UInt64 = 0
+    package var kept: UInt64 = 0
   }
   enum Contents: Sendable {
     case memory([UInt8])
@@ -79,11 +79,11 @@ public final class OverlaySpace: WritablePageSpace {
   private static let entryOverhead: UInt64 = 64
 
   /// The maximum size of the overlay.
-  public let limit: ByteCount
+  package let limit: ByteCount
   /// The page size in bytes.
-  public let pageSize: Int
+  package let pageSize: Int
   /// Whether the initial base reports that its pages do not change.
-  public let isStill: Bool
+  package let isStill: Bool
   let state: Guarded<State>
   /// Serializes changes of the overlay, and is acquired before `state`.
   let serialLock = Mutex<Void>(())
@@ -92,7 +92,7 @@ public final class OverlaySpace: WritablePageSpace {
   private let memoryBytes: UInt64
 
   /// Creates an empty overlay that keeps its pages in memory.
-  public convenience init(on base: any PageSpace, limit: ByteCount) { self.init(on: base, limit: limit, spill: nil) }
+  package convenience init(on base: any PageSpace, limit: ByteCount) { self.init(on: base, limit: limit, spill: nil) }
   /// Creates an empty overlay that keeps its pages beyond `memoryBytes` in `spill`, or all in memory if that is nil.
   package init(on base: any PageSpace, limit: ByteCount, spill: SpillFile?, memoryBytes: UInt64 = 0) {
     self.memoryBytes = memoryBytes
@@ -104,14 +104,14 @@ public final class OverlaySpace: WritablePageSpace {
   }
 
   /// The page space from which unchanged pages are read.
-  public var base: any PageSpace { state.withLock { $0.base } }
+  package var base: any PageSpace { state.withLock { $0.base } }
   /// The current size and counters.
-  public var statistics: Statistics { state.withLock { $0.statistics } }
+  package var statistics: Statistics { state.withLock { $0.statistics } }
 
   /// Reads the overlay's version of a page, or the base's if the overlay has none.
   ///
   /// The LSN of an overlay page has its highest bit set, so that it differs from every LSN of the volume.
-  public func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
+  package func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     let (own, below) = state.withLock { state -> (Page?, (PageID, any PageSpace)?) in
       if let found = state.objects[page.object]?.pages[page.index] { return (found, nil) }
       return (nil, state.below(page).map { ($0, state.base) })
@@ -137,7 +137,7 @@ public final class OverlaySpace: WritablePageSpace {
     UnsafeMutableRawBufferPointer(rebasing: buffer[..<pageSize]).initializeMemory(as: UInt8.self, repeating: 0)
   }
   /// Returns the first range of pages that is in use in either the base or the overlay.
-  public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
+  package func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     let (own, there, base) = state.withLock { state in
       (state.objects[object]?.data.run(from: index), state.below(object), state.base)
     }
@@ -150,7 +150,7 @@ public final class OverlaySpace: WritablePageSpace {
   /// Applies a mini-transaction to the overlay.
   ///
   /// - Throws: `.tooLarge` with `isFull` if it does not fit, or any error from reading the base.
-  public func commit(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
+  package func commit(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
     guard transaction.pageSize == pageSize, !transaction.isEmpty else {
       throw VolumeError(
         .invalidArgument, operation: "commit", detail: "the mini-transaction is empty or has a different page size")
@@ -222,7 +222,7 @@ public final class OverlaySpace: WritablePageSpace {
   }
 
   /// Hides an object of the base, and removes its pages from the overlay.
-  public func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
+  package func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
     serialLock.withLock { _ in
       state.withLock { state in
         if let gone = state.objects.removeValue(forKey: object) {
@@ -251,9 +251,9 @@ public final class OverlaySpace: WritablePageSpace {
   ///
   /// The caller must know that the base's version is acceptable, for example because it can reconstruct the page.
   @discardableResult
-  public func drop(_ page: PageID) -> Bool { drop(page, ifStillAt: nil) }
+  package func drop(_ page: PageID) -> Bool { drop(page, ifStillAt: nil) }
   /// Removes all changes from the overlay.
-  public func dropAll() {
+  package func dropAll() {
     serialLock.withLock { _ in
       state.withLock { state in
         state.statistics.dropped += state.objects.values.reduce(0) { $0 + UInt64($1.pages.count) }
@@ -267,7 +267,7 @@ public final class OverlaySpace: WritablePageSpace {
   }
 
   /// Returns immediately, because an overlay is never durable.
-  public func waitUntilDurable(_ lsn: LSN) throws(VolumeError) {}
+  package func waitUntilDurable(_ lsn: LSN) throws(VolumeError) {}
 }
 
 extension OverlaySpace.State {

@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 import Synchronization
 
 /// Tracks disk space that was granted to the files of a mount, but that the storage nodes have not consumed yet.

@@ -1,5 +1,5 @@
-public import BorealisCore
-public import BorealisVolume
+import BorealisCore
+import BorealisVolume
 import BorealisVolumeHost
 
 /// A read-only page space that shows a volume at one LSN.
@@ -9,25 +9,25 @@ import BorealisVolumeHost
 ///
 /// The storage nodes retain and serve the old versions of pages that change in the meantime. A long-lived read point
 /// therefore costs disk space and cache misses.
-public final class ReadPointSpace: PageSpace {
+package final class ReadPointSpace: PageSpace {
   private enum Source: Sendable {
     case volume(Volume)
     case reader(VolumeReaderHost)
   }
   /// The LSN at which the volume is shown.
-  public let readPoint: LSN
+  package let readPoint: LSN
   /// The page size in bytes.
-  public let pageSize: Int
+  package let pageSize: Int
   private let source: Source
 
   /// Opens a read point at the volume's current VDL.
-  public init(_ volume: Volume) {
+  package init(_ volume: Volume) {
     source = .volume(volume)
     pageSize = volume.pageSize
     readPoint = volume.openReadPoint()
   }
   /// Opens a read point at the VDL that a reader instance has applied.
-  public init(_ reader: VolumeReaderHost) {
+  package init(_ reader: VolumeReaderHost) {
     source = .reader(reader)
     pageSize = reader.pageSize
     readPoint = reader.openReadPoint()
@@ -43,7 +43,7 @@ public final class ReadPointSpace: PageSpace {
   ///
   /// - Throws: `.readPointTooOld` if storage no longer keeps page versions for the read point, or any error of
   ///   `Volume.read`.
-  public func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
+  package func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     switch source {
     case .volume(let volume): try volume.read(page, at: readPoint, into: buffer)
     case .reader(let reader): try reader.read(page, at: readPoint, into: buffer)
@@ -52,7 +52,7 @@ public final class ReadPointSpace: PageSpace {
   /// Returns the first range of pages of `object`, from `index` on, that may contain data, or nil if there is none.
   ///
   /// Both the pages that are in use now and those that have been freed since the read point count.
-  public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
+  package func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     switch source {
     case .volume(let volume): try volume.pagesInUse(of: object, from: index)
     case .reader(let reader): try reader.pagesInUse(of: object, from: index)

@@ -1,5 +1,5 @@
-package import BorealisCore
-package import BorealisVolume
+import BorealisCore
+import BorealisVolume
 
 /// The pages of a file that a large commit wrote to a separate object, until they are merged into the file's object.
 ///

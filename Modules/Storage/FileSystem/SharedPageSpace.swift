@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 import BorealisVolumeHost
 
 /// A writable page space that has concurrent readers and limited disk space.

@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 import BorealisVolume
 import Synchronization
 
@@ -19,7 +19,7 @@ import Synchronization
 ///
 /// Only one thread may call the follower, but other threads may use the view concurrently.
 /// Plugins/ComputeEngine/PostgreSQL.md explains why PostgreSQL meets the contract.
-public final class ViewFollower {
+package final class ViewFollower {
   /// The limit on the pages that `advance` copies for one file that the writer has removed and the view has not.
   private static let keptPagesMax = 8192
 
@@ -37,10 +37,10 @@ public final class ViewFollower {
   /// The page at which `trim` continues.
   private var cursor = PageID(object: ObjectID(0), index: 0)
   /// Whether `begin` has succeeded.
-  public private(set) var isFollowing = false
+  package private(set) var isFollowing = false
 
   /// Creates a follower, or returns nil if the file system is not mounted on an `OverlaySpace`.
-  public init?(_ files: VolumeFileSystem) {
+  package init?(_ files: VolumeFileSystem) {
     guard let overlay = files.space as? OverlaySpace else { return nil }
     self.files = files
     self.overlay = overlay
@@ -52,7 +52,7 @@ public final class ViewFollower {
   ///   - inodes: The files to follow. Those that are not in the base are ignored.
   ///   - forgotten: Files whose contents are not needed. They are not copied, and their unchanged pages become zeros.
   /// - Throws: `.noSpace` if the copies do not fit, or `.volume`. Completed copies remain, and the call can be retried.
-  public func begin(
+  package func begin(
     following inodes: Set<InodeNumber>, forgetting forgotten: Set<InodeNumber> = []
   ) throws(FileSystemError) {
     guard !isFollowing else { return }
@@ -81,7 +81,7 @@ public final class ViewFollower {
   ///
   /// - Throws: `.volume`, `.corrupt`, or `.noSpace` if the writer has removed a file that the view still has and that
   ///   is too large to copy. The view then stays at its read point, and a later call may succeed.
-  public func advance(to base: any PageSpace) throws(FileSystemError) {
+  package func advance(to base: any PageSpace) throws(FileSystemError) {
     try keepRemovedFiles(in: base, most: ViewFollower.keptPagesMax) { true }
     overlay.rebase(on: base)
   }
@@ -146,7 +146,7 @@ public final class ViewFollower {
   ///
   /// - Parameter pairs: The files of the view and of the current base that correspond according to the writer's log. A
   ///   pair is ignored if it is already followed or if either file has no data.
-  public func follow(_ pairs: [(own: InodeNumber, base: InodeNumber)]) throws(FileSystemError) {
+  package func follow(_ pairs: [(own: InodeNumber, base: InodeNumber)]) throws(FileSystemError) {
     guard isFollowing else { return }
     let base = try VolumeFileSystem.readOnly(on: overlay.base, options: files.options)
     for (own, inode) in pairs {
@@ -164,7 +164,7 @@ public final class ViewFollower {
   ///   - isReplaced: Returns whether the base's page (second argument) can replace the overlay's (first argument).
   /// - Returns: The numbers of pages that were examined and dropped.
   @discardableResult
-  public func trim(
+  package func trim(
     most: Int, _ isReplaced: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool
   ) throws(FileSystemError) -> (looked: Int, dropped: Int) {
     guard isFollowing else { return (0, 0) }

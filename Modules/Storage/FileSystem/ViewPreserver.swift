@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 import BorealisVolume
 
 /// Moves a copy-on-write view to newer read points without changing a byte of what the view shows.

@@ -1,5 +1,5 @@
-package import BorealisCore
-package import BorealisVolume
+import BorealisCore
+import BorealisVolume
 import Synchronization
 
 /// The changes to one file within an engine's mini-transaction.

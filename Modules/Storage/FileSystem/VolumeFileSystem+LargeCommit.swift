@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 import BorealisVolume
 import Synchronization
 

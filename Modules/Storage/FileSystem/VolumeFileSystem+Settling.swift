@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 import BorealisSystem
 import BorealisVolume
 import Synchronization

@@ -113,26 +113,26 @@ extension VolumeFileSystem {
   // MARK: Statistics
 
   /// The sizes and counters of a file system.
-  public struct Statistics: Sendable, Hashable {
+  package struct Statistics: Sendable, Hashable {
     /// The page size in bytes.
-    public var pageSize: Int
+    package var pageSize: Int
     /// The count of allocated or reserved inode numbers, which is an upper bound on the files ever created.
-    public var inodesReserved: UInt64
+    package var inodesReserved: UInt64
     /// The number of metadata pages in use.
-    public var treePages: UInt64
+    package var treePages: UInt64
     /// The number of metadata pages on the free list.
-    public var freeTreePages: UInt64
+    package var freeTreePages: UInt64
     /// The height of the metadata tree.
-    public var treeLevels: Int
+    package var treeLevels: Int
     /// The number of metadata pages in the cache.
-    public var cachedTreePages: Int
+    package var cachedTreePages: Int
     /// The number of inodes in memory.
-    public var inodesInMemory: Int
+    package var inodesInMemory: Int
     /// The number of metadata pages that have been read from the volume.
-    public var treePagesRead: UInt64
+    package var treePagesRead: UInt64
   }
   /// The current statistics, for example for `statfs`, which are computed without reading any page.
-  public var statistics: Statistics {
+  package var statistics: Statistics {
     core.withLock { core in
       let s = core.tree.superblock
       return Statistics(

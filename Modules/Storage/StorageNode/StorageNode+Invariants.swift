@@ -17,7 +17,7 @@ extension StorageNode {
   /// - N5: The segments are ordered by group, and the node is a member of each segment's group, unless that group is in
   ///   a transition.
   /// - N6: The structures of the store are consistent.
-  public func checkInvariants() -> [String] {
+  package func checkInvariants() -> [String] {
     var wrong = store.checkInvariants()
     let durable = store.state
     if state.volumeEpoch < durable.volumeEpoch, configuration.plantedBug != .forgetEpochOnRestart {

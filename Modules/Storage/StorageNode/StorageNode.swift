@@ -23,11 +23,11 @@ import BorealisWire
 ///     corruption                           Scrubber, FastScrub, FilePass, DamageList
 ///
 /// `StorageNode+Invariants` lists the invariants.
-public struct StorageNode: ~Copyable, Sendable {
+package struct StorageNode: ~Copyable, Sendable {
   /// The ID of this node.
-  public let id: NodeID
+  package let id: NodeID
   /// The volume whose segments it holds.
-  public let volume: VolumeID
+  package let volume: VolumeID
   let configuration: StorageNodeConfiguration
   var state: ProtocolState
   var store: NodeStore
@@ -85,7 +85,7 @@ public struct StorageNode: ~Copyable, Sendable {
   /// `incarnation` is a random disk identifier, which is stored if the backend is formatted.
   ///
   /// - Throws: The backend's error, or `.cannotOpen` if the files belong to another node or volume.
-  public init(
+  package init(
     id: NodeID, volume: VolumeID, backend: any StorageBackend, configuration: StorageNodeConfiguration,
     incarnation: UInt64 = 0, now: Instant
   ) throws(StorageBackendError) {
@@ -127,9 +127,9 @@ public struct StorageNode: ~Copyable, Sendable {
   }
 
   /// Whether `nextJob(.log)` would return a job.
-  public var hasLogWork: Bool { logJob == nil && store.hasFlush }
+  package var hasLogWork: Bool { logJob == nil && store.hasFlush }
   /// Whether `nextJob(.background)` is likely to return a job.
-  public var hasBackgroundWork: Bool {
+  package var hasBackgroundWork: Bool {
     guard backgroundJob == nil else { return false }
     if store.hasBackgroundWork || hasSCLsToRecord { return true }
     if store.pack.isCollecting { return !reader.reads.isReading(for: .coalescing) }
@@ -144,7 +144,7 @@ public struct StorageNode: ~Copyable, Sendable {
   }
 
   /// Returns the next job of a lane, or nil if the lane has no work or already has a job in progress.
-  public mutating func nextJob(_ lane: StorageLane, now: Instant) -> StorageJob? {
+  package mutating func nextJob(_ lane: StorageLane, now: Instant) -> StorageJob? {
     let operations: [StorageOperation]?
     switch lane {
     case .log:
@@ -219,7 +219,7 @@ public struct StorageNode: ~Copyable, Sendable {
   private var hasNoJob: Bool { !store.hasBackgroundWork && store.pack.bytes.isEmpty }
 
   /// Handles the result of a job; `error` is nil if it succeeded.
-  public mutating func complete(
+  package mutating func complete(
     _ job: StorageJob, error: StorageBackendError?, now: Instant, into out: inout [Outgoing]
   ) {
     switch job.lane {
@@ -282,7 +282,7 @@ public struct StorageNode: ~Copyable, Sendable {
   /// Performs periodic work: gossip, retransmissions, scrubbing, and retries after disk errors.
   ///
   /// Call it about every 10 ms. The drivers in this package skip the calls while the node is idle (`restsUntil`).
-  public mutating func tick(now: Instant, into out: inout [Outgoing]) {
+  package mutating func tick(now: Instant, into out: inout [Outgoing]) {
     guard unsavedLostCommits == nil else { return }
     coalescer.pace.tick(now: now, state, store)
     let isRepairing: Bool = !reader.damages.isEmpty || scrubber.isUnverified || scrubber.isRepairingFiles
@@ -324,12 +324,12 @@ public struct StorageNode: ~Copyable, Sendable {
   }
 
   /// Returns the status of the group's segment, or nil if this node has none.
-  public func status(of group: ProtectionGroupID) -> SegmentStatus? {
+  package func status(of group: ProtectionGroupID) -> SegmentStatus? {
     state.index(of: group).map { state.status(of: state.segments[$0], store, reader.damages) }
   }
 
   /// The node's counters and current space usage.
-  public var statistics: StorageNodeStatistics {
+  package var statistics: StorageNodeStatistics {
     var s = counters
     s.messagesMalformed += appends.malformedBatches + reader.malformedPayloads
     s.recordsAppended = appends.recordsAppended

@@ -1,69 +1,69 @@
 /// The counters of a storage node since it started, and its current space usage.
-public struct StorageNodeStatistics: Sendable, Hashable {
+package struct StorageNodeStatistics: Sendable, Hashable {
   /// Well-formed messages received.
-  public var messagesReceived: UInt64 = 0
+  package var messagesReceived: UInt64 = 0
   /// Messages dropped because they were malformed or for another volume.
-  public var messagesMalformed: UInt64 = 0
+  package var messagesMalformed: UInt64 = 0
   /// Requests rejected for any reason.
-  public var rejects: UInt64 = 0
+  package var rejects: UInt64 = 0
   /// Requests rejected because their volume epoch was stale.
-  public var staleEpochs: UInt64 = 0
+  package var staleEpochs: UInt64 = 0
   /// Records accepted into the log, from writers.
-  public var recordsAppended: UInt64 = 0
+  package var recordsAppended: UInt64 = 0
   /// Records accepted into the log, from peers.
-  public var recordsPulled: UInt64 = 0
+  package var recordsPulled: UInt64 = 0
   /// Records dropped as duplicates.
-  public var recordsRepeated: UInt64 = 0
+  package var recordsRepeated: UInt64 = 0
   /// Records dropped because a truncation had made them void.
-  public var recordsVoid: UInt64 = 0
+  package var recordsVoid: UInt64 = 0
   /// Records dropped because their writer was fenced while they were being flushed.
-  public var recordsFenced: UInt64 = 0
+  package var recordsFenced: UInt64 = 0
   /// Flushes of the log that succeeded.
-  public var flushes: UInt64 = 0
+  package var flushes: UInt64 = 0
   /// The total time of these flushes.
   package var flushNanoseconds: UInt64 = 0
   /// Bytes of records that these flushes made durable.
-  public var bytesFlushed: UInt64 = 0
+  package var bytesFlushed: UInt64 = 0
   /// Acknowledgements sent.
-  public var acks: UInt64 = 0
+  package var acks: UInt64 = 0
   /// Pages served.
-  public var pagesServed: UInt64 = 0
+  package var pagesServed: UInt64 = 0
   /// Records applied to pages, for reads and for coalescing.
-  public var recordsApplied: UInt64 = 0
+  package var recordsApplied: UInt64 = 0
   /// Gossip messages sent.
-  public var gossipSent: UInt64 = 0
+  package var gossipSent: UInt64 = 0
   /// Bytes of records sent to peers.
-  public var bytesToPeers: UInt64 = 0
+  package var bytesToPeers: UInt64 = 0
   /// Pages sent to peers in page copies.
-  public var baselinePagesSent: UInt64 = 0
+  package var baselinePagesSent: UInt64 = 0
   /// Pages installed from peers in page copies.
-  public var baselinePagesInstalled: UInt64 = 0
+  package var baselinePagesInstalled: UInt64 = 0
   /// Page copies from peers that have finished.
-  public var baselinesFinished: UInt64 = 0
+  package var baselinesFinished: UInt64 = 0
   /// Page versions that coalescing has produced.
-  public var pagesCoalesced: UInt64 = 0
+  package var pagesCoalesced: UInt64 = 0
   /// Pages in `pagesCoalesced` that were not copied, because a full-page image in a kept chunk serves as their version.
-  public var pagesKept: UInt64 = 0
+  package var pagesKept: UInt64 = 0
   /// Indexes of log chunks that were read from the disk because they were not cached.
-  public var indexesRead: UInt64 = 0
+  package var indexesRead: UInt64 = 0
   /// Log chunks that were retired because their records were no longer needed.
-  public var chunksRetired: UInt64 = 0
+  package var chunksRetired: UInt64 = 0
   /// Page slots and log records that scrubbing has read.
-  public var scrubbed: UInt64 = 0
+  package var scrubbed: UInt64 = 0
   /// Corrupt pages and records found.
-  public var damageFound: UInt64 = 0
+  package var damageFound: UInt64 = 0
   /// Corrupt pages and records repaired.
-  public var damageRepaired: UInt64 = 0
+  package var damageRepaired: UInt64 = 0
   /// Writes and flushes that failed.
-  public var storageFailures: UInt64 = 0
+  package var storageFailures: UInt64 = 0
   /// Whether the node refuses appends because its disk is full.
-  public var isFull = false
+  package var isFull = false
   /// Whether the node refuses appends because its disk failed.
-  public var isFailed = false
+  package var isFailed = false
   /// Bytes of the log in use.
-  public var logBytes: UInt64 = 0
+  package var logBytes: UInt64 = 0
   /// Bytes of page slots in use.
-  public var pageBytes: UInt64 = 0
+  package var pageBytes: UInt64 = 0
   /// The bytes of log records that the node has not coalesced yet, or that a tail segment still needs.
   package var uncoalescedBytes: UInt64?
   /// The memory that the node's page index takes; nil if unknown.
@@ -78,7 +78,7 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   package var copy: CopyProgress?
 
   /// Creates statistics in which all counters are zero.
-  public init() {}
+  package init() {}
 }
 
 /// The progress of a node's scrubber.

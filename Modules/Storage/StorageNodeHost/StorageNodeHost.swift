@@ -271,7 +271,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
 
   /// Returns the status of the node's segment of `group`, or nil if it has none or does not respond.
-  public func status(of group: ProtectionGroupID) -> SegmentStatus? { withNode { $0.status(of: group) } ?? nil }
+  package func status(of group: ProtectionGroupID) -> SegmentStatus? { withNode { $0.status(of: group) } ?? nil }
 
   /// The free bytes on the node's disk, or nil if the backend does not report them.
   package var freeBytes: UInt64? { backend.freeBytes?.value }
@@ -279,7 +279,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   package var reservedBytes: UInt64 { reserved.load(ordering: .relaxed) }
 
   /// The node's statistics, or the last known values if it does not respond.
-  public var statistics: StorageNodeStatistics {
+  package var statistics: StorageNodeStatistics {
     guard var now = withNode({ $0.statistics }) else { return lastStatistics.withLock { $0 } }
     if case let bytes = diskBytes.load(ordering: .relaxed), bytes > 0 { now.diskBytes = bytes }
     now.memoryLimitBytes = SystemInfo.memoryBytes
@@ -337,7 +337,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   package var logPosition: UInt64? { withNode { $0.logPosition } }
 
   /// Returns a description of each violated invariant.
-  public func checkInvariants() -> [String] {
+  package func checkInvariants() -> [String] {
     withNode { $0.checkInvariants() } ?? ["\(id) is not responding because its disk I/O is blocked"]
   }
 

@@ -3,7 +3,7 @@ import BorealisReplicationPolicy
 import BorealisWire
 
 /// The state of a membership change of a protection group.
-public enum MembershipPhase: String, Sendable, Hashable {
+package enum MembershipPhase: String, Sendable, Hashable {
   /// No change is in progress.
   case stable
   /// A configuration was sent and is not decided yet.

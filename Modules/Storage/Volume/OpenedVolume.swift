@@ -1,16 +1,16 @@
-public import BorealisCore
-public import BorealisWire
+import BorealisCore
+import BorealisWire
 
 /// The state of one protection group when a volume is opened.
-public struct OpenedGroup: Hashable, Sendable {
+package struct OpenedGroup: Hashable, Sendable {
   /// The group's members and quorum rules.
-  public var configuration: GroupConfiguration
+  package var configuration: GroupConfiguration
   /// The LSN of the group's last record at or below the VDL.
-  public var tail: LSN
+  package var tail: LSN
   /// SCL of each member, by its index in the configuration.
-  public var scls: [LSN]
+  package var scls: [LSN]
   /// Creates the state of a group, and pads `scls` with zeros to the number of members.
-  public init(configuration: GroupConfiguration, tail: LSN, scls: [LSN]) {
+  package init(configuration: GroupConfiguration, tail: LSN, scls: [LSN]) {
     self.configuration = configuration
     self.tail = tail
     let missing = max(0, configuration.members.count - scls.count)
@@ -19,32 +19,32 @@ public struct OpenedGroup: Hashable, Sendable {
 }
 
 /// The result of recovery or creation, which contains all the state that the writer needs to issue its first record.
-public struct OpenedVolume: Hashable, Sendable {
+package struct OpenedVolume: Hashable, Sendable {
   /// The volume.
-  public var volume: VolumeID
+  package var volume: VolumeID
   /// The volume epoch of the new writer.
-  public var epoch: VolumeEpoch
+  package var epoch: VolumeEpoch
   /// The random ID of this recovery or creation, by which nodes distinguish two attempts that were given the same
   /// epoch.
-  public var opening: OpeningID
+  package var opening: OpeningID
   /// The volume durable LSN; the log is complete up to it, and all records above it are void.
-  public var vdl: LSN
+  package var vdl: LSN
   /// The first LSN that the writer may issue, which is above the VDL and all truncation ranges.
-  public var nextLSN: LSN
+  package var nextLSN: LSN
   /// The LSN of the volume's last record that is not void, to which the first new record links back.
-  public var lastRecord: LSN
+  package var lastRecord: LSN
   /// The groups, by number.
-  public var groups: [OpenedGroup]
+  package var groups: [OpenedGroup]
   /// The truncation ranges that the segments store.
-  public var truncation: TruncationList
+  package var truncation: TruncationList
   /// The segments' rules for which records are visible and which old page versions are kept.
-  public var retention: Retention
+  package var retention: Retention
   /// Whether the volume has no records, so that its catalog has yet to be written.
-  public var isNew: Bool
+  package var isNew: Bool
   /// The nodes that an operator has declared lost, which a topology may list until their disks are replaced.
   package var lostNodes: [NodeID] = []
   /// Creates a result from its fields.
-  public init(
+  package init(
     volume: VolumeID, epoch: VolumeEpoch, vdl: LSN, nextLSN: LSN, lastRecord: LSN, groups: [OpenedGroup],
     truncation: TruncationList, retention: Retention, isNew: Bool, opening: OpeningID = .none
   ) {

@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 
 // A database page can span several pages of the volume, as InnoDB's does. Announcing them before the first is read
 // makes them share one round trip, or one request to the disk of the local cache. No result depends on an announcement.

@@ -1,6 +1,6 @@
 import BorealisCore
 import BorealisReplicationPolicy
-package import BorealisWire
+import BorealisWire
 
 /// The state of one protection group during recovery.
 ///

@@ -1,6 +1,6 @@
 public import BorealisCore
-public import BorealisReplicationPolicy
-public import BorealisWire
+import BorealisReplicationPolicy
+import BorealisWire
 
 /// Plans the membership changes that replace failed members, remove a lost zone and restore a zone that has returned.
 ///
@@ -42,17 +42,17 @@ public struct RepairPlanner: Sendable {
     public init() {}
   }
   /// The observed health of a storage node.
-  public struct NodeHealth: Sendable, Hashable {
+  package struct NodeHealth: Sendable, Hashable {
     /// The node.
-    public var node: NodeID
+    package var node: NodeID
     /// The node's zone.
-    public var zone: ZoneID
+    package var zone: ZoneID
     /// The time of the node's last message.
-    public var lastHeard: Instant
+    package var lastHeard: Instant
     /// The time since which the node has responded without a gap of `downAfter`.
-    public var upSince: Instant
+    package var upSince: Instant
     /// Creates the health record of a node.
-    public init(node: NodeID, zone: ZoneID, lastHeard: Instant, upSince: Instant) {
+    package init(node: NodeID, zone: ZoneID, lastHeard: Instant, upSince: Instant) {
       self.node = node
       self.zone = zone
       self.lastHeard = lastHeard
@@ -60,34 +60,34 @@ public struct RepairPlanner: Sendable {
     }
   }
   /// The observed health of one member of a group.
-  public struct MemberHealth: Sendable, Hashable {
+  package struct MemberHealth: Sendable, Hashable {
     /// The number of LSNs by which the member's SCL is behind the PGCL, or 0 if it is not behind.
-    public var lag: UInt64
+    package var lag: UInt64
     /// Whether the member has reported corruption that it has not yet repaired.
-    public var isDamaged: Bool
+    package var isDamaged: Bool
     /// How long the member has been damaged or lagging, in nanoseconds; ignored for a healthy member.
-    public var ailingFor: UInt64
+    package var ailingFor: UInt64
     /// Creates the health record of a member.
-    public init(lag: UInt64 = 0, isDamaged: Bool = false, ailingFor: UInt64 = .max) {
+    package init(lag: UInt64 = 0, isDamaged: Bool = false, ailingFor: UInt64 = .max) {
       self.lag = lag
       self.isDamaged = isDamaged
       self.ailingFor = ailingFor
     }
   }
   /// The observed health of one protection group.
-  public struct GroupHealth: Sendable, Hashable {
+  package struct GroupHealth: Sendable, Hashable {
     /// The configuration by which the writer counts acknowledgements.
-    public var configuration: GroupConfiguration
+    package var configuration: GroupConfiguration
     /// Whether a proposal is undecided, in which case only a revert may be proposed.
-    public var isProposing: Bool
+    package var isProposing: Bool
     /// Whether automatic repair started the change in progress.
     ///
     /// A change that an operator requested is not reverted merely because the members that it removes are healthy.
-    public var isRepair: Bool
+    package var isRepair: Bool
     /// The health of each member, by its index in the configuration.
-    public var members: [MemberHealth]
+    package var members: [MemberHealth]
     /// Creates the health record of a group, in which omitted members count as healthy.
-    public init(
+    package init(
       configuration: GroupConfiguration, isProposing: Bool = false, isRepair: Bool = true, members: [MemberHealth] = []
     ) {
       self.configuration = configuration
@@ -102,7 +102,7 @@ public struct RepairPlanner: Sendable {
     /// The group to change.
     public var group: ProtectionGroupID
     /// The change to make.
-    public var plan: MembershipPlan
+    package var plan: MembershipPlan
     /// The reason for the change, as text for operators.
     public var reason: String
     /// The number of the group's copies that are currently healthy.
@@ -110,9 +110,9 @@ public struct RepairPlanner: Sendable {
   }
 
   /// The thresholds and limits.
-  public var settings: Settings
+  package var settings: Settings
   /// The replication policy, which determines the number of copies, the quorum rules and the placement.
-  public var policy: any ReplicationPolicy
+  package var policy: any ReplicationPolicy
   /// Whether groups keep their members in a lost zone; the writer sets it if each zone is one machine.
   ///
   /// Removing a zone normally changes the write quorum from four of six to three of four, which tolerates one more
@@ -121,7 +121,7 @@ public struct RepairPlanner: Sendable {
   package var keepsLostZones = false
 
   /// Creates a planner for a replication policy.
-  public init(policy: any ReplicationPolicy, settings: Settings = Settings()) {
+  package init(policy: any ReplicationPolicy, settings: Settings = Settings()) {
     self.policy = policy
     self.settings = settings
   }
@@ -129,7 +129,7 @@ public struct RepairPlanner: Sendable {
   /// The changes to make now, the most urgent first.
   ///
   /// Nodes that are not listed in `nodes` count as down.
-  public func plan(groups: [GroupHealth], nodes: [NodeHealth], now: Instant) -> [Action] {
+  package func plan(groups: [GroupHealth], nodes: [NodeHealth], now: Instant) -> [Action] {
     let view = View(settings: settings, nodes: nodes.sorted { $0.node < $1.node }, now: now)
     var load = [Int](repeating: 0, count: view.nodes.count)
     var copying = [Int](repeating: 0, count: view.nodes.count)

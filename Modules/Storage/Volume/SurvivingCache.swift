@@ -6,7 +6,7 @@ import BorealisCore
 /// it holds the pages that the write workload uses. It also reflects every record that was issued, whereas a reader may
 /// not have received the last ones. A cached page is current unless it was changed above the recovered VDL or another
 /// writer has changed the volume since.
-public struct SurvivingCache: ~Copyable, Sendable {
+package struct SurvivingCache: ~Copyable, Sendable {
   var cache: PageCache
   /// The last LSN that the writer issued; if recovery retains a later record, another writer has changed the volume.
   let lastRecord: LSN
@@ -14,7 +14,7 @@ public struct SurvivingCache: ~Copyable, Sendable {
 
 extension VolumeWriter {
   /// Fences this writer permanently, and returns its cache for the writer of a later epoch.
-  public mutating func surrenderCache(to successor: VolumeEpoch, into e: inout VolumeEffects) -> SurvivingCache {
+  package mutating func surrenderCache(to successor: VolumeEpoch, into e: inout VolumeEffects) -> SurvivingCache {
     becomeFenced(by: successor, into: &e)
     return SurvivingCache(cache: pages.takeCache(), lastRecord: lastRecord)
   }

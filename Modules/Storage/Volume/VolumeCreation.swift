@@ -1,5 +1,5 @@
-public import BorealisCore
-public import BorealisWire
+import BorealisCore
+import BorealisWire
 
 /// The state machine that creates a volume by storing the configurations of its initial groups on their members.
 ///
@@ -10,9 +10,9 @@ public import BorealisWire
 /// Each node is first asked for its inventory. If that lists a group beyond the initial ones, or a later membership
 /// epoch than the initial one, the volume is already in use. The creation then fails, because continuing with its
 /// higher volume epoch would overwrite the existing configurations.
-public struct VolumeCreation: ~Copyable, Sendable {
+package struct VolumeCreation: ~Copyable, Sendable {
   /// The phases of a creation.
-  public enum Phase: String, Sendable, Hashable {
+  package enum Phase: String, Sendable, Hashable {
     /// Configuring all groups but the first.
     case configuringGroups
     /// Configuring group 0, with the geometry.
@@ -35,20 +35,20 @@ public struct VolumeCreation: ~Copyable, Sendable {
   private var nextResend: Instant
 
   /// The current phase.
-  public private(set) var phase: Phase
+  package private(set) var phase: Phase
   /// The initial state of the writer, once the volume has been created.
-  public private(set) var outcome: OpenedVolume?
+  package private(set) var outcome: OpenedVolume?
   /// The error, if the creation has failed.
-  public private(set) var failure: VolumeError?
+  package private(set) var failure: VolumeError?
   /// The volume epoch that fenced this attempt, if any; a retry needs a higher one.
-  public private(set) var refusedFor: VolumeEpoch?
+  package private(set) var refusedFor: VolumeEpoch?
 
   /// Prepares the creation of a volume with one or more `groups`, which are numbered consecutively from 0.
   ///
   /// - Parameters:
   ///   - epoch: The volume epoch that the metadata store issued for this attempt.
   ///   - opening: A random ID that is unique to this attempt, by which nodes distinguish attempts with the same epoch.
-  public init(
+  package init(
     volume: VolumeID, epoch: VolumeEpoch, instance: PeerID, groups: [GroupConfiguration],
     opening: OpeningID = .none, now: Instant
   ) {
@@ -72,13 +72,13 @@ public struct VolumeCreation: ~Copyable, Sendable {
   package private(set) var refusals = DiskRefusals()
 
   /// Sends the first requests.
-  public mutating func start(now: Instant, into out: inout [Outgoing]) {
+  package mutating func start(now: Instant, into out: inout [Outgoing]) {
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
     ask(into: &out)
   }
 
   /// Handles a message, and ignores it if it is malformed or belongs to another volume.
-  public mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
+  package mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
     guard phase != .failed, phase != .opened else { return }
     let decoded: (header: MessageHeader, message: Message)
     do throws(DecodeError) { decoded = try Message.decode(bytes) } catch { return }
@@ -113,14 +113,14 @@ public struct VolumeCreation: ~Copyable, Sendable {
   }
 
   /// Resends unanswered requests; call it about every 5 ms.
-  public mutating func tick(now: Instant, into out: inout [Outgoing]) {
+  package mutating func tick(now: Instant, into out: inout [Outgoing]) {
     guard phase != .failed, phase != .opened, now >= nextResend else { return }
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
     ask(into: &out)
   }
 
   /// A description for operators of the group and the nodes for which the creation is waiting.
-  public var progress: String {
+  package var progress: String {
     switch phase {
     case .opened: return "open"
     case .failed: return failure?.description ?? "failed"

@@ -2,9 +2,9 @@ public import BorealisCore
 public import BorealisWire
 
 /// The driver's identifier for a caller that waits for an LSN to become durable.
-public typealias WaiterID = UInt64
+package typealias WaiterID = UInt64
 /// The driver's identifier for a page read, which must be unique among the reads in progress.
-public typealias ReadID = UInt64
+package typealias ReadID = UInt64
 
 /// A page as of some read point.
 public struct PageImage: Hashable, Sendable {
@@ -20,13 +20,13 @@ public struct PageImage: Hashable, Sendable {
 }
 
 /// The result of a page read.
-public struct CompletedRead: Sendable {
+package struct CompletedRead: Sendable {
   /// The ID with which the read was started.
-  public var id: ReadID
+  package var id: ReadID
   /// The page or the error.
-  public var result: Result<PageImage, VolumeError>
+  package var result: Result<PageImage, VolumeError>
   /// Creates the result of the read `id`.
-  public init(id: ReadID, result: Result<PageImage, VolumeError>) {
+  package init(id: ReadID, result: Result<PageImage, VolumeError>) {
     self.id = id
     self.result = result
   }
@@ -65,32 +65,32 @@ public enum VolumeEvent: Sendable, Hashable {
 /// The output of one step of the writer's or reader's state machine, on which the driver must act.
 ///
 /// A driver that reuses the value must clear it before each step.
-public struct VolumeEffects: Sendable {
+package struct VolumeEffects: Sendable {
   /// Messages to send, in order.
-  public var sends: [Outgoing] = []
+  package var sends: [Outgoing] = []
   /// Waiters whose LSN is durable now.
-  public var durable: [WaiterID] = []
+  package var durable: [WaiterID] = []
   /// The waiters that have failed because the instance is fenced; whether their LSNs are durable is unknown.
-  public var failedWaiters: [WaiterID] = []
+  package var failedWaiters: [WaiterID] = []
   /// The page reads that have completed.
-  public var reads: [CompletedRead] = []
+  package var reads: [CompletedRead] = []
   /// The writer's VDL or the reader's applied VDL, if it advanced in this step.
-  public var vdl: LSN?
+  package var vdl: LSN?
   /// Whether a commit that was refused with `.wouldBlock` may be tried again.
-  public var hasRoom = false
+  package var hasRoom = false
   /// Whether the instance has learned in this step that it is fenced.
-  public var isFenced = false
+  package var isFenced = false
   /// The time at which the state machine needs a `tick`, if the next regular one would be too late.
-  public var timer: Instant?
+  package var timer: Instant?
   /// The events to report.
-  public var events: [VolumeEvent] = []
+  package var events: [VolumeEvent] = []
   /// The further events to report.
   package var notices: [VolumeNotice] = []
 
   /// Creates an empty set of effects.
-  public init() {}
+  package init() {}
   /// Clears everything, keeping capacity.
-  public mutating func removeAll() {
+  package mutating func removeAll() {
     sends.removeAll(keepingCapacity: true)
     durable.removeAll(keepingCapacity: true)
     failedWaiters.removeAll(keepingCapacity: true)
@@ -103,7 +103,7 @@ public struct VolumeEffects: Sendable {
     notices.removeAll(keepingCapacity: true)
   }
   /// Whether there are no effects.
-  public var isEmpty: Bool {
+  package var isEmpty: Bool {
     sends.isEmpty && durable.isEmpty && failedWaiters.isEmpty && reads.isEmpty && vdl == nil && !hasRoom
       && !isFenced && timer == nil && events.isEmpty && notices.isEmpty
   }

@@ -1,4 +1,4 @@
-package import BorealisCore
+import BorealisCore
 import BorealisWire
 
 // Reads of consecutive pages at a read point, which need one message and few disk reads on the storage node.

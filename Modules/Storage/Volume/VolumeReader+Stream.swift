@@ -1,5 +1,5 @@
 import BorealisCore
-package import BorealisWire
+import BorealisWire
 
 // How a reader follows the writer. It attaches, loads the catalog, and then applies the stream up to the *known VDL*,
 // which is the latest that the writer has sent. It regularly reports its lowest read point. The writer keeps that in a
@@ -7,7 +7,7 @@ package import BorealisWire
 // has been written since the reported read point.
 extension VolumeReader {
   /// Handles a message from the writer or a node, and drops it if it is malformed or belongs to another volume.
-  public mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
+  package mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
     guard let (header, message) = try? Message.decode(bytes) else {
       counters.messagesDropped += 1
       return
@@ -338,7 +338,7 @@ extension VolumeReader {
   /// Performs the work that depends on time: reports, deadlines and attempts to attach again.
   ///
   /// Call it about every 5 ms. The drivers in this package omit the calls while the reader is idle (`restsUntil`).
-  public mutating func tick(now: Instant, into e: inout VolumeEffects) {
+  package mutating func tick(now: Instant, into e: inout VolumeEffects) {
     switch phase {
     case .idle, .fenced: return
     case .attaching:

@@ -1,5 +1,5 @@
-public import BorealisCore
-public import BorealisWire
+import BorealisCore
+import BorealisWire
 
 /// A reader's state for a protection group; readers do not learn SCLs, so they may try any full segment for a read.
 struct ReaderGroup: ReadableGroup, Sendable {
@@ -21,7 +21,7 @@ struct ReaderGroup: ReadableGroup, Sendable {
 ///   reads at old read points, and the reader attaches again.
 ///
 /// Source: P17 §4.2.4, P18 §3.3 and §3.4.
-public struct VolumeReader: ~Copyable, Sendable {
+package struct VolumeReader: ~Copyable, Sendable {
   enum Phase: Sendable, Equatable {
     case idle
     /// The reader is waiting for the writer's `attached` message.
@@ -50,9 +50,9 @@ public struct VolumeReader: ~Copyable, Sendable {
   var holeSince: Instant?
 
   /// The LSN up to which the stream has been applied, at which reads see the volume.
-  public internal(set) var appliedVDL = LSN.zero
+  package internal(set) var appliedVDL = LSN.zero
   /// The latest VDL received from the writer.
-  public internal(set) var knownVDL = LSN.zero
+  package internal(set) var knownVDL = LSN.zero
   var lastAppliedIsConsistencyPoint = true
   var buffer = StreamBuffer()
   /// The number of records at the front of `buffer` that have been found to be at or below `knownVDL`.
@@ -73,7 +73,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   var pointRuns: [PointRun] = []
 
   /// A reader named `instance` that will attach to `writer`.
-  public init(
+  package init(
     volume: VolumeID, instance: PeerID, writer: PeerID, configuration: VolumeReaderConfiguration, now: Instant
   ) {
     precondition(configuration.pageSize >= 512 && configuration.pageSize <= 65536)
@@ -95,14 +95,14 @@ public struct VolumeReader: ~Copyable, Sendable {
   }
 
   /// Whether the stream is being followed; reads wait otherwise.
-  public var isAttached: Bool { phase == .attached }
+  package var isAttached: Bool { phase == .attached }
   /// Whether a newer writer has opened the volume; following that writer requires a new reader.
-  public var isFenced: Bool { phase == .fenced }
+  package var isFenced: Bool { phase == .fenced }
   /// The latest known configuration of every group.
-  public var configurations: [GroupConfiguration] { groups.map(\.configuration) }
+  package var configurations: [GroupConfiguration] { groups.map(\.configuration) }
 
   /// Asks the writer for its stream.
-  public mutating func start(now: Instant, into e: inout VolumeEffects) {
+  package mutating func start(now: Instant, into e: inout VolumeEffects) {
     guard phase == .idle else { return }
     phase = .attaching
     sendAttach(now: now, into: &e)
@@ -111,7 +111,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// Stops the reader.
   ///
   /// The cache is freed now, because the driver may keep a closed reader allocated for a long time.
-  public mutating func close() {
+  package mutating func close() {
     phase = .idle
     _ = pages.takeCache()
   }
@@ -119,17 +119,17 @@ public struct VolumeReader: ~Copyable, Sendable {
   // MARK: Read points
 
   /// Opens a read point at the applied VDL, which holds back garbage collection until it is closed or expires.
-  public mutating func openReadPoint() -> LSN {
+  package mutating func openReadPoint() -> LSN {
     pages.readPoints.open(appliedVDL)
     return appliedVDL
   }
   /// Closes a read point that `openReadPoint` returned.
-  public mutating func closeReadPoint(_ lsn: LSN) {
+  package mutating func closeReadPoint(_ lsn: LSN) {
     pages.readPoints.close(lsn)
     if phase == .attached { formerCatalogs.purge(pages.readPoints) }
   }
   /// The lowest read point in use.
-  public var lowestReadPoint: LSN { pages.readPoints.lowest.map { min($0, appliedVDL) } ?? appliedVDL }
+  package var lowestReadPoint: LSN { pages.readPoints.lowest.map { min($0, appliedVDL) } ?? appliedVDL }
 
   /// Records from now on which pages the stream changes, for `pagesChanged`.
   package mutating func trackChanges() {
@@ -151,7 +151,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   // MARK: Pages
 
   /// Copies a cached page at the applied VDL into `buffer` and returns its LSN, or returns nil if `read` is needed.
-  public mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
+  package mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     guard phase == .attached, buffer.count >= configuration.pageSize else { return nil }
     return pages.readCached(page, head: appliedVDL, into: buffer)
   }
@@ -159,7 +159,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// Returns the first page range of `object`, from `index` on, that may hold data now or at any open read point.
   ///
   /// The reader must be attached (`isAttached`).
-  public func pagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
+  package func pagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
     precondition(phase == .attached, "the catalog is not known")
     let now = catalog.pagesInUse(of: object, from: index)
     let before = formerCatalogs.pagesInUse(of: object, from: index)
@@ -172,7 +172,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// The result is delivered in `VolumeEffects.reads`, and has the same errors as that of `VolumeWriter.read`. While
   /// the reader is not attached, a read at the applied VDL waits until the timeout, and a read at a read point fails
   /// immediately.
-  public mutating func read(
+  package mutating func read(
     _ page: PageID, at readPoint: LSN?, id: ReadID, now: Instant, into e: inout VolumeEffects
   ) {
     if let error = refusal(page, readPoint) { return e.fail(id, with: error) }
@@ -218,10 +218,10 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// Returns true once each time a sequential scan needs more pages prefetched.
   ///
   /// The driver then calls `readAhead` on a thread other than that of the scan.
-  public mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
+  package mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
 
   /// Requests the next range of consecutive pages to prefetch, and returns whether more may be due.
-  public mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {
+  package mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {
     guard let run = pages.nextRun(isOpen: isAttached) else { return false }
     askForRun(run, isFirstPending: false, now: now, into: &e)
     return true

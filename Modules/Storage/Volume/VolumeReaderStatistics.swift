@@ -2,43 +2,43 @@ import BorealisCore
 import BorealisWire
 
 /// The counters of a reader since it started, and its current replica lag.
-public struct VolumeReaderStatistics: Sendable, Hashable {
+package struct VolumeReaderStatistics: Sendable, Hashable {
   /// The number of times that the reader has attached.
-  public var attaches: UInt64 = 0
+  package var attaches: UInt64 = 0
   /// The number of times that the reader lost the stream and had to attach again.
-  public var streamsLost: UInt64 = 0
+  package var streamsLost: UInt64 = 0
   /// Records applied to pages in the cache.
-  public var recordsApplied: UInt64 = 0
+  package var recordsApplied: UInt64 = 0
   /// Records queued for pages that were being fetched.
-  public var recordsQueued: UInt64 = 0
+  package var recordsQueued: UInt64 = 0
   /// Records dropped because their pages were not cached.
-  public var recordsDiscarded: UInt64 = 0
+  package var recordsDiscarded: UInt64 = 0
   /// Bytes of records received from the writer's stream.
-  public var streamBytes: UInt64 = 0
+  package var streamBytes: UInt64 = 0
   /// Messages dropped because they were malformed or unexpected.
-  public var messagesDropped: UInt64 = 0
+  package var messagesDropped: UInt64 = 0
   /// Page reads served from the cache.
-  public var cacheHits: UInt64 = 0
+  package var cacheHits: UInt64 = 0
   /// Page reads that went to storage.
-  public var cacheMisses: UInt64 = 0
+  package var cacheMisses: UInt64 = 0
   /// Pages prefetched for sequential scans.
-  public var pagesAhead: UInt64 = 0
+  package var pagesAhead: UInt64 = 0
   /// Pages in the cache at the moment.
-  public var cachedPages = 0
+  package var cachedPages = 0
   /// Bytes of stream messages kept at the moment.
-  public var bufferedBytes = 0
+  package var bufferedBytes = 0
   /// The number of LSNs between the applied VDL and the latest VDL received from the writer.
-  public var lagRecords: UInt64 = 0
+  package var lagRecords: UInt64 = 0
   /// The commit time of the last mini-transaction applied, in nanoseconds since 1970.
-  public var lastTimestamp: UInt64 = 0
+  package var lastTimestamp: UInt64 = 0
 
   /// Creates statistics in which all values are zero.
-  public init() {}
+  package init() {}
 }
 
 extension VolumeReader {
   /// The reader's current statistics.
-  public var statistics: VolumeReaderStatistics {
+  package var statistics: VolumeReaderStatistics {
     var s = counters
     s.cacheHits = pages.cacheHits
     s.cacheMisses = pages.cacheMisses
@@ -49,7 +49,7 @@ extension VolumeReader {
     return s
   }
   /// Returns a description of each violated invariant, or an empty array if all hold.
-  public func checkInvariants() -> [String] {
+  package func checkInvariants() -> [String] {
     var problems = buffer.checkInvariants() + catalog.checkInvariants()
     if pointRuns.count > pages.segments.runs.count { problems.append("reads wait for a run that is not in flight") }
     if appliedVDL > knownVDL { problems.append("I8: applied \(appliedVDL) above the known VDL \(knownVDL)") }

@@ -1,6 +1,6 @@
-public import BorealisCore
-public import BorealisReplicationPolicy
-package import BorealisWire
+import BorealisCore
+import BorealisReplicationPolicy
+import BorealisWire
 
 // Recovery after an operator has declared nodes permanently lost. It rebuilds a write quorum from a read quorum (P17
 // §2.1) with the steps of an ordinary membership change, all within the phase `repairing`:
@@ -31,11 +31,11 @@ package import BorealisWire
 // and a release without this procedure understands them. Group 0 is stored last, as in every recovery (R8).
 extension VolumeRecovery {
   /// A declaration of permanently lost nodes, which allows recovery to proceed without them.
-  public struct Rebuild: Sendable {
+  package struct Rebuild: Sendable {
     /// The nodes whose disks are permanently lost.
-    public var lost: [NodeID]
+    package var lost: [NodeID]
     /// The volume's policy.
-    public var policy: any ReplicationPolicy
+    package var policy: any ReplicationPolicy
     /// The nodes of earlier declarations, whose messages are ignored.
     var excluded: [NodeID] = []
     /// The nodes that can get new copies, and the lost ones.
@@ -46,7 +46,7 @@ extension VolumeRecovery {
     /// Creates a declaration that the nodes in `lost` will never return.
     ///
     /// It names no spare nodes, so recovery can only remove a zone whose nodes are all lost.
-    public init(lost: [NodeID], policy: any ReplicationPolicy) {
+    package init(lost: [NodeID], policy: any ReplicationPolicy) {
       self.lost = lost
       self.policy = policy
     }

@@ -147,7 +147,7 @@ extension VolumeRecovery {
   }
 
   /// A description for operators of the group and the nodes for which recovery is waiting.
-  public var progress: String {
+  package var progress: String {
     switch phase {
     case .opened: return "open"
     case .failed: return failure?.description ?? "failed"

@@ -1,5 +1,5 @@
-public import BorealisCore
-public import BorealisWire
+import BorealisCore
+import BorealisWire
 
 /// The state machine that opens an existing volume for writing.
 ///
@@ -40,9 +40,9 @@ public import BorealisWire
 /// the same ID, because it would count toward a read quorum without the records that it had acknowledged. Recovery
 /// relies on this rule: it assumes that a member that reports no segment has never had one, and gives it an empty
 /// segment.
-public struct VolumeRecovery: ~Copyable, Sendable {
+package struct VolumeRecovery: ~Copyable, Sendable {
   /// The phases of a recovery.
-  public enum Phase: String, Sendable, Hashable {
+  package enum Phase: String, Sendable, Hashable {
     /// Discovering the groups and their members.
     case learning
     /// Fencing the old writer.
@@ -116,13 +116,13 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   package var voidsUnknownWriters = false
 
   /// The current phase.
-  public internal(set) var phase: Phase = .learning
+  package internal(set) var phase: Phase = .learning
   /// The initial state of the writer, once recovery is complete.
-  public internal(set) var outcome: OpenedVolume?
+  package internal(set) var outcome: OpenedVolume?
   /// The error, if another attempt holds this epoch or a newer one, or if a node that was declared lost has responded.
-  public internal(set) var failure: VolumeError?
+  package internal(set) var failure: VolumeError?
   /// The volume epoch that fenced this attempt, if any; a retry needs a higher one.
-  public internal(set) var refusedFor: VolumeEpoch?
+  package internal(set) var refusedFor: VolumeEpoch?
 
   /// Prepares a recovery of `volume`.
   ///
@@ -136,7 +136,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   ///     secondary Region may pass less, because it stores the primary's records, so a reused LSN always has the same
   ///     contents.
   ///   - rebuild: The permanently lost nodes, which are removed if no write quorum is possible otherwise.
-  public init(
+  package init(
     volume: VolumeID, epoch: VolumeEpoch, instance: PeerID, nodes: [NodeID], allocationLimit: UInt64,
     rebuild: Rebuild? = nil, opening: OpeningID = .none, now: Instant
   ) {
@@ -152,13 +152,13 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   }
 
   /// Starts recovery by requesting the inventory of every node.
-  public mutating func start(now: Instant, into out: inout [Outgoing]) {
+  package mutating func start(now: Instant, into out: inout [Outgoing]) {
     for node in nodes { send(.inventoryRequest, to: node, into: &out) }
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
   }
 
   /// Handles a message, and ignores it if it is malformed or belongs to another volume.
-  public mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
+  package mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
     guard phase != .failed, phase != .opened else { return }
     let decoded: (header: MessageHeader, message: Message)
     do throws(DecodeError) { decoded = try Message.decode(bytes) } catch { return }
@@ -218,7 +218,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   }
 
   /// Resends unanswered requests; call it about every 5 ms.
-  public mutating func tick(now: Instant, into out: inout [Outgoing]) {
+  package mutating func tick(now: Instant, into out: inout [Outgoing]) {
     switch phase {
     case .learning, .truncating: break
     case .repairing:
@@ -237,7 +237,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   }
 
   /// Returns a description of each violated invariant, or an empty array if all hold.
-  public func checkInvariants() -> [String] {
+  package func checkInvariants() -> [String] {
     var broken: [String] = []
     let ready = groups.prefix(geometry).count { $0.isReady }
     if ready != readyCount { broken.append("recovery: \(readyCount) groups counted ready, \(ready) are") }

@@ -1,4 +1,4 @@
-public import BorealisCore
+import BorealisCore
 import BorealisWire
 
 extension VolumeWriter {
@@ -9,7 +9,7 @@ extension VolumeWriter {
   ///
   /// - Returns: The LSN of the consistency point, or nil if no extent is left.
   /// - Throws: The same errors as `commit`.
-  public mutating func discardExtent(
+  package mutating func discardExtent(
     of object: ObjectID, timestamp: UInt64, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN? {
     try discardExtent(of: object, within: 0..<UInt64.max, timestamp: timestamp, now: now, into: &e)

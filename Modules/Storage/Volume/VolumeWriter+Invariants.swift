@@ -3,7 +3,7 @@ import BorealisWire
 
 extension VolumeWriter {
   /// The writer's current statistics.
-  public var statistics: VolumeWriterStatistics {
+  package var statistics: VolumeWriterStatistics {
     var s = counters
     s.evictions = pages.cache.evictions
     s.readsHedged = pages.segments.hedges
@@ -23,7 +23,7 @@ extension VolumeWriter {
   /// Returns a description of each violated invariant, or an empty array if all hold.
   ///
   /// The cost grows with the number of records in flight, cached pages and extents.
-  public func checkInvariants() -> [String] {
+  package func checkInvariants() -> [String] {
     var problems: [String] = []
     if !(minReadPoint <= vdl && vdl <= vcl) {
       problems.append("I2: PGMRPL \(minReadPoint) <= VDL \(vdl) <= VCL \(vcl) does not hold")

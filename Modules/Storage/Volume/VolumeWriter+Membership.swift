@@ -1,5 +1,5 @@
-public import BorealisCore
-public import BorealisReplicationPolicy
+import BorealisCore
+import BorealisReplicationPolicy
 import BorealisWire
 
 extension VolumeWriter {
@@ -12,7 +12,7 @@ extension VolumeWriter {
   ///
   /// - Throws: `.conflict` if another change must finish first; `.invalidArgument` if the policy rejects the plan;
   ///   `.notFound`, `.fenced` or `.closed`.
-  public mutating func change(
+  package mutating func change(
     _ group: ProtectionGroupID, to plan: MembershipPlan, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) {
     try begin(group, plan, now: now, into: &e)
@@ -34,12 +34,8 @@ extension VolumeWriter {
     adoptCounted(number, now: now, into: &e)
     finishStep(into: &e)
   }
-  /// Returns the state of a group's membership change, or nil if the group does not exist.
-  public func membershipPhase(of group: ProtectionGroupID) -> MembershipPhase? {
-    Int(group.value) < groups.count ? groups[Int(group.value)].membership.phase : nil
-  }
   /// Returns whether a membership change is in progress, or nil if the group does not exist.
-  public func isChanging(_ group: ProtectionGroupID) -> Bool? {
+  package func isChanging(_ group: ProtectionGroupID) -> Bool? {
     Int(group.value) < groups.count ? groups[Int(group.value)].membership.phase != .stable : nil
   }
 

@@ -1,4 +1,4 @@
-public import BorealisCore
+import BorealisCore
 import BorealisWire
 
 /// A *mark*: the last LSN issued and the cumulative size of the log at one moment.
@@ -18,12 +18,12 @@ extension VolumeWriter {
   /// Opens a read point at the current VDL, which holds back garbage collection until it is closed.
   ///
   /// It expires after `readPointBytesMax` of further log, and reads at it then fail with `.readPointTooOld`.
-  public mutating func openReadPoint() -> LSN {
+  package mutating func openReadPoint() -> LSN {
     pages.readPoints.open(vdl)
     return vdl
   }
   /// Closes a read point that `openReadPoint` returned.
-  public mutating func closeReadPoint(_ lsn: LSN) {
+  package mutating func closeReadPoint(_ lsn: LSN) {
     pages.readPoints.close(lsn)
     updateMinReadPoint()
   }

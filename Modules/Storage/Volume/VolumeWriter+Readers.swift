@@ -1,4 +1,4 @@
-public import BorealisCore
+import BorealisCore
 import BorealisWire
 
 // The writer keeps a *registration* for each attached reader, with the reader's lowest read point, which holds back the
@@ -113,7 +113,7 @@ extension VolumeWriter {
     e.events.append(.readerExpired(peer))
   }
   /// The lowest read point and the applied VDL that each reader has last reported.
-  public var readerPositions: [(reader: PeerID, lowest: LSN, applied: LSN)] {
+  package var readerPositions: [(reader: PeerID, lowest: LSN, applied: LSN)] {
     readers.map { ($0.peer, $0.lowest, $0.applied) }
   }
 }

@@ -1,4 +1,4 @@
-public import BorealisCore
+import BorealisCore
 import BorealisWire
 
 extension VolumeWriter {
@@ -6,7 +6,7 @@ extension VolumeWriter {
   ///
   /// `buffer` must hold a whole page. The version may be above the VDL, because the writer sees its own changes
   /// immediately.
-  public mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
+  package mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     guard isOpen, buffer.count >= configuration.pageSize else { return nil }
     if let lsn = pages.readCached(page, head: vdl, into: buffer) {
       ensure(lsn < nextLSN || configuration.plantedBug != nil, "the cache has a page with an LSN that was never issued")
@@ -18,12 +18,12 @@ extension VolumeWriter {
     return .zero
   }
   /// Whether the last change of a page is neither cached nor durable, so that reading its latest version must wait.
-  public func isHeadOutOfReach(_ page: PageID) -> Bool {
+  package func isHeadOutOfReach(_ page: PageID) -> Bool {
     pages.needed(for: page) > vdl && !pages.cache.contains(page)
   }
 
   /// Returns the first page range of `object`, from `index` on, that may hold data now or at any open read point.
-  public func pagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
+  package func pagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
     catalog.pagesInUse(of: object, from: index)
   }
 
@@ -32,7 +32,7 @@ extension VolumeWriter {
   /// The result is delivered in `VolumeEffects.reads`, possibly by this call. A page that was never written reads as
   /// zeros with LSN 0. The errors are `.unavailable` after the timeout, `.invalidArgument` for a read point above the
   /// VDL, `.readPointTooOld`, `.damaged`, `.fenced` and `.closed`.
-  public mutating func read(
+  package mutating func read(
     _ page: PageID, at readPoint: LSN?, id: ReadID, now: Instant, into e: inout VolumeEffects
   ) {
     do throws(VolumeError) {
@@ -76,10 +76,10 @@ extension VolumeWriter {
   /// Returns true once each time a sequential scan needs more pages prefetched.
   ///
   /// The driver then calls `readAhead` on a thread other than that of the scan.
-  public mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
+  package mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
 
   /// Requests the next run of pages to prefetch, and returns whether more may be due.
-  public mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {
+  package mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {
     guard let run = pages.nextRun(isOpen: isOpen) else { return false }
     askForRun(run, isFirstPending: false, now: now, into: &e)
     return true

@@ -1,9 +1,9 @@
 import BorealisCore
-package import BorealisWire
+import BorealisWire
 
 extension VolumeWriter {
   /// Handles a message from a node or a reader, and drops it if it is malformed or belongs to another volume.
-  public mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
+  package mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
     guard let (header, message) = try? Message.decode(bytes) else {
       counters.messagesDropped += 1
       return

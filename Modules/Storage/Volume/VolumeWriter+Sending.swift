@@ -107,7 +107,7 @@ extension VolumeWriter {
   /// Performs the work that depends on time: retransmissions, heartbeats, deadlines, adding groups, and repair.
   ///
   /// Call it about every 5 ms. The drivers in this package omit the calls while the writer is idle (`restsUntil`).
-  public mutating func tick(now: Instant, into e: inout VolumeEffects) {
+  package mutating func tick(now: Instant, into e: inout VolumeEffects) {
     guard !fenced else { return }
     if rotation.isReleaseDue(groups, now: now) { releaseWithheld(now: now, into: &e) }
     let isRound = beginRoundIfDue(now: now, into: &e)

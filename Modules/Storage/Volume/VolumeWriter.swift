@@ -1,6 +1,6 @@
-public import BorealisCore
+import BorealisCore
 import BorealisReplicationPolicy
-public import BorealisWire
+import BorealisWire
 
 /// The state machine of a volume's single writer.
 ///
@@ -17,7 +17,7 @@ public import BorealisWire
 /// - The VDL is a consistency point, and every record at or below the VCL is on a write quorum of its group.
 ///
 /// Source: P17 §4, P18 §2 and §3.
-public struct VolumeWriter: ~Copyable, Sendable {
+package struct VolumeWriter: ~Copyable, Sendable {
   /// A record above VDL.
   struct Outstanding: Sendable {
     var lsn: LSN
@@ -45,7 +45,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var configuration: VolumeWriterConfiguration
   let volume: VolumeID
   /// The volume epoch of this writer.
-  public let epoch: VolumeEpoch
+  package let epoch: VolumeEpoch
   let opening: OpeningID
   let instance: PeerID
   let openedIsNew: Bool
@@ -62,15 +62,15 @@ public struct VolumeWriter: ~Copyable, Sendable {
 
   // The log
   /// The LSN that the next record will have.
-  public internal(set) var nextLSN: LSN
+  package internal(set) var nextLSN: LSN
   /// The LSN of the last record that was issued or that recovery retained, to which the next record links back.
   package internal(set) var lastRecord: LSN
   /// Volume complete LSN.
-  public internal(set) var vcl: LSN
+  package internal(set) var vcl: LSN
   /// Volume durable LSN.
-  public internal(set) var vdl: LSN
+  package internal(set) var vdl: LSN
   /// The PGMRPL, below which no read is served.
-  public internal(set) var minReadPoint: LSN
+  package internal(set) var minReadPoint: LSN
   var groups: [WriterGroup]
   /// The groups that ticks must visit because they have unfinished work, in ascending order.
   var activeGroups: [Int]
@@ -159,7 +159,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   ///
   /// Nodes and readers send their messages to `instance`. If `surviving` is given, it must be the cache of an earlier
   /// writer of the same volume.
-  public init(
+  package init(
     opened: OpenedVolume, configuration: VolumeWriterConfiguration, instance: PeerID, now: Instant,
     surviving: consuming SurvivingCache? = nil
   ) {
@@ -211,7 +211,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   }
 
   /// Writes the catalog of a new volume or starts loading that of an existing one, after which `isOpen` becomes true.
-  public mutating func start(now: Instant, into e: inout VolumeEffects) {
+  package mutating func start(now: Instant, into e: inout VolumeEffects) {
     guard loader.phase == .idle, !groups.isEmpty else { return }
     if openedIsNew {
       createCatalog(now: now, into: &e)
@@ -222,22 +222,22 @@ public struct VolumeWriter: ~Copyable, Sendable {
   }
 
   /// Whether commits and reads are accepted.
-  public var isOpen: Bool { loader.phase == .done && !fenced }
+  package var isOpen: Bool { loader.phase == .done && !fenced }
   /// Whether another writer has opened the volume, which makes this one permanently unusable.
-  public var isFenced: Bool { fenced }
+  package var isFenced: Bool { fenced }
   /// The error if the volume cannot be opened because its catalog is invalid or unreadable.
-  public var openFailure: VolumeError? {
+  package var openFailure: VolumeError? {
     guard loader.phase == .failed else { return pages.segments.catalogDamage }
     return VolumeError(.damaged, operation: "open", detail: loader.failure?.description ?? "")
   }
   /// The configuration of every group, indexed by group ID.
-  public var configurations: [GroupConfiguration] { groups.map(\.configuration) }
+  package var configurations: [GroupConfiguration] { groups.map(\.configuration) }
   /// Returns the PGCL of a group, or nil if the group does not exist.
-  public func completeLSN(of group: ProtectionGroupID) -> LSN? {
+  package func completeLSN(of group: ProtectionGroupID) -> LSN? {
     Int(group.value) < groups.count ? groups[Int(group.value)].pgcl : nil
   }
   /// SCL of each member of a group, by its index in the configuration.
-  public func segmentLSNs(of group: ProtectionGroupID) -> [LSN] {
+  package func segmentLSNs(of group: ProtectionGroupID) -> [LSN] {
     Int(group.value) < groups.count ? groups[Int(group.value)].scls : []
   }
 
@@ -245,7 +245,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   ///
   /// - Parameter keepsCache: Whether to keep the cache instead, so that `surrenderCache` can pass it to the next
   ///   writer.
-  public mutating func close(keepsCache: Bool = false) {
+  package mutating func close(keepsCache: Bool = false) {
     loader.cancel()
     if !keepsCache { _ = pages.takeCache() }
   }
@@ -260,7 +260,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   /// Returns true if `lsn` is durable, and otherwise registers `waiter` to be reported once in `VolumeEffects.durable`.
   ///
   /// - Throws: `.fenced` with an unknown outcome, or `.invalidArgument` for an LSN that was never issued.
-  public mutating func wait(
+  package mutating func wait(
     for lsn: LSN, waiter: WaiterID, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> Bool {
     if lsn <= vdl { return true }

@@ -137,7 +137,7 @@ public final class VolumeReaderHost: MessageReceiver {
   }
 
   /// The reader's counters and replica lag.
-  public var statistics: VolumeReaderStatistics { reader.withLock { $0.statistics } }
+  package var statistics: VolumeReaderStatistics { reader.withLock { $0.statistics } }
 
   /// Resizes the page cache without interrupting reads.
   ///
@@ -357,7 +357,7 @@ public final class VolumeReaderHost: MessageReceiver {
   }
 
   /// Returns a description of each violated invariant, or an empty array if all hold.
-  public func checkInvariants() -> [String] { reader.withLock { $0.checkInvariants() } }
+  package func checkInvariants() -> [String] { reader.withLock { $0.checkInvariants() } }
 
   /// Closes the reader and notifies the writer, which releases the reader's read points.
   public func close() {

@@ -308,10 +308,10 @@ public final class VolumeWriterHost: MessageReceiver {
   }
 
   /// The configurations of all protection groups.
-  public var configurations: [GroupConfiguration] { driver.withWriter { $0.configurations } }
+  package var configurations: [GroupConfiguration] { driver.withWriter { $0.configurations } }
 
   /// The writer's counters.
-  public var statistics: VolumeWriterStatistics { driver.withWriter { $0.statistics } }
+  package var statistics: VolumeWriterStatistics { driver.withWriter { $0.statistics } }
   /// The time that each member of each protection group has taken to acknowledge batches.
   package var acknowledgementTimes: [(node: NodeID, timing: Timing)] { driver.withWriter { $0.acknowledgementTimes } }
   /// Returns the nanoseconds to the write quorum of the latest small batches since the last call.
@@ -324,7 +324,7 @@ public final class VolumeWriterHost: MessageReceiver {
   package var cacheUse: CacheUse { driver.withWriter { $0.cacheUse(now: SystemClock.now) } }
 
   /// Returns a description of each violated invariant, or an empty array if all hold.
-  public func checkInvariants() -> [String] { driver.withWriter { $0.checkInvariants() } }
+  package func checkInvariants() -> [String] { driver.withWriter { $0.checkInvariants() } }
 
   /// Whether another writer has taken over.
   public var isFenced: Bool { driver.withWriter { $0.isFenced } }
@@ -345,7 +345,7 @@ public final class VolumeWriterHost: MessageReceiver {
   package var hasEnded: Bool { driver.hasEnded }
 
   /// Starts a membership change of a protection group, such as replacing a member or removing or restoring a zone.
-  public func change(_ group: ProtectionGroupID, to plan: MembershipPlan) throws(VolumeError) {
+  package func change(_ group: ProtectionGroupID, to plan: MembershipPlan) throws(VolumeError) {
     try driver.attempt { writer, now, effects throws(VolumeError) in
       try writer.change(group, to: plan, now: now, into: &effects)
     }

@@ -1,47 +1,47 @@
-public import Borealis
+import Borealis
 import BorealisSystem
 import Synchronization
 
 /// A workload that places orders through the writer endpoint and checks totals through the reader endpoint.
 ///
 /// It counts the acknowledged orders, so that `verify` can detect lost commits. It also records their latencies.
-public final class OrderLoad: Sendable {
+package final class OrderLoad: Sendable {
   /// The results that the clients have observed.
-  public struct Seen: Sendable {
+  package struct Seen: Sendable {
     /// The number of acknowledged orders of each client, whose orders are numbered consecutively from 0.
-    public var acknowledged: [Int64]
+    package var acknowledged: [Int64]
     /// The acknowledgement time and the latency of each order, in nanoseconds.
-    public var writes: [(at: UInt64, took: UInt64)] = []
+    package var writes: [(at: UInt64, took: UInt64)] = []
     /// The number of successful reads.
-    public var reads: UInt64 = 0
+    package var reads: UInt64 = 0
     /// The number of commits with an unknown outcome that a client resolved with a query.
-    public var lookedUp = 0
+    package var lookedUp = 0
     /// The number of transactions that were retried because they were rejected or had not committed.
-    public var repeated = 0
+    package var repeated = 0
     /// Descriptions of inconsistent reads and of errors that stopped a client.
-    public var wrong: [String] = []
+    package var wrong: [String] = []
   }
   /// The number of clients that place orders.
-  public static let clients = 4
+  package static let clients = 4
   private static let itemCount: Int64 = 50
   private let cluster: Cluster
   private let seen: Mutex<Seen>
   private let isRunning = Atomic<Bool>(true)
 
   /// Creates a workload for a cluster.
-  public init(_ cluster: Cluster) {
+  package init(_ cluster: Cluster) {
     self.cluster = cluster
     seen = Mutex(Seen(acknowledged: Array(repeating: 0, count: OrderLoad.clients)))
   }
   /// A snapshot of the results so far.
-  public var now: Seen { seen.withLock { $0 } }
+  package var now: Seen { seen.withLock { $0 } }
   /// The total number of acknowledged orders.
-  public var acknowledged: Int64 { seen.withLock { $0.acknowledged.reduce(0, +) } }
+  package var acknowledged: Int64 { seen.withLock { $0.acknowledged.reduce(0, +) } }
   /// Makes `run` return after the current transactions have finished.
-  public func stop() { isRunning.store(false, ordering: .releasing) }
+  package func stop() { isRunning.store(false, ordering: .releasing) }
 
   /// Creates the tables and inserts the items.
-  public func prepare() async throws {
+  package func prepare() async throws {
     try await cluster.writer.execute(
       """
       CREATE TABLE items (id INTEGER PRIMARY KEY, name TEXT NOT NULL, sold INTEGER NOT NULL);
@@ -54,7 +54,7 @@ public final class OrderLoad: Sendable {
   }
 
   /// Runs until `stop`.
-  public func run(readers: Int) async {
+  package func run(readers: Int) async {
     await withTaskGroup(of: Void.self) { group in
       for client in 0..<OrderLoad.clients { group.addTask { await self.order(client) } }
       for _ in 0..<readers { group.addTask { await self.read() } }
@@ -126,7 +126,7 @@ public final class OrderLoad: Sendable {
   }
 
   /// Checks that all acknowledged orders exist and the database is consistent, and returns the problems found.
-  public func verify() async throws -> [String] {
+  package func verify() async throws -> [String] {
     var problems = now.wrong
     for (client, count) in now.acknowledged.enumerated() {
       let rows = try await cluster.writer.rows(

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisReplicationPolicy
 
 /// Tests the checkers: enables one planted bug at a time and runs seeds until a checker detects it.
-public enum PlantedBugCampaign {
+package enum PlantedBugCampaign {
   /// The result of the search for one bug.
   package struct Finding: Sendable {
     package var bug: PlantedBug
@@ -228,7 +228,7 @@ public enum PlantedBugCampaign {
   /// Searches for every bug and returns the text of `Modules/Testing/PlantedBugs.md`.
   ///
   /// - Parameter onFinding: receives one line for each bug as soon as its result is known.
-  public static func table(seedsMax: Int, onFinding: (String) -> Void = { _ in }) -> (text: String, found: Int) {
+  package static func table(seedsMax: Int, onFinding: (String) -> Void = { _ in }) -> (text: String, found: Int) {
     var rows: [String] = []
     var found = 0
     for bug in PlantedBug.allCases {

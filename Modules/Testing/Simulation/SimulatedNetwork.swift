@@ -3,24 +3,24 @@ import BorealisCore
 /// The latency and fault rates of the simulated network.
 ///
 /// Times are in nanoseconds.
-public struct NetworkQuality: Sendable, Hashable {
+package struct NetworkQuality: Sendable, Hashable {
   /// Shortest delay.
-  public var delayMin: UInt64
+  package var delayMin: UInt64
   /// The longest delay of an ordinary message; delays vary from `delayMin` to this value, which reorders messages.
-  public var delayMax: UInt64
+  package var delayMax: UInt64
   /// The longest delay of a slow message.
-  public var delayTail: UInt64
+  package var delayTail: UInt64
   /// The number of slow messages per thousand.
-  public var slowPerMille: UInt64
+  package var slowPerMille: UInt64
   /// The number of lost messages per thousand.
-  public var lossPerMille: UInt64
+  package var lossPerMille: UInt64
   /// The number of duplicated messages per thousand.
-  public var duplicatePerMille: UInt64
+  package var duplicatePerMille: UInt64
   /// The number of messages with a flipped bit per 100,000.
-  public var corruptPer100000: UInt64
+  package var corruptPer100000: UInt64
 
   /// Creates network settings that have no faults by default.
-  public init(
+  package init(
     delayMin: UInt64 = 50_000, delayMax: UInt64 = 400_000, delayTail: UInt64 = 5_000_000, slowPerMille: UInt64 = 0,
     lossPerMille: UInt64 = 0, duplicatePerMille: UInt64 = 0, corruptPer100000: UInt64 = 0
   ) {
@@ -33,7 +33,7 @@ public struct NetworkQuality: Sendable, Hashable {
     self.corruptPer100000 = corruptPer100000
   }
   /// A network without faults.
-  public static var good: NetworkQuality { NetworkQuality() }
+  package static var good: NetworkQuality { NetworkQuality() }
 
   /// Returns these settings with all faults disabled that are not in `faults`.
   func limited(to faults: FaultClass) -> NetworkQuality {

@@ -24,23 +24,23 @@ public struct SimulationOptions: Sendable {
   /// The number of spare nodes.
   public var spares: Int
   /// The page size, in bytes.
-  public var pageSize: Int
+  package var pageSize: Int
   /// The extent size, in pages.
-  public var extentPages: UInt64
+  package var extentPages: UInt64
   /// The number of pages in each object's first extent if that is smaller than `extentPages`, and otherwise 0.
-  public var firstExtentPages: UInt64
+  package var firstExtentPages: UInt64
   /// The size of a protection group in pages, which is small so that the volume grows during the run.
-  public var groupPages: UInt64
+  package var groupPages: UInt64
   /// Objects that clients write to.
-  public var objects: Int
+  package var objects: Int
   /// Pages of each object.
-  public var pagesPerObject: Int
+  package var pagesPerObject: Int
   /// The chunk size of a node's log, in bytes.
-  public var chunkBytes: Int
+  package var chunkBytes: Int
   /// Pages in the caches of writer and readers.
-  public var cachePages: Int
+  package var cachePages: Int
   /// LAL, in records.
-  public var allocationLimit: UInt64
+  package var allocationLimit: UInt64
   /// Reader instances.
   public var readers: Int
   /// Clients that commit and read.
@@ -48,15 +48,15 @@ public struct SimulationOptions: Sendable {
   /// Mini-transactions to be committed in the safety phase.
   public var transactions: Int
   /// The time after which the safety phase ends, even if fewer mini-transactions than `transactions` have committed.
-  public var safetyTime: UInt64
+  package var safetyTime: UInt64
   /// Mean pause of a client between operations.
-  public var thinkTime: UInt64
+  package var thinkTime: UInt64
   /// Whether the zones take turns in receiving a batch together with the next one.
   ///
   /// Half of the large seeds, which the campaigns use, enable this option.
   package var rotatesZones: Bool
   /// Whether group commit briefly delays a batch, to include the next commits of clients that were just acknowledged.
-  public var holdsForWoken: Bool
+  package var holdsForWoken: Bool
   /// Whether writers compress page images, and clients write pages that compress.
   package var compressesImages: Bool
   /// Whether writers log copy deltas, and clients move bytes within pages.
@@ -74,40 +74,40 @@ public struct SimulationOptions: Sendable {
   /// Whether records are sent only when a client waits for durability.
   ///
   /// Some commits then skip that wait, like file writes that are not followed by a sync.
-  public var commitsLater: Bool
+  package var commitsLater: Bool
   /// What clients do.
-  public var workload = Workload.pages
+  package var workload = Workload.pages
   /// Whether the volume is backed up, restored, cloned and backtracked.
   ///
   /// The seed never enables this option.
-  public var isBackedUp = false
+  package var isBackedUp = false
   /// The kinds of fault to inject.
   public var faults: FaultClass
   /// The number of nodes whose disks are temporarily full immediately after formatting.
-  public var fullDisksAtStart: Int
+  package var fullDisksAtStart: Int
   /// Whether a disk loss deletes the node's files while the node keeps running for a while.
-  public var disksVanish: Bool
+  package var disksVanish: Bool
   /// The mean interval between the starts of two faults.
-  public var faultInterval: UInt64
+  package var faultInterval: UInt64
   /// The network's behavior in the safety phase.
   ///
   /// Loss, delay, duplication and corruption apply only if `faults` includes them.
-  public var network: NetworkQuality
+  package var network: NetworkQuality
   /// The number of pages per message when a segment is copied to another node.
-  public var baselinePages: Int
+  package var baselinePages: Int
   /// The number of additional changes that each mini-transaction makes to one hot page.
   ///
   /// If it is not 0, every writer also holds a read point from its first commit onward. That delays coalescing, so that
   /// the page's records accumulate and the nodes have to store versions ahead of read points.
-  public var hotChanges: Int
+  package var hotChanges: Int
   /// Invariants that are not checked.
-  public var ignoredInvariants: Set<Invariant>
+  package var ignoredInvariants: Set<Invariant>
   /// The timeout of the liveness phase.
-  public var livenessTime: UInt64
+  package var livenessTime: UInt64
   /// Whether the trace keeps all events, including every message.
   public var isVerbose: Bool
   /// What clients do with the volume.
-  public enum Workload: String, Sendable, Hashable, CaseIterable {
+  package enum Workload: String, Sendable, Hashable, CaseIterable {
     /// Mini-transactions over random pages, and reads of single pages.
     case pages
     /// An SQLite-like database.

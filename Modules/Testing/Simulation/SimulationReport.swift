@@ -9,33 +9,33 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     /// Mini-transactions whose waiter was told that they are durable.
     public var acknowledged = 0
     /// Extents of deleted objects that a writer discarded, each in one mini-transaction.
-    public var discards = 0
+    package var discards = 0
     /// Page reads that were compared with the oracle.
     public var reads = 0
     /// Reads of a whole database at one read point that were checked for consistency.
-    public var snapshots = 0
+    package var snapshots = 0
     /// Commits that were restored from the backup and compared with the oracle.
-    public var restores = 0
+    package var restores = 0
     /// Snapshots and holds that were made in a backup.
-    public var holds = 0
+    package var holds = 0
     /// Clones that were started, each a whole cluster.
-    public var clones = 0
+    package var clones = 0
     /// Clones whose parent is a clone.
-    public var clonesOfClones = 0
+    package var clonesOfClones = 0
     /// Backtracks that became durable.
-    public var backtracks = 0
+    package var backtracks = 0
     /// Forward backtracks, to a commit that an earlier backtrack had undone.
-    public var backtracksForth = 0
+    package var backtracksForth = 0
     /// Backup gaps that an archiver reported.
-    public var backupGaps = 0
+    package var backupGaps = 0
     /// Page reads that ended with an error that may be retried.
-    public var readsFailed = 0
+    package var readsFailed = 0
     /// Crashes of nodes.
     public var nodeCrashes = 0
     /// Crashes of writers.
     public var writerCrashes = 0
     /// Recoveries that were begun.
-    public var recoveriesBegun = 0
+    package var recoveriesBegun = 0
     /// Recoveries that were completed.
     public var recoveries = 0
     /// Changes of membership that were begun.
@@ -45,11 +45,11 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     /// Messages sent.
     public var messages: UInt64 = 0
     /// Messages lost.
-    public var messagesLost: UInt64 = 0
+    package var messagesLost: UInt64 = 0
     /// Events of the simulation.
-    public var events = 0
+    package var events = 0
     /// Protection groups at the end.
-    public var groups = 0
+    package var groups = 0
     /// Declarations of lost nodes that succeeded.
     package var declarations: Int = 0
     /// Volumes that stayed closed, because the surviving disks did not prove that they hold every commit.

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisVolume
 
 /// The kind of access that a connection declares before it runs a statement.
-public enum SQLiteIntent: Int32, Sendable {
+package enum SQLiteIntent: Int32, Sendable {
   /// The default for programs that are unaware of Borealis: reads see the VDL, and COMMIT waits for durability.
   case undeclared = 0
   /// The connection only reads, at the VDL.

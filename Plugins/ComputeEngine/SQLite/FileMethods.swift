@@ -3,16 +3,16 @@ import CBorealisSQLite
 import BorealisSystem
 
 /// The VFS's custom opcodes for `sqlite3_file_control(db, "main", number, &value)`.
-public enum SQLiteFileControl {
+package enum SQLiteFileControl {
   /// Sets the kind of access that the connection declares for its statements (`SQLiteIntent`) from an `Int32`.
-  public static let intent: Int32 = 0x0B0A_0001
+  package static let intent: Int32 = 0x0B0A_0001
   /// Returns and resets the LSN that must be durable before results are exposed, as a `UInt64`.
   ///
   /// A connection with `SQLiteIntent.write` reads and commits changes without waiting until they are durable. Its
   /// caller must wait for this LSN before it passes on any result.
-  public static let owed: Int32 = 0x0B0A_0002
+  package static let owed: Int32 = 0x0B0A_0002
   /// Sets the write lock timeout of a connection with `SQLiteIntent.write` from a `UInt64`, in milliseconds.
-  public static let lockTimeout: Int32 = 0x0B0A_0003
+  package static let lockTimeout: Int32 = 0x0B0A_0003
 }
 
 /// The functions that SQLite calls for a database file.

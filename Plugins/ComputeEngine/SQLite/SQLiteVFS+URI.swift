@@ -24,7 +24,7 @@ extension SQLiteVFS {
   ///
   /// Debian's library does. Creating a `SQLiteVFS` enables URIs in other libraries too, but only if nothing in the
   /// process has used SQLite before.
-  public static let readsURIs: Bool = {
+  package static let readsURIs: Bool = {
     var handle: OpaquePointer?
     // With URI support, this opens a database in memory. Without it, the text is the path of a file that does not
     // exist, so the call fails.

@@ -1,6 +1,6 @@
-public import BorealisBackupSink
+import BorealisBackupSink
 import BorealisCrypto
-public import BorealisKeyProvider
+import BorealisKeyProvider
 import BorealisSystem
 
 /// A backup sink that encrypts and authenticates the objects of any other sink with AES-256-SIV.
@@ -9,7 +9,7 @@ import BorealisSystem
 /// pieces of 16 KiB (called segments here, and unrelated to those of a volume), so that a range can be read. An
 /// altered, renamed or truncated object causes `.damaged`, and a wrong or unavailable key causes `.denied` or
 /// `.unavailable`. Names and sizes are not hidden. The folder `zz.keys/` is reserved for the wrapped data keys.
-public final class EncryptedBackupSink: KeyedBackupSink {
+package final class EncryptedBackupSink: KeyedBackupSink {
   private static let segmentSize = 16 << 10
   private static let sealedSize = segmentSize + SIVCipher.overhead
   /// The maximum size in bytes of an object in the wrapped sink, rounded down to whole encrypted segments.
@@ -23,15 +23,15 @@ public final class EncryptedBackupSink: KeyedBackupSink {
   private let sizes = Guarded<[String: Int]>([:])
 
   /// Wraps a sink that is empty or was written with the same key.
-  public convenience init(_ base: any BackupSink, key: any KeyProvider) { self.init(base, keyring: Keyring(key: key)) }
+  package convenience init(_ base: any BackupSink, key: any KeyProvider) { self.init(base, keyring: Keyring(key: key)) }
   init(_ base: any BackupSink, keyring: Keyring) { (self.base, keys) = (base, SinkKeys(in: base, keyring: keyring)) }
 
   /// The capacity of the wrapped sink.
-  public var capacity: UInt64? { base.capacity }
+  package var capacity: UInt64? { base.capacity }
   /// The warnings of the wrapped sink.
-  public var warnings: [String] { base.warnings }
+  package var warnings: [String] { base.warnings }
   /// Returns the free space of the wrapped sink.
-  public func freeBytes() async -> Int64? { await base.freeBytes() }
+  package func freeBytes() async -> Int64? { await base.freeBytes() }
 
   package func maintainKey() async throws(BackupSinkError) -> Bool {
     if try await keys.maintain(isForced: false) { return true }
@@ -57,7 +57,7 @@ public final class EncryptedBackupSink: KeyedBackupSink {
   }
 
   /// Encrypts and stores an object; the same name, bytes and data key always give the same ciphertext.
-  public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
+  package func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
     try Self.check(name, size: bytes.count)
     let cipher = try await keys.cipherForWriting()
     let sealed = await Self.computing(bytes.count) {
@@ -79,7 +79,7 @@ public final class EncryptedBackupSink: KeyedBackupSink {
   }
 
   /// Reads and decrypts the segments that contain a range.
-  public func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
+  package func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
     try Self.check(name)
     guard let range else {
       var sealed = try await base.read(name, nil)
@@ -158,7 +158,7 @@ public final class EncryptedBackupSink: KeyedBackupSink {
   }
 
   /// Lists the objects with the sizes of their plaintext.
-  public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
+  package func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
     var (objects, after): ([BackupObject], String?) = ([], after)
     repeat {
       let wanted = limit - objects.count
@@ -173,7 +173,7 @@ public final class EncryptedBackupSink: KeyedBackupSink {
     return objects
   }
   /// Removes an object if it exists.
-  public func delete(_ name: String) async throws(BackupSinkError) {
+  package func delete(_ name: String) async throws(BackupSinkError) {
     try Self.check(name)
     let size = sizes.withLock { $0.removeValue(forKey: name) }
     try await base.delete(name)

@@ -1,6 +1,6 @@
-public import BorealisCore
-public import BorealisKeyProvider
-public import BorealisStorageBackend
+import BorealisCore
+import BorealisKeyProvider
+import BorealisStorageBackend
 import BorealisSystem
 
 /// A storage backend that encrypts the files of any other backend with AES-256-XTS.
@@ -9,7 +9,7 @@ import BorealisSystem
 /// no bytes to a write, so a commit is still one write and one sync. Sizes are rounded up to whole cipher blocks of 16
 /// bytes; a storage node writes only whole blocks. The cipher does not authenticate: an altered block fails the node's
 /// checksums, and is repaired from another copy.
-public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
+package final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
   private let base: any StorageBackend
   private let keyring: Keyring
   private let cipher: XTSCipher
@@ -23,7 +23,7 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
   /// Opens encrypted storage, or initializes empty storage; blocks.
   ///
   /// - Throws: An error that names the key if it is wrong or unavailable. No data is changed, and `base` is closed.
-  public convenience init(_ base: any StorageBackend, key: any KeyProvider) throws(StorageBackendError) {
+  package convenience init(_ base: any StorageBackend, key: any KeyProvider) throws(StorageBackendError) {
     try self.init(base, keyring: Keyring(key: key))
   }
   init(_ base: any StorageBackend, keyring: Keyring) throws(StorageBackendError) {
@@ -60,11 +60,11 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
   }
 
   /// Returns the size without the `NodeKeyHeader`, which stores the key envelope at the start of each journal file.
-  public func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
+  package func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
     ByteCount(max(try base.size(of: file).value, start(of: file)) - start(of: file))
   }
   /// Reads and decrypts.
-  public func read(
+  package func read(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(StorageBackendError) {
     try read(file, at: offset, into: buffer, from: base)
@@ -79,7 +79,8 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
     }
   }
   /// Encrypts and writes.
-  public func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(StorageBackendError)
+  package func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer)
+    throws(StorageBackendError)
   {
     try exclusively(unless: cipher.isAligned(offset, bytes.count)) { () throws(StorageBackendError) in
       try cipher.write(bytes, at: offset, stream: file.rawValue) { blocks, at throws(StorageBackendError) in
@@ -90,13 +91,13 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
     }
   }
   /// Forwards to the wrapped backend.
-  public func sync(_ file: StorageFile) throws(StorageBackendError) { try base.sync(file) }
+  package func sync(_ file: StorageFile) throws(StorageBackendError) { try base.sync(file) }
   /// Reserves disk space, rounded up to whole cipher blocks.
-  public func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError) {
+  package func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError) {
     try base.reserve(file, upTo: storedSize(size, of: file))
   }
   /// Releases the whole blocks of a range, and overwrites the rest with zeros.
-  public func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
+  package func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
     let end = offset + min(length.value, max(try size(of: file).value, offset) - offset)
     try cipher.clear(offset..<end) { blocks throws(StorageBackendError) in
       try base.release(file, from: start(of: file) + blocks.lowerBound, length: ByteCount(UInt64(blocks.count)))
@@ -105,24 +106,24 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
     }
   }
   /// Truncates to whole blocks, and overwrites the rest of the last one with zeros.
-  public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
+  package func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
     if size.value % 16 != 0 { try release(file, from: size.value, length: ByteCount(16 - size.value % 16)) }
     try base.truncate(file, to: storedSize(size, of: file))
   }
   /// Closes the wrapped backend.
-  public func close() {
+  package func close() {
     envelope.withLock { $0 = nil }
     base.close()
   }
   /// Forwards to the wrapped backend.
-  public func findLoss() -> StorageBackendError? { base.findLoss() }
+  package func findLoss() -> StorageBackendError? { base.findLoss() }
   /// Forwards to the wrapped backend.
-  public var freeBytes: ByteCount? { base.freeBytes }
+  package var freeBytes: ByteCount? { base.freeBytes }
 
   // MARK: The fast path
 
   /// Reads and decrypts if the wrapped backend can read without waiting.
-  public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+  package func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
     struct NotReady: Error {}
     do throws(NotReady) {
       try cipher.read(into: buffer, at: offset, stream: file.rawValue) { blocks, at throws(NotReady) in
@@ -132,13 +133,13 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
     } catch { return false }
   }
   /// Forwards to the wrapped backend.
-  public var queuesLogJobs: Bool { base.queuesLogJobs }
+  package var queuesLogJobs: Bool { base.queuesLogJobs }
   /// Forwards to the wrapped backend.
-  public var leadership: (any FlushLeadership)? { base.leadership }
+  package var leadership: (any FlushLeadership)? { base.leadership }
   /// Passes an encrypted copy of a job to the wrapped backend, and returns whether it was queued.
   ///
   /// A job is not queued if it has any operation other than syncs and writes of whole cipher blocks.
-  public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
+  package func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
     var encrypted = job
     for (index, operation) in job.operations.enumerated() {
       if case .sync = operation { continue }
@@ -170,13 +171,13 @@ private final class PlaintextLane: LogLane {
 
 extension EncryptedStorageBackend {
   /// Reads from the wrapped backend's device, and decrypts.
-  public func readFromDevice(
+  package func readFromDevice(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(StorageBackendError) {
     try read(file, at: offset, into: buffer, from: base.uncached)
   }
   /// Rewrites the damaged copies of the key envelope, without which a start cannot decrypt anything.
-  public func repairOwnData() throws(StorageBackendError) -> Int {
+  package func repairOwnData() throws(StorageBackendError) -> Int {
     let repaired: Int = try envelope.withLock { envelope throws(StorageBackendError) in
       guard let envelope else { return 0 }
       return try NodeKeyHeader(backend: base.uncached).repair(envelope)

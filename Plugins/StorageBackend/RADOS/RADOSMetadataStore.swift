@@ -8,7 +8,7 @@
   ///
   /// Every call blocks, and each of its requests to Ceph times out after `RADOSOptions.answerLimit`. A successful
   /// change is durable. After `.unavailable`, a change may or may not have been applied.
-  public final class RADOSMetadataStore: MetadataStore {
+  package final class RADOSMetadataStore: MetadataStore {
     private let objects: RADOSObjects
     static let object = "volume.meta"
     /// The maximum number of compare-and-swap attempts.
@@ -18,7 +18,7 @@
     /// connected.
     ///
     /// - Throws: `.cannotOpen` if Ceph is unreachable, rejects the user, or does not have the pool.
-    public convenience init(_ options: RADOSOptions) throws(StorageBackendError) {
+    package convenience init(_ options: RADOSOptions) throws(StorageBackendError) {
       self.init(try RADOSObjects(RADOSConnection(options), pool: options.pool))
     }
     init(_ objects: RADOSObjects) { self.objects = objects }
@@ -28,21 +28,21 @@
     /// Returns the volume's metadata, or nil if there is none.
     ///
     /// - Throws: `.corrupt` if the checksum does not match, or `.unavailable` if Ceph does not respond.
-    public func load() throws(MetadataStoreError) -> VolumeMetadata? { try read().metadata }
+    package func load() throws(MetadataStoreError) -> VolumeMetadata? { try read().metadata }
 
     /// Stores the metadata of a new volume, or of a volume whose earlier creation was interrupted.
-    public func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(metadata)) }
+    package func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(metadata)) }
 
     /// Marks the creation of the volume as complete.
-    public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
+    package func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
 
     /// Advances the epoch with a compare-and-swap.
-    public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
+    package func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
       try advanceEpoch(from: from, atLeast: .zero)
     }
 
     /// Advances the epoch to at least `atLeast`, in a single compare-and-swap.
-    public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
+    package func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
       try change(.advance(from: from, atLeast: atLeast)).epoch
     }
 
@@ -55,7 +55,7 @@
     }
 
     /// Applies the change with a compare-and-swap, and retries after a conflict.
-    public func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+    package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
       for _ in 0..<Self.attemptsMax {
         let (bytes, found) = try read()
         let new = try change.applied(to: found, in: place)

@@ -4,7 +4,7 @@ import BorealisSystem
 ///
 /// By default, Linux kills the largest process. A large query could thus get the Borealis process killed instead of the
 /// database server, which would also end the storage nodes that run in the Borealis process.
-public enum MemoryScore {
+package enum MemoryScore {
   private static let file = "/proc/self/oom_score_adj"
   /// The OOM score adjustment of a protected process, which is the value that Debian gives PostgreSQL's postmaster.
   private static let protected = -900
@@ -13,7 +13,7 @@ public enum MemoryScore {
   ///
   /// Child processes inherit this protection. `environmentOfServers` and `expose` remove it from the processes that run
   /// queries.
-  public static func protect() {
+  package static func protect() {
     guard geteuid() == 0, (own ?? protected) > protected else { return }
     let descriptor = open(file, O_WRONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return }

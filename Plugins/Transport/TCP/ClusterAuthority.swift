@@ -6,11 +6,11 @@ import CBorealisTCP
 ///
 /// The authority's file lets its holder join the cluster in any role, so keep it secret. The cluster's processes need
 /// only their bundles, and run without this file.
-public struct ClusterAuthority: Sendable {
+package struct ClusterAuthority: Sendable {
   /// The roles of the cluster's own processes.
   ///
   /// `makeApplicationBundle(named:at:)` issues the more restricted bundle of an application.
-  public enum Role: String, Sendable {
+  package enum Role: String, Sendable {
     /// The holder runs storage nodes.
     case node
     /// The holder runs writers and readers, a failover controller or a Region, and cannot act as a storage node.
@@ -21,7 +21,7 @@ public struct ClusterAuthority: Sendable {
   /// Uses the authority at `path`, or creates one that is valid for ten years.
   ///
   /// A new file is durable on return, and only its owner can read it.
-  public init(at path: String) throws(TCPError) {
+  package init(at path: String) throws(TCPError) {
     self.path = path
     guard !Files.exists(path) else { return }
     let text = try issue("Borealis authority \(UInt32.random(in: 1...UInt32.max))", by: nil)
@@ -38,7 +38,7 @@ public struct ClusterAuthority: Sendable {
   ///   - bundle: The path of the file, for `TCPOptions.Security.mutualTLS`.
   ///   - addresses: The subject alternative names, which are needed if a server such as etcd also uses the certificate.
   ///     Ports are ignored.
-  public func makeBundle(for role: Role, named name: String, at bundle: String, addresses: [TCPAddress] = [])
+  package func makeBundle(for role: Role, named name: String, at bundle: String, addresses: [TCPAddress] = [])
     throws(TCPError)
   {
     var names: [String] = []
@@ -58,7 +58,7 @@ public struct ClusterAuthority: Sendable {
   /// - Parameters:
   ///   - name: The name that `borealis status` shows, of which the first 52 characters are kept.
   ///   - bundle: The path of the file, for `TCPOptions.Security.mutualTLS`.
-  public func makeApplicationBundle(named name: String, at bundle: String) throws(TCPError) {
+  package func makeApplicationBundle(named name: String, at bundle: String) throws(TCPError) {
     try write(
       CertificateName.applicationPrefix + String(name.unicodeScalars.prefix(52)), [], to: bundle, isApplication: true)
   }

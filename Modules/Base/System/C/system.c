@@ -206,11 +206,6 @@ uint32_t borealis_crc32c(uint32_t seed, const void *bytes, size_t length) {
   return hardware ? crc_hardware(seed, bytes, length) : borealis_crc32c_table(seed, bytes, length);
 }
 
-int borealis_crc32c_is_hardware(void) {
-  pthread_once(&once, prepare);
-  return hardware;
-}
-
 int borealis_punch_hole(int descriptor, int64_t offset, int64_t length) {
 #if defined(__linux__)
   return fallocate(descriptor, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, length);

@@ -1,6 +1,6 @@
 import Borealis
 import BorealisSystem
-package import BorealisTCP
+import BorealisTCP
 
 // Raising the format level, which the storage machines keep in `node.json`. All calls block.
 extension NodeLink {

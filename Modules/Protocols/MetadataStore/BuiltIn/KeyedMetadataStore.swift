@@ -1,4 +1,4 @@
-public import BorealisCore
+import BorealisCore
 
 /// Stores a volume's metadata as a checksummed text (`CheckedRecord`) under one key of a `ClusterStore`.
 ///
@@ -7,25 +7,25 @@ public import BorealisCore
 /// and fails with `.conflict`. The exception is `create` with `isBeingCreated` set: a volume in that state may be
 /// replaced, so the retry records it again with the next epoch. In either case an epoch can go unused, but is never
 /// issued twice.
-public struct KeyedMetadataStore: MetadataStore {
+package struct KeyedMetadataStore: MetadataStore {
   private let store: any ClusterStore
   private let key: String
 
   /// Creates the store without reading the key.
-  public init(_ store: any ClusterStore, key: String) { (self.store, self.key) = (store, key) }
+  package init(_ store: any ClusterStore, key: String) { (self.store, self.key) = (store, key) }
 
   /// The metadata of the volume, or nil if there is none.
-  public func load() throws(MetadataStoreError) -> VolumeMetadata? { try read().metadata }
+  package func load() throws(MetadataStoreError) -> VolumeMetadata? { try read().metadata }
   /// Records a new volume.
-  public func create(_ new: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(new)) }
+  package func create(_ new: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(new)) }
   /// Marks the creation of the volume as finished.
-  public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
+  package func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
   /// Increments the epoch with a compare-and-swap.
-  public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
+  package func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     try advanceEpoch(from: from, atLeast: .zero)
   }
   /// Advances the epoch to at least `atLeast` with one compare-and-swap.
-  public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
+  package func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     try change(.advance(from: from, atLeast: atLeast)).epoch
   }
 
@@ -34,7 +34,7 @@ public struct KeyedMetadataStore: MetadataStore {
     return (text, try VolumeMetadata(CheckedRecord(Array(text.utf8), at: "the key \(key)")))
   }
   /// Applies a change atomically, and returns the new metadata.
-  public func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+  package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
     while true {
       let (text, current) = try read()
       let new = try change.applied(to: current, in: "the key \(key)")

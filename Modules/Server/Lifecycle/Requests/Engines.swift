@@ -4,7 +4,7 @@ import BorealisPostgreSQL
 import Foundation
 
 /// An engine version that clusters can use, with the installed server that runs it.
-public struct InstalledEngine: Equatable, Sendable {
+package struct InstalledEngine: Equatable, Sendable {
   enum Installation: Equatable, Sendable {
     case postgreSQL(PostgreSQLInstallation)
     #if MySQL
@@ -18,34 +18,34 @@ public struct InstalledEngine: Equatable, Sendable {
   private static let preferredPostgreSQL = ProcessInfo.processInfo.environment["BOREALIS_DEFAULT_POSTGRESQL"]
 
   /// The server: `postgresql`, `mysql` or `mariadb`.
-  public let engine: String
+  package let engine: String
   /// The version in the form of RDS, such as `15.14` or `8.0.mysql_aurora.3.04.2`.
-  public let version: String
+  package let version: String
   /// The major version in the form of RDS, such as `15` or `8.0`.
-  public let majorVersion: String
+  package let majorVersion: String
   /// A description of the installed program.
-  public let server: String
+  package let server: String
   let installation: Installation
 
   /// The family of parameter groups, such as `aurora-postgresql15`.
-  public var family: String { Self.rdsName(of: engine) + majorVersion }
+  package var family: String { Self.rdsName(of: engine) + majorVersion }
   /// The port of a cluster for which none is specified.
-  public var defaultPort: UInt16 { EngineKind.all.first { $0.name == engine }?.defaultPort ?? 3306 }
+  package var defaultPort: UInt16 { EngineKind.all.first { $0.name == engine }?.defaultPort ?? 3306 }
 
   /// Returns the name by which RDS knows the engine that a server runs.
-  public static func rdsName(of engine: String) -> String {
+  package static func rdsName(of engine: String) -> String {
     EngineKind.all.first { $0.name == engine }?.rdsName ?? "aurora-mysql"
   }
 
   /// The available engine versions, with the default version of each engine first.
   ///
   /// The first use blocks while the servers report their versions.
-  public static var all: [InstalledEngine] {
+  package static var all: [InstalledEngine] {
     ["aurora-postgresql", "aurora-mysql"].flatMap { (try? versions(of: $0)) ?? [] }
   }
 
   /// Returns the engine with the major version of `version`, or the default version if that is nil; may block.
-  public static func find(rdsEngine: String, version: String?) throws(LifecycleError) -> InstalledEngine {
+  package static func find(rdsEngine: String, version: String?) throws(LifecycleError) -> InstalledEngine {
     let versions = try versions(of: rdsEngine.lowercased())
     let found = versions.first { engine in
       guard let version else { return true }
@@ -62,7 +62,7 @@ public struct InstalledEngine: Equatable, Sendable {
   }
 
   /// Returns the engine of a parameter group family; may block.
-  public static func find(family: String) throws(LifecycleError) -> InstalledEngine {
+  package static func find(family: String) throws(LifecycleError) -> InstalledEngine {
     let all = all
     guard let found = all.first(where: { $0.family == family.lowercased() }) else {
       throw LifecycleError(

@@ -7,33 +7,33 @@ import BorealisSystem
 /// A parameter of an installed database server.
 ///
 /// Users set parameters in a *parameter group*, the RDS API's named set of parameter values.
-public struct ParameterDefinition: Equatable, Sendable {
+package struct ParameterDefinition: Equatable, Sendable {
   /// The name in lower case.
-  public let name: String
+  package let name: String
   /// The value that applies unless a parameter group sets one, or nil if it is unknown or depends on the instance's
   /// size.
-  public var defaultValue: String?
+  package var defaultValue: String?
   /// Whether Borealis overrides the server's built-in default.
-  public var isPreset = false
+  package var isPreset = false
   /// Whether a new value is known to take effect only when the server starts.
   ///
   /// MySQL does not report this, so the property is true for only a few well-known MySQL parameters.
-  public var isStatic = false
+  package var isStatic = false
   /// Whether a parameter group may set the parameter.
-  public var isModifiable = true
+  package var isModifiable = true
   /// The type in the words of RDS: `boolean`, `integer`, `float` or `string`.
-  public var dataType = "string"
+  package var dataType = "string"
   /// The range of a number, such as `64-2147483647`.
-  public var allowedValues: String?
+  package var allowedValues: String?
   /// The server's description of the parameter.
-  public var description: String?
+  package var description: String?
 }
 
 extension InstalledEngine {
   private static let knownParameters = Guarded<[String: [String: ParameterDefinition]]>([:])
 
   /// Returns the parameters of the server by name; the first call blocks while the server lists them.
-  public func parameters() throws(LifecycleError) -> [String: ParameterDefinition] {
+  package func parameters() throws(LifecycleError) -> [String: ParameterDefinition] {
     if let known = Self.knownParameters.withLock({ $0[server] }) { return known }
     var all: [String: ParameterDefinition] = [:]
     let (small, large) = (presets(for: .localSmall), presets(for: .r6g2XLarge))

@@ -1,4 +1,4 @@
-public import BorealisComputeEngine
+import BorealisComputeEngine
 import BorealisClusterModel
 import BorealisCore
 import BorealisSystem
@@ -15,7 +15,7 @@ extension PostgreSQLEngineInstance {
   /// must reconnect.
   ///
   /// - Throws: An `EngineError`, after which the instance is terminated.
-  public func attach(_ storage: EngineStorage) async throws(EngineError) {
+  package func attach(_ storage: EngineStorage) async throws(EngineError) {
     let (old, own, bounds, isTerminated) = state.withLock { state in
       defer {
         state.own.isChanging = !state.isTerminated

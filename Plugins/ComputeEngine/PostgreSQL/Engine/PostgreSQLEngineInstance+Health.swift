@@ -1,6 +1,6 @@
 import BorealisClusterModel
-public import BorealisComputeEngine
-public import BorealisCore
+import BorealisComputeEngine
+import BorealisCore
 import BorealisSystem
 import BorealisVolumeHost
 
@@ -10,7 +10,7 @@ extension PostgreSQLEngineInstance {
   ///
   /// A reader that cannot continue replay is terminated, and the method throws `.terminated`. The cluster then restarts
   /// the reader at a new read point.
-  public func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {
+  package func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {
     let begin = SystemClock.now
     let (attachment, isTerminated, isChanging, isIsolated, staleness) = state.withLock {
       ($0.attachment, $0.isTerminated, $0.own.isChanging, $0.isIsolated, $0.own.staleness)
@@ -216,7 +216,7 @@ extension PostgreSQLEngineInstance {
     if isSame { terminate() }
   }
   /// The replica lag as of the last health check, or nil for a writer.
-  public var lagMilliseconds: Double? {
+  package var lagMilliseconds: Double? {
     state.withLock { $0.own.role == .reader ? $0.own.replay.lagMilliseconds(SystemClock.wallClock) : nil }
   }
 
@@ -227,7 +227,7 @@ extension PostgreSQLEngineInstance {
   /// Volume LSNs are unrelated to WAL positions. A reader therefore queries the writer's WAL flush position and waits
   /// until it has replayed that far. That includes the commits up to `lsn`, which must be a volume LSN that the writer
   /// reached before this call.
-  public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
+  package func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
     guard let attachment = attachment() else { return false }
     let database = attachment.database
     guard case .standby(let writer, let authority) = database.server.configuration.role else { return true }
@@ -314,5 +314,5 @@ extension PostgreSQLEngineInstance: EndReportingEngineInstance, ProcessEngineIns
 
 extension PostgreSQLEngineInstance {
   /// Why a reader should restart soon, or nil if it need not.
-  public var restartReason: String? { state.attachment?.database.maintenance?.restartReason }
+  package var restartReason: String? { state.attachment?.database.maintenance?.restartReason }
 }

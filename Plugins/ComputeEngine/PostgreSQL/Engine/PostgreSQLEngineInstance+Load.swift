@@ -1,4 +1,4 @@
-public import BorealisComputeEngine
+import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 import Synchronization
@@ -6,7 +6,7 @@ import Synchronization
 // Resource usage, and the detection of clients.
 extension PostgreSQLEngineInstance {
   /// Measures the CPU time of the server and its mount, and the sum of `shared_buffers` and private process memory.
-  public func measure() async -> EngineUsage {
+  package func measure() async -> EngineUsage {
     guard let server = attachment()?.database.server else { return EngineUsage() }
     return await onThread {
       let threads = server.configuration.mountThreads()
@@ -20,7 +20,7 @@ extension PostgreSQLEngineInstance {
   ///
   /// The cluster does not pause an idle serverless instance while this is true. Logical replication in either direction
   /// and running background jobs always count. Autovacuum counts for at most one hour.
-  public func hasOtherClients() async -> Bool {
+  package func hasOtherClients() async -> Bool {
     guard let database = attachment()?.database else { return false }
     // A paused standby cluster would miss its source's WAL.
     guard database.server.configuration.source == nil else { return true }

@@ -21,7 +21,7 @@ extension PostgreSQLEngineInstance: PausableEngineInstance {
   /// The method waits for as long as the shutdown makes progress. It kills the server after
   /// `PostgreSQLOptions.stopTimeout` without progress, or after at most five seconds without progress if the server is
   /// a reader or its volume has no write quorum.
-  public func stop() async { await pause { true } }
+  package func stop() async { await pause { true } }
 
   package func preparePause() async -> Bool {
     guard role == .writer else { return true }

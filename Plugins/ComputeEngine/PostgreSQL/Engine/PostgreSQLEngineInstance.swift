@@ -1,12 +1,12 @@
-public import BorealisClusterModel
-public import BorealisComputeEngine
-public import BorealisCore
-public import BorealisFileSystem
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisFileSystem
 import BorealisSystem
 import BorealisVolumeHost
 
 /// An instance that runs one PostgreSQL server, on a mount of the volume (writer) or of a private view of it (reader).
-public final class PostgreSQLEngineInstance: EngineInstance {
+package final class PostgreSQLEngineInstance: EngineInstance {
   /// The running server and its storage, which `attach` replaces together when the role or the writer changes.
   struct Attachment: EngineAttachment {
     let database: ServedDatabase
@@ -68,7 +68,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     }
   }
   /// The instance's name.
-  public let identifier: InstanceIdentifier
+  package let identifier: InstanceIdentifier
   let engine: PostgreSQLEngine
   let cluster: String
   /// The cluster's log.
@@ -96,11 +96,11 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   // MARK: Properties
 
   /// The current role.
-  public var role: InstanceRole { state.withLock { $0.own.role } }
+  package var role: InstanceRole { state.withLock { $0.own.role } }
   /// The address for clients, which stays the same for an instance name as long as the port is available.
-  public var address: EngineAddress? { state.withLock { $0.own.address } }
+  package var address: EngineAddress? { state.withLock { $0.own.address } }
   /// The instance's counters, in which commits and connections cover all clients as of the last health check.
-  public var statistics: EngineStatistics {
+  package var statistics: EngineStatistics {
     state.withLock { state in
       var all = state.statistics
       all.connections += state.own.otherConnections
@@ -108,18 +108,14 @@ public final class PostgreSQLEngineInstance: EngineInstance {
       return all
     }
   }
-  /// The I/O counters of the server's mount, or nil after termination.
-  public var mountStatistics: MountStatistics? { attachment()?.database.mount.statistics }
   /// The counters of the overlay that holds a reader's private changes, or nil for a writer.
-  public var overlayStatistics: OverlaySpace.Statistics? { attachment()?.database.overlay?.statistics }
+  package var overlayStatistics: OverlaySpace.Statistics? { attachment()?.database.overlay?.statistics }
   /// The counters for the maintenance of a reader's view, or nil for a writer.
-  public var viewStatistics: ViewStatistics? { attachment()?.database.maintenance?.statistics }
+  package var viewStatistics: ViewStatistics? { attachment()?.database.maintenance?.statistics }
   /// The read point of a reader's view, whose page versions storage retains, or nil for a writer.
-  public var readPoint: LSN? { attachment()?.database.readPoint }
-  /// The last lines of the server's log.
-  public var lastLogLines: [String] { attachment()?.database.server.lastLines ?? [] }
+  package var readPoint: LSN? { attachment()?.database.readPoint }
   /// The superuser's libpq connection string without the password, or nil after termination.
-  public var connectionString: String? {
+  package var connectionString: String? {
     guard let database = attachment()?.database, let address else { return nil }
     let security =
       database.certificates == nil
@@ -131,7 +127,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   /// The volume's VDL for the writer, or nil for a reader.
   ///
   /// A reader's progress is a WAL position, which is unrelated to volume LSNs.
-  public var position: LSN? {
+  package var position: LSN? {
     guard case .writer(let volume) = attachment()?.database.storage else { return nil }
     return volume.vdl
   }
@@ -141,7 +137,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   var isTerminated: Bool { state.isTerminated }
 
   /// Connects as the superuser to the database `postgres`, or to `template1` if `postgres` does not exist.
-  public func connect() async throws(SQLError) -> any SQLConnection {
+  package func connect() async throws(SQLError) -> any SQLConnection {
     try await ServerConnection(to: self, state) { [identifier] attachment, onCommitSent throws(SQLError) in
       try await SessionThread.connect(
         attachment.database.server.ownTarget(), instance: identifier.name, onCommitSent: onCommitSent)
@@ -154,7 +150,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   ///
   /// This shortens the failover, because the next writer must replay and write out all changes since the start of the
   /// last checkpoint before it accepts connections.
-  public func prepareHandover() async {
+  package func prepareHandover() async {
     for _ in 0..<3 {
       let begin = SystemClock.now
       guard await writeCheckpoint(), SystemClock.now.nanoseconds(since: begin) > 500_000_000 else { return }
@@ -178,7 +174,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     return false
   }
   /// Stops admitting transactions from this process, and waits for the open transactions of all clients.
-  public func drain(timeoutMilliseconds: UInt64) async -> Bool {
+  package func drain(timeoutMilliseconds: UInt64) async -> Bool {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     guard await state.drain(until: deadline) else { return false }
     while !isTerminated {
@@ -195,7 +191,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   /// Shuts the server down gracefully.
   ///
   /// The shutdown checkpoint writes the dirty buffers, so that the next writer need not rebuild them from the WAL.
-  public func finishHandover(timeoutMilliseconds: UInt64) async {
+  package func finishHandover(timeoutMilliseconds: UInt64) async {
     guard let server = attachment()?.database.server else { return }
     let wasWriting = role == .writer && server.isRunning
     let isClean = await onThread { server.stop(milliseconds: timeoutMilliseconds) }
@@ -203,7 +199,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   }
 
   /// Kills all server processes and aborts the mount, so that no further commit is acknowledged.
-  public func terminate() {
+  package func terminate() {
     let (attachment, own) = end()
     // The processes are killed first, so that they cannot acknowledge another commit.
     attachment?.database.terminate()
@@ -225,16 +221,16 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   /// Injects a fault.
   ///
   /// If the fault is to occur at the next commit, only a commit on a connection of this process triggers it.
-  public func inject(_ fault: EngineFault) { state.withLock { $0.inject(fault) } }
+  package func inject(_ fault: EngineFault) { state.withLock { $0.inject(fault) } }
 
   /// Sets both capacity bounds to `capacity` if it is outside them, which indicates a change of the instance class.
   ///
   /// The bounds are the instance's minimum and maximum capacity. The server's settings are derived from them, so a
   /// capacity within the bounds needs no change of the server.
-  public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
+  package func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
   /// Sets the capacity bounds.
   ///
   /// The connection limit for this process changes immediately. The server's memory and connection limit change at its
   /// next start.
-  public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
+  package func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
 }

@@ -8,19 +8,19 @@ import BorealisVolumeHost
 import Synchronization
 
 /// Counters for the work that keeps a reader's view of the volume close to the writer's state.
-public struct ViewStatistics: Sendable, Hashable {
+package struct ViewStatistics: Sendable, Hashable {
   /// The number of times that the view advanced to a newer read point.
-  public var moves: UInt64 = 0
+  package var moves: UInt64 = 0
   /// Pages of the overlay that were compared with the shared volume's.
-  public var pagesCompared: UInt64 = 0
+  package var pagesCompared: UInt64 = 0
   /// The number of compared pages that were dropped from the overlay because the shared volume has them.
-  public var pagesGivenBack: UInt64 = 0
+  package var pagesGivenBack: UInt64 = 0
   /// The number of replayed WAL files whose contents were discarded to free space in the overlay.
-  public var logFilesEmptied: UInt64 = 0
+  package var logFilesEmptied: UInt64 = 0
   /// The number of times that the view advanced before WAL replay had caught up, as `ViewMaintenance` describes.
   package var movesAheadOfReplay: UInt64 = 0
   /// The most recent error, if any.
-  public var lastProblem: String?
+  package var lastProblem: String?
 }
 
 /// Maintains a reader's view, which is a private overlay on a read point of the volume, on a dedicated thread.

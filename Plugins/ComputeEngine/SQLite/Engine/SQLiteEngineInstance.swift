@@ -1,11 +1,11 @@
-public import BorealisClusterModel
-public import BorealisComputeEngine
+import BorealisClusterModel
+import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 import BorealisVolumeHost
 
 /// An instance of SQLite on a cluster's volume, in this process.
-public final class SQLiteEngineInstance: EngineInstance {
+package final class SQLiteEngineInstance: EngineInstance {
   /// The instance's storage and the objects built on it, which `attach` replaces together.
   struct Attachment: EngineAttachment {
     let storage: EngineStorage
@@ -15,10 +15,10 @@ public final class SQLiteEngineInstance: EngineInstance {
     let generation: AttachmentGeneration
   }
   /// The instance's name.
-  public let identifier: InstanceIdentifier
+  package let identifier: InstanceIdentifier
   let engine: SQLiteEngine
   /// The database's path on the volume.
-  public var databasePath: String { engine.path }
+  package var databasePath: String { engine.path }
   let state: InstanceState<Attachment, Void>
   /// Measures the CPU time of the connections' threads.
   let threads = ThreadAccount()
@@ -35,16 +35,16 @@ public final class SQLiteEngineInstance: EngineInstance {
   deinit { terminate() }
 
   /// The instance's current role.
-  public var role: InstanceRole { state.withLock { $0.attachment?.storage.role ?? .reader } }
+  package var role: InstanceRole { state.withLock { $0.attachment?.storage.role ?? .reader } }
   /// Always nil, because the instance runs in this process.
-  public var address: EngineAddress? { nil }
+  package var address: EngineAddress? { nil }
   /// The instance's current VFS, or nil after termination.
   ///
   /// Use it with libraries that open databases themselves, such as GRDB. It is tied to the current role, so get it
   /// again after a failover.
-  public var vfs: SQLiteVFS? { state.withLock { $0.isTerminated ? nil : $0.attachment?.vfs } }
+  package var vfs: SQLiteVFS? { state.withLock { $0.isTerminated ? nil : $0.attachment?.vfs } }
   /// The instance's current statistics.
-  public var statistics: EngineStatistics {
+  package var statistics: EngineStatistics {
     state.withLock { state in
       var all = state.statistics
       all.commits += state.attachment?.vfs.commits ?? 0
@@ -57,7 +57,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   }
 
   /// The VDL at which new transactions read.
-  public var position: LSN? {
+  package var position: LSN? {
     switch state.withLock({ $0.attachment?.storage }) {
     case .writer(let volume): volume.vdl
     case .reader(let reader, _): reader.appliedVDL
@@ -65,7 +65,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     }
   }
   /// Waits until everything up to `lsn` is visible, and returns false on a timeout or termination.
-  public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
+  package func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     while let position, position < lsn {
       if isTerminated || SystemClock.now >= deadline { return false }
@@ -77,7 +77,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   // MARK: Lifecycle
 
   /// Checks that the instance is not fenced and can run a statement on a dedicated connection.
-  public func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {
+  package func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {
     let (attachment, isTerminated, isIsolated) = state.withLock { ($0.attachment, $0.isTerminated, $0.isIsolated) }
     guard let attachment, !isTerminated else { throw state.ended }
     try state.checkNotFenced(attachment.storage)
@@ -97,7 +97,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   }
 
   /// Switches to `storage` and closes the previous storage.
-  public func attach(_ storage: EngineStorage) async throws(EngineError) {
+  package func attach(_ storage: EngineStorage) async throws(EngineError) {
     let (engine, identifier) = (engine, identifier)
     let opened: Result<SQLiteVFS, EngineError> = await onThread {
       do throws(EngineError) { return .success(try engine.open(storage, for: identifier)) } catch {
@@ -139,36 +139,36 @@ public final class SQLiteEngineInstance: EngineInstance {
   ///
   /// A capacity outside the current bounds means that the instance class has changed. Both bounds are then set to that
   /// capacity. The connection limit depends on the bounds, so it changes immediately.
-  public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
+  package func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
   /// Sets the capacity bounds, and immediately applies the connection limit that is derived from them.
-  public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
+  package func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
   /// Returns the CPU time and the memory of the connections that `connect` has opened.
   ///
   /// The memory is estimated as 2 MB per connection, the default size of SQLite's page cache.
-  public func measure() async -> EngineUsage {
+  package func measure() async -> EngineUsage {
     EngineUsage(
       processorNanoseconds: threads.nanoseconds,
       memoryBytes: state.withLock { UInt64($0.statistics.connections) } * 2_048_000)
   }
   /// Returns whether a client, such as GRDB, has opened a database directly on `vfs`.
-  public func hasOtherClients() async -> Bool {
+  package func hasOtherClients() async -> Bool {
     guard let vfs else { return false }
     // The statistics count only the connections of `connect`, so 1 is added for the connection of health checks.
     return vfs.connections > state.withLock { $0.statistics.connections } + 1
   }
 
   /// Rejects new transactions, and waits for those in progress.
-  public func drain(timeoutMilliseconds: UInt64) async -> Bool {
+  package func drain(timeoutMilliseconds: UInt64) async -> Bool {
     await state.drain(until: SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds))
   }
   /// Terminates the instance after waiting up to one second for its transactions.
-  public func stop() async {
+  package func stop() async {
     // Transactions that are still open after the timeout fail without being acknowledged.
     _ = await drain(timeoutMilliseconds: 1000)
     terminate()
   }
   /// Terminates the instance immediately, without acknowledging pending commits.
-  public func terminate() {
+  package func terminate() {
     let storage = state.withLock { state in
       defer { state.isTerminated = true }
       return state.isTerminated ? nil : state.attachment?.storage
@@ -177,7 +177,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     onEnd.take()?()
   }
   /// Injects a fault for testing.
-  public func inject(_ fault: EngineFault) {
+  package func inject(_ fault: EngineFault) {
     let vfs: SQLiteVFS? = state.withLock { state in
       state.inject(fault)
       return fault == .terminateDuringNextCommit ? state.attachment?.vfs : nil
@@ -190,7 +190,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   // MARK: Connections
 
   /// Opens a connection.
-  public func connect() async throws(SQLError) -> any SQLConnection { try await connect(isTentative: false) }
+  package func connect() async throws(SQLError) -> any SQLConnection { try await connect(isTentative: false) }
   private func connect(isTentative: Bool) async throws(SQLError) -> any SQLConnection {
     try state.admitConnection()
     let connection = SQLiteEngineConnection(self, isTentative: isTentative)

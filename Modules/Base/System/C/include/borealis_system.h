@@ -10,9 +10,6 @@ uint32_t borealis_crc32c(uint32_t seed, const void *bytes, size_t length);
 /// Computes the same checksum with the table only, so that tests can compare the two implementations.
 uint32_t borealis_crc32c_table(uint32_t seed, const void *bytes, size_t length);
 
-/// Returns 1 if `borealis_crc32c` uses a hardware instruction on this machine.
-int borealis_crc32c_is_hardware(void);
-
 /// Deallocates a range of an open file without changing its size. Returns 0, or -1 with errno.
 int borealis_punch_hole(int descriptor, int64_t offset, int64_t length);
 
