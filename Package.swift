@@ -326,7 +326,7 @@ let package = Package(
     .target(
       name: "BorealisRADOS",
       dependencies: [
-        "BorealisCluster", "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisCluster", "BorealisCore", "BorealisMetadataStore", "BorealisParsing", "BorealisReplicationPolicy",
         "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "CBorealisRADOS",
       ], path: "Plugins/StorageBackend/RADOS", exclude: ["C"]),
     .target(
@@ -353,10 +353,12 @@ let package = Package(
       ], path: "Plugins/Encryption/OpenSSL"),
     .target(
       name: "BorealisKeyServices",
-      dependencies: ["BorealisBackupSink", "BorealisKeyProvider", "BorealisS3", "BorealisSystem"],
+      dependencies: [
+        "BorealisBackupSink", "BorealisKeyProvider", "BorealisParsing", "BorealisS3", "BorealisSystem",
+      ],
       path: "Plugins/KeyProvider/Services"),
     .target(
-      name: "BorealisModelServices", dependencies: ["BorealisBackupSink", "BorealisModelEndpoint", "BorealisS3"],
+      name: "BorealisModelServices", dependencies: ["BorealisBackupSink", "BorealisModelEndpoint", "BorealisParsing", "BorealisS3"],
       path: "Plugins/ModelEndpoint/Services"),
     .systemLibrary(
       name: "CBorealisTCP", path: "Plugins/Transport/TCP/C", pkgConfig: crypto,
@@ -470,7 +472,8 @@ let package = Package(
     .target(
       name: "BorealisMachines",
       dependencies: [
-        "Borealis", "BorealisEncryption", "BorealisGlobal", "BorealisLeadership", "BorealisSystem", "BorealisTCP",
+        "Borealis", "BorealisEncryption", "BorealisGlobal", "BorealisLeadership", "BorealisParsing", "BorealisSystem",
+        "BorealisTCP",
       ],
       path: "Modules/Library/Machines"),
     .target(name: "BorealisTesting", dependencies: ["Borealis"], path: "Modules/Library/Testing"),
@@ -488,7 +491,8 @@ let package = Package(
     .target(
       name: "BorealisControl",
       dependencies: [
-        "Borealis", "BorealisClusterDirectory", "BorealisComputeEngine", "BorealisSQLShell", "BorealisSystem",
+        "Borealis", "BorealisClusterDirectory", "BorealisComputeEngine", "BorealisParsing", "BorealisSQLShell",
+        "BorealisSystem",
       ], path: "Modules/Library/Control"),
     .target(
       name: "BorealisService",
@@ -528,7 +532,7 @@ let package = Package(
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisBackupSimulation", "BorealisControl", "BorealisDemo",
         "BorealisEncryption", "BorealisFileSystem", "BorealisMachines", "BorealisMount", "BorealisMySQL",
-        "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLite", "BorealisService",
+        "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLite", "BorealisService",
         "BorealisSimulation", "BorealisSystem", "CBorealisBench", "CBorealisSQLite",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Testing/Laboratory", exclude: ["C"]),

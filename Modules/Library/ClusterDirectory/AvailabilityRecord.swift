@@ -1,4 +1,5 @@
 import Borealis
+import BorealisParsing
 import Foundation
 
 /// The periods in which the writer endpoint could and could not commit, as stored in `availability.json`.
@@ -65,11 +66,7 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
     else { return nil }
     self = record
   }
-  package var text: String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys]
-    return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self) + "\n"
-  }
+  package var text: String { JSONText.encode(self, .escapingSlashes) + "\n" }
 
   /// Records and returns the observation for the time between two consecutive samples, or nil if it is unobserved.
   ///

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
@@ -28,9 +29,9 @@ package struct BackupState: Codable, Equatable, Sendable {
     var state = BackupState()
     state.history = history ?? known?.history
     state.end = end?.value
-    guard state != known, let data = try? JSONEncoder().encode(state) else { return }
+    guard state != known else { return }
     do throws(SystemError) {
-      try Files.write(String(decoding: data, as: UTF8.self) + "\n", to: path(in: directory), mode: 0o600)
+      try Files.write(JSONText.encode(state) + "\n", to: path(in: directory), mode: 0o600)
     } catch { Files.removeAll(path(in: directory)) }
   }
 }

@@ -1,3 +1,4 @@
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
@@ -65,11 +66,7 @@ package enum StoredJSON {
   package static func text(at path: String) throws(ControlError) -> String? {
     do throws(SystemError) { return try Files.textIfPresent(of: path) } catch { throw ControlError("\(error)") }
   }
-  package static func encode(_ value: some Encodable) -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return String(decoding: (try? encoder.encode(value)) ?? Data(), as: UTF8.self)
-  }
+  package static func encode(_ value: some Encodable) -> String { JSONText.encode(value) }
   package static func decode<Document: Decodable>(
     _ text: String, at place: String, advice: String = "remove it"
   ) throws(ControlError) -> Document {

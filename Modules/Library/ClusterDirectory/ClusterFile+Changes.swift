@@ -41,7 +41,7 @@ extension ClusterFile {
   /// Returns the value of a setting as `assign` accepts it, or nil for the default.
   private func text(of setting: ClusterSetting) -> String? {
     if setting.name == "auditSQL", engineKind.auditsStatements(in: self) { return "true" }
-    guard let json = setting.json(self), let value = try? JSONValue(parsing: Array(json.utf8)) else { return nil }
+    guard let json = setting.json(self), let value = try? JSONOutline(parsing: Array(json.utf8)) else { return nil }
     if case .string(let text) = value.value { return text }
     guard let list = try? JSONDecoder().decode([String].self, from: Data(json.utf8)) else { return json }
     return list.isEmpty ? "none" : list.joined(separator: ",")
@@ -54,7 +54,7 @@ extension ClusterFile {
     let setting = try ClusterSetting.named(name)
     do {
       let (word, isMember) = (text.lowercased(), name.contains("."))
-      var json = (try? JSONValue(parsing: Array(text.utf8)))?.text ?? StoredJSON.encode(text)
+      var json = (try? JSONOutline(parsing: Array(text.utf8)))?.text ?? StoredJSON.encode(text)
       if word == "default" || word == setting.unset.lowercased() && !isMember && !setting.isRequired {
         json = "null"
       } else if isMember ? setting.type == [String: String].self : setting.type == String.self && setting.parse == nil {
@@ -76,17 +76,17 @@ extension ClusterFile {
   ///
   /// The result is validated in the same way as a `cluster.json` that is read from disk.
   package mutating func assign(_ name: String, json: String) throws {
-    func replacing(_ path: ArraySlice<String>, in object: JSONValue?) throws -> JSONValue? {
-      guard let first = path.first else { return json == "null" ? nil : try JSONValue(parsing: Array(json.utf8)) }
+    func replacing(_ path: ArraySlice<String>, in object: JSONOutline?) throws -> JSONOutline? {
+      guard let first = path.first else { return json == "null" ? nil : try JSONOutline(parsing: Array(json.utf8)) }
       let others = (object?.members ?? []).filter { $0.name.lowercased() != first.lowercased() }
       let members =
         others + [try replacing(path.dropFirst(), in: object?[first])].compactMap { $0 }.map { .init(first, $0) }
-      return members.isEmpty ? nil : JSONValue(.object(members))
+      return members.isEmpty ? nil : JSONOutline(.object(members))
     }
     let path =
       [try ClusterSetting.named(name).name] + name.split(separator: ".", maxSplits: 1).dropFirst().map(String.init)
-    let root = try replacing(path[...], in: JSONValue(parsing: Array(StoredJSON.encode(self).utf8)))
-    self = try Self.read(root ?? JSONValue(.null)) { ControlError($1) }
+    let root = try replacing(path[...], in: JSONOutline(parsing: Array(StoredJSON.encode(self).utf8)))
+    self = try Self.read(root ?? JSONOutline(.null)) { ControlError($1) }
   }
 
   /// The kind of deployment that the file describes.

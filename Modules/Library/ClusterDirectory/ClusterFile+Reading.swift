@@ -18,13 +18,13 @@ extension ClusterFile {
   /// Reads the contents of the file at `path`.
   static func read(_ data: Data, path: String) throws(ControlError) -> ClusterFile {
     guard let text = TextFile.text(data) else { throw ControlError("\(path) \(TextFile.refusal)") }
-    let root: JSONValue
-    do throws(JSONValue.Failure) { root = try JSONValue(parsing: Array(text.utf8)) } catch {
+    let root: JSONOutline
+    do throws(JSONOutline.Failure) { root = try JSONOutline(parsing: Array(text.utf8)) } catch {
       throw ControlError("\(path) is not valid JSON, line \(error.line): \(error.reason)")
     }
     return try read(root) { ControlError("\(path), line \($0): \($1)") }
   }
-  static func read(_ written: JSONValue, _ refusal: (_ line: Int, _ reason: String) -> ControlError)
+  static func read(_ written: JSONOutline, _ refusal: (_ line: Int, _ reason: String) -> ControlError)
     throws(ControlError)
     -> ClusterFile
   {
@@ -51,7 +51,7 @@ extension ClusterFile {
           return item
         })
     }
-    let root = JSONValue(.object(members), line: written.line)
+    let root = JSONOutline(.object(members), line: written.line)
     for port in root["ports"]?.members ?? [] {
       try check(port.value, "the port of '\(port.name)'", isIn: 1...65535, refusal)
     }
@@ -61,7 +61,7 @@ extension ClusterFile {
     }
   }
   private static func check(
-    _ value: JSONValue, _ name: String, isIn range: ClosedRange<Int>, _ refusal: (Int, String) -> ControlError
+    _ value: JSONOutline, _ name: String, isIn range: ClosedRange<Int>, _ refusal: (Int, String) -> ControlError
   ) throws(ControlError) {
     guard case .number(let digits) = value.value, let number = Int(digits), range.contains(number) else {
       throw refusal(value.line, "\(name) must be a number from \(range.lowerBound) to \(range.upperBound)")
@@ -69,8 +69,8 @@ extension ClusterFile {
   }
   /// Checks the names and keywords of an object, and returns it with their standard letter case.
   private static func checked(
-    _ object: JSONValue, _ known: [String], _ place: String, _ refusal: (Int, String) -> ControlError
-  ) throws(ControlError) -> JSONValue {
+    _ object: JSONOutline, _ known: [String], _ place: String, _ refusal: (Int, String) -> ControlError
+  ) throws(ControlError) -> JSONOutline {
     guard var members = object.members else { return object }
     for (i, member) in members.enumerated() {
       guard let name = known.first(where: { $0.lowercased() == member.name.lowercased() }) else {
@@ -91,7 +91,7 @@ extension ClusterFile {
       if let problem = problem(with: word, as: name) { throw refusal(member.value.line, problem) }
       members[i].value.value = .string(word)
     }
-    return JSONValue(.object(members), line: object.line)
+    return JSONOutline(.object(members), line: object.line)
   }
 
   /// Returns what is wrong with the text of a setting, or nil if it is valid.
@@ -110,9 +110,9 @@ extension ClusterFile {
 
   /// Returns the parameters of a server with lowercase names, and with texts as their values.
   private static func asTexts(
-    _ parameters: [JSONValue.Member], _ refusal: (_ line: Int, _ why: String) -> ControlError
-  ) throws(ControlError) -> [JSONValue.Member] {
-    var texts: [JSONValue.Member] = []
+    _ parameters: [JSONOutline.Member], _ refusal: (_ line: Int, _ why: String) -> ControlError
+  ) throws(ControlError) -> [JSONOutline.Member] {
+    var texts: [JSONOutline.Member] = []
     for var parameter in parameters {
       guard let text = parameter.value.parameterText else {
         throw refusal(parameter.line, "the parameter '\(parameter.name)' must be a string, a number, true or false")
@@ -149,7 +149,7 @@ extension ClusterFile {
   }
 }
 
-extension JSONValue {
+extension JSONOutline {
   /// The value as a server parameter, or nil if it is not a string, a number or a Boolean.
   fileprivate var parameterText: String? {
     switch value {

@@ -1,5 +1,6 @@
 import BorealisEncryption
 public import Borealis
+import BorealisParsing
 import Foundation
 import BorealisSystem
 
@@ -217,13 +218,11 @@ public struct ClusterFile: Sendable, Hashable {
   /// Replaces the file atomically.
   package func save(in directory: String) throws(ControlError) {
     let path = ClusterFile.path(in: directory)
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
     var stored: ClusterFile = self
     if standbyOf != nil { stored.format = Self.standbyFormat }
     do {
       try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-      try Files.write(String(decoding: try encoder.encode(stored), as: UTF8.self) + "\n", to: path, mode: 0o600)
+      try Files.write(try JSONText.checked(stored, .pretty) + "\n", to: path, mode: 0o600)
     } catch { throw ControlError("cannot write \(path): \((error as? SystemError)?.detail ?? "\(error)")") }
   }
 

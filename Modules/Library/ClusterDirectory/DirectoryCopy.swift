@@ -24,11 +24,7 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
       text, at: place, advice: "remove it, and start the cluster on a machine where the cluster directory is intact")
   }
 
-  var text: String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-    return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self) + "\n"
-  }
+  var text: String { JSONText.encode(self, .pretty) + "\n" }
 
   /// The parsed contents of `cluster`.
   func file(at place: String) throws(ControlError) -> ClusterFile {

@@ -22,12 +22,12 @@ extension PriceBook {
         """)
     }
     guard let text = TextFile.text(data) else { throw ControlError("\(path) \(TextFile.refusal)") }
-    let root: JSONValue
-    do throws(JSONValue.Failure) { root = try JSONValue(parsing: Array(text.utf8)) } catch {
+    let root: JSONOutline
+    do throws(JSONOutline.Failure) { root = try JSONOutline(parsing: Array(text.utf8)) } catch {
       throw ControlError("\(path) is not valid JSON, line \(error.line): \(error.reason)")
     }
     func refusal(_ line: Int, _ why: String) -> ControlError { ControlError("\(path), line \(line): \(why)") }
-    func check(_ object: JSONValue?, _ known: [String]) throws(ControlError) {
+    func check(_ object: JSONOutline?, _ known: [String]) throws(ControlError) {
       var seen: Set<String> = []
       for member in object?.members ?? [] {
         guard known.contains(member.name) else {
@@ -67,11 +67,7 @@ extension PriceBook {
   }
 
   /// The text of the book's file.
-  package var text: String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-    return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self)
-  }
+  package var text: String { JSONText.encode(self, .pretty) }
   /// The days since its date, or nil if the date is invalid.
   package var ageInDays: Int? {
     guard date.count == 10, let day = try? Date(date + "T00:00:00Z", strategy: .iso8601) else { return nil }

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
@@ -26,10 +27,9 @@ package struct UsageFile: Codable, Sendable, Hashable {
   }
   /// Replaces the file atomically.
   package func save(in directory: String) throws(ControlError) {
-    let (path, encoder) = (Self.path(in: directory), JSONEncoder())
-    encoder.outputFormatting = [.sortedKeys]
+    let path = Self.path(in: directory)
     do {
-      try Files.write(String(decoding: try encoder.encode(self), as: UTF8.self) + "\n", to: path, mode: 0o666)
+      try Files.write(try JSONText.checked(self, .escapingSlashes) + "\n", to: path, mode: 0o666)
     } catch {
       throw ControlError("cannot write \(path): \((error as? SystemError)?.detail ?? "\(error)")")
     }

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisParsing
 import Foundation
 
 /// The results or the error of a management operation, which the control socket sends as JSON in `ControlReply.done`.
@@ -8,10 +9,6 @@ import Foundation
 private struct OperationOutcome: Codable {
   var results: [String: String]?
   var error: ManagementError?
-}
-
-private func json(_ value: some Encodable) -> String {
-  String(decoding: (try? JSONEncoder().encode(value)) ?? Data(), as: UTF8.self)
 }
 
 extension ControlClient {
@@ -24,7 +21,7 @@ extension ControlClient {
     var rejection: String?
     let text: String
     do throws(ControlError) {
-      text = try ask(ControlRequest("operation", ["json": json(operation)])) { reply in
+      text = try ask(ControlRequest("operation", ["json": JSONText.encode(operation)])) { reply in
         if case .error(_, let code, _, _) = reply { rejection = code }
         if case .event(_, _, let text) = reply { onProgress(text) }
       }
@@ -47,10 +44,10 @@ extension ManagementService {
   /// Performs a JSON-encoded operation, and returns its encoded `OperationOutcome`.
   func answer(operation text: String) async -> String {
     guard let operation = try? JSONDecoder().decode(ManagementOperation.self, from: Data(text.utf8)) else {
-      return json(OperationOutcome(error: ManagementError(.invalidArgument, "the operation cannot be decoded")))
+      return JSONText.encode(OperationOutcome(error: ManagementError(.invalidArgument, "the operation cannot be decoded")))
     }
-    do { return json(OperationOutcome(results: try await perform(operation))) } catch {
-      return json(OperationOutcome(error: error))
+    do { return JSONText.encode(OperationOutcome(results: try await perform(operation))) } catch {
+      return JSONText.encode(OperationOutcome(error: error))
     }
   }
 }

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisParsing
 import Foundation
 import BorealisClusterDirectory
 
@@ -35,7 +36,7 @@ extension ControlRequest {
     case .stop: self.init("stop")
     case .saveUsage, .archive, .backtrack, .global:
       // These requests have no command name of their own, and are sent as JSON.
-      self.init("request", ["json": String(decoding: (try? JSONEncoder().encode(request)) ?? Data(), as: UTF8.self)])
+      self.init("request", ["json": JSONText.encode(request)])
     }
   }
 

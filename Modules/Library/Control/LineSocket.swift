@@ -1,4 +1,5 @@
 import BorealisClusterDirectory
+import BorealisParsing
 import Foundation
 import Synchronization
 import BorealisSystem
@@ -119,9 +120,9 @@ final class LineSocket {
     }
   }
   func write(_ value: some Encodable) throws(ControlError) {
-    let data: Data
-    do { data = try JSONEncoder().encode(value) } catch { throw ControlError("\(error)") }
-    try write(line: Array(data))
+    let text: String
+    do { text = try JSONText.checked(value) } catch { throw ControlError("\(error)") }
+    try write(line: Array(text.utf8))
   }
   func read<T: Decodable>(_ type: T.Type) throws(ControlError) -> T? {
     guard let line = try readLine() else { return nil }

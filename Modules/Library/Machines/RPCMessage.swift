@@ -1,4 +1,5 @@
 import Borealis
+import BorealisParsing
 import Foundation
 
 /// A message between two RPC endpoints; `Plugins/Transport/Network.md` describes its encoding.
@@ -93,15 +94,7 @@ extension RPCMessage {
 
 extension Encodable {
   /// The JSON encoding with sorted keys, so that equal values have equal bytes.
-  ///
-  /// The result is empty if encoding fails, which only a non-finite floating-point number can cause. Stored data is not
-  /// affected, because the types that are stored in this encoding have no floating-point fields. If a message is
-  /// affected, its receiver treats the empty body as unreadable.
-  var json: [UInt8] {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return Array((try? encoder.encode(self)) ?? Data())
-  }
+  var json: [UInt8] { Array(JSONText.encode(self).utf8) }
 }
 
 extension Decodable {

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisMachines
+import BorealisParsing
 import Foundation
 
 /// The recent events of all hosts of a cluster, in the order of their times.
@@ -32,7 +33,7 @@ package struct MergedEvents: Codable, Sendable {
     self = events
   }
   private var results: [String: String] {
-    ["events": String(decoding: (try? JSONEncoder().encode(self)) ?? Data(), as: UTF8.self)]
+    ["events": JSONText.encode(self)]
   }
 
   /// Collects one host's events after a position.

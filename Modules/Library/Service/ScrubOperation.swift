@@ -1,4 +1,5 @@
 import Borealis
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
@@ -45,7 +46,7 @@ package enum ScrubOperation {
             return .failure(error.detail)
           }
         }
-        results[node.description] = String(decoding: try JSONEncoder().encode(answer), as: UTF8.self)
+        results[node.description] = try JSONText.checked(answer)
       }
       return results
     }

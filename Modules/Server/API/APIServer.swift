@@ -3,6 +3,7 @@
   import BorealisClusterDirectory
   import BorealisConsole
   import BorealisLifecycle
+  import BorealisParsing
   import BorealisSystem
   import Foundation
 
@@ -40,7 +41,7 @@
         var attempts = 0
         while true {
           do {
-            let reply: Data = try await forward(JSONEncoder().encode(message), isScrape)
+            let reply: Data = try await forward(Data(JSONText.encode(message).utf8), isScrape)
             return try JSONDecoder().decode(ForwardedHTTP.self, from: reply).response
           } catch {
             let failure = error as? LifecycleError ?? .outcomeUnknown("The leader's response cannot be read.")

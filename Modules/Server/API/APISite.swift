@@ -2,6 +2,7 @@
   import BorealisAWSProtocol
   import BorealisConsole
   import BorealisLifecycle
+  import BorealisParsing
   import BorealisService
   import BorealisSystem
   import Foundation
@@ -68,16 +69,16 @@
       } else {
         response = await respond(to: request, hasRedeemedLink: message.hasRedeemedLink)
       }
-      return (try? JSONEncoder().encode(ForwardedHTTP(response))) ?? Data()
+      return Data(JSONText.encode(ForwardedHTTP(response)).utf8)
     }
 
     private func forward(_ message: ForwardedHTTP, to region: String) async throws(LifecycleError) -> Data {
       var marked: ForwardedHTTP = message
       (marked.isFromPeer, marked.hasRedeemedLink) = (true, false)
-      guard message.isFromPeer == nil, let data = try? JSONEncoder().encode(marked) else {
+      guard message.isFromPeer == nil else {
         throw LifecycleError(.invalidValue, nil, "Two services refer \(region) to another one. Correct their --peer.")
       }
-      return try await service.forward(http: data, to: region)
+      return try await service.forward(http: Data(JSONText.encode(marked).utf8), to: region)
     }
 
     package func close() async {

@@ -1,6 +1,7 @@
 #if API
   import BorealisAWSProtocol
   import BorealisLifecycle
+  import BorealisParsing
   import Foundation
 
   extension Annotations {
@@ -60,10 +61,6 @@
     fileprivate init(storedForm text: String?) {
       self = text.flatMap { try? JSONDecoder().decode(AWSValue.self, from: Data($0.utf8)) } ?? .null
     }
-    fileprivate var storedForm: String? {
-      let encoder = JSONEncoder()
-      encoder.outputFormatting = .sortedKeys
-      return self == .null ? nil : (try? encoder.encode(self)).map { String(decoding: $0, as: UTF8.self) }
-    }
+    fileprivate var storedForm: String? { self == .null ? nil : JSONText.encode(self, .escapingSlashes) }
   }
 #endif

@@ -2,6 +2,7 @@
   import BorealisAWSProtocol
   import BorealisClusterDirectory
   import BorealisLifecycle
+  import BorealisParsing
   import BorealisSystem
   import CBorealisConsole
   import Foundation
@@ -85,7 +86,7 @@
         guard let output = try await call(name, input, token: request.bearerToken) else {
           return .text(404, "The console has no such call.")
         }
-        return HTTPResponse(200, type: "application/json", body: Array(try JSONEncoder().encode(output)))
+        return HTTPResponse(200, type: "application/json", body: Array(try JSONText.checked(output).utf8))
       } catch { return .text(400, (error as? AWSError)?.message ?? "\(error)") }
     }
 

@@ -1,5 +1,3 @@
-import BorealisParsing
-
 #if API
   /// The input or output of an operation, independent of the protocol that carries it.
   ///
@@ -44,7 +42,7 @@ import BorealisParsing
     package var strings: [String]? { list?.compactMap(\.string) }
     package var object: [String: AWSValue]? { if case .object(let value) = self { value } else { nil } }
     /// The value as JSON text.
-    package var json: String { JSONCodec.json(of: self).text }
+    package var json: String { JSONCodec.text(of: self) }
     /// A timestamp in nanoseconds since the Unix epoch, rounded to microseconds.
     ///
     /// To prevent an overflow, the time is first clamped to between 0 and 9 billion seconds.

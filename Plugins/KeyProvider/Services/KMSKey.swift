@@ -1,6 +1,7 @@
 #if KeyServices
   import BorealisBackupSink
   public import BorealisKeyProvider
+  import BorealisParsing
   import BorealisS3
   public import Foundation
 
@@ -24,28 +25,37 @@
 
     /// Calls `Encrypt`.
     public func wrap(_ dataKey: [UInt8]) throws(KeyProviderError) -> [UInt8] {
-      try call("Encrypt", sending: dataKey, as: "Plaintext", for: "CiphertextBlob")
+      try call("Encrypt", Request(key: key, plaintext: Data(dataKey)), for: "CiphertextBlob")
     }
     /// Calls `Decrypt`.
     public func unwrap(_ wrappedKey: [UInt8]) throws(KeyProviderError) -> [UInt8] {
-      try call("Decrypt", sending: wrappedKey, as: "CiphertextBlob", for: "Plaintext")
+      try call("Decrypt", Request(key: key, ciphertext: Data(wrappedKey)), for: "Plaintext")
     }
 
-    private func call(
-      _ operation: String, sending bytes: [UInt8], as input: String, for output: String
-    ) throws(KeyProviderError) -> [UInt8] {
+    private struct Request: Encodable {
+      enum CodingKeys: String, CodingKey {
+        case key = "KeyId"
+        case plaintext = "Plaintext"
+        case ciphertext = "CiphertextBlob"
+        case context = "EncryptionContext"
+      }
+      let key: String
+      var plaintext: Data?
+      var ciphertext: Data?
+      let context: [String: String] = ["borealis": "data-key"]
+    }
+
+    private func call(_ operation: String, _ request: Request, for output: String) throws(KeyProviderError) -> [UInt8] {
       let parts = key.split(separator: ":", omittingEmptySubsequences: false)
       guard let region = parts.count >= 6 && parts[0] == "arn" ? String(parts[3]) : client.region, !region.isEmpty,
         region.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") })
       else {
         throw KeyProviderError(.invalid, key: name, "its Region is unknown; use the key's ARN, or set AWS_REGION")
       }
-      let request: [String: Any] = [
-        "KeyId": key, input: Data(bytes).base64EncodedString(), "EncryptionContext": ["borealis": "data-key"],
-      ]
+      let body: [UInt8] = Array(JSONText.encode(request).utf8)
       let (status, json): (Int, [String: Any])
       do {
-        (status, json) = try client.call("TrentService." + operation, of: "kms", in: region, body: jsonBytes(request))
+        (status, json) = try client.call("TrentService." + operation, of: "kms", in: region, body: body)
       } catch { throw KeyProviderError(error, key: name) }
       if status == 200, let result = (json[output] as? String).flatMap({ Data(base64Encoded: $0) }) {
         return Array(result)
@@ -71,10 +81,6 @@
   extension KeyProvider where Self == KMSKey {
     /// A key in AWS KMS.
     public static func kms(_ key: String) -> KMSKey { KMSKey(key) }
-  }
-
-  func jsonBytes(_ object: [String: Any]) -> [UInt8] {
-    Array((try? JSONSerialization.data(withJSONObject: object)) ?? Data())
   }
 
   extension KeyProviderError {

@@ -1,6 +1,7 @@
 #if KeyServices
   import BorealisBackupSink
   public import BorealisKeyProvider
+  import BorealisParsing
   import BorealisS3
   import BorealisSystem
   public import Foundation
@@ -59,7 +60,7 @@
       return headers
     }
 
-    private func call(_ operation: String, _ request: [String: Any]?) throws(KeyProviderError) -> [String: Any] {
+    private func call(_ operation: String, _ request: [String: String]?) throws(KeyProviderError) -> [String: Any] {
       let parts = path.split(separator: "/", omittingEmptySubsequences: false)
       let isPlain = path.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./".contains($0)) }
       guard isPlain, parts.count >= 2, parts.allSatisfy({ !$0.isEmpty && !$0.hasPrefix(".") }) else {
@@ -74,7 +75,7 @@
       headers = try self.headers()
       do {
         (status, json) = try client.send(
-          target, to: address, headers: headers, body: request.map(jsonBytes),
+          target, to: address, headers: headers, body: request.map { Array(JSONText.encode($0).utf8) },
           certificateAuthorities: environment["VAULT_CACERT"])
       } catch { throw KeyProviderError(error, key: name) }
       if status == 200 { return json["data"] as? [String: Any] ?? [:] }

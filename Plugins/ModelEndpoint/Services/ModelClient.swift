@@ -1,6 +1,7 @@
 #if S3
   import BorealisBackupSink
   import BorealisModelEndpoint
+  import BorealisParsing
   import BorealisS3
   import Foundation
 
@@ -39,7 +40,7 @@
     func post<Reply: Decodable>(
       _ path: String, json: some Encodable, headers: [String: String], hiding secret: String? = nil
     ) async throws(ModelError) -> Reply {
-      let body = try await post(path, (try? JSONEncoder().encode(json)) ?? Data(), headers: headers, hiding: secret)
+      let body = try await post(path, Data(JSONText.encode(json).utf8), headers: headers, hiding: secret)
       guard let reply = try? JSONDecoder().decode(Reply.self, from: body) else {
         throw ModelError(.invalidReply, "its server has answered in another protocol; check the model's URL")
       }

@@ -1,5 +1,6 @@
 #if RADOS
   import BorealisCore
+  import BorealisParsing
   import BorealisStorageBackend
   import BorealisSystem
   import CBorealisRADOS
@@ -97,10 +98,9 @@
 
     /// Runs a monitor command, and returns its JSON object, or an empty dictionary for any other response.
     @discardableResult
-    func ask(_ command: String, _ arguments: [String: Any] = [:]) throws(RADOSFailure) -> [String: Any] {
+    func ask(_ command: String, _ arguments: [String: String] = [:]) throws(RADOSFailure) -> [String: Any] {
       let whole = arguments.merging(["prefix": command, "format": "json"]) { $1 }
-      let question = (try? JSONSerialization.data(withJSONObject: whole, options: .withoutEscapingSlashes)) ?? Data()
-      return try ask(command, json: String(decoding: question, as: UTF8.self))
+      return try ask(command, json: JSONText.encode(whole))
     }
     private func ask(_ command: String, json: String) throws(RADOSFailure) -> [String: Any] {
       var (answer, remark): (UnsafeMutablePointer<CChar>?, UnsafeMutablePointer<CChar>?)

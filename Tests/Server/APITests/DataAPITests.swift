@@ -83,7 +83,7 @@
       #expect(try output("18446744073709551615", "BIGINT UNSIGNED") == ["stringValue": "18446744073709551615"])
       #expect(try output("2024-03-01 01:00:00.25+05:30", "timestamptz") == ["stringValue": "2024-02-29 19:30:00.25"])
       #expect(try output("-infinity", "timestamptz") == ["stringValue": "-infinity"])
-      #expect(try output("a\"\n", "text", ["formatRecordsAs": "JSON"]) == #"[{"c":"a\"\u000a"}]"#)
+      #expect(try output("a\"\n", "text", ["formatRecordsAs": "JSON"]) == #"[{"c":"a\"\n"}]"#)
     }
 
     @Test func mapsArrays() throws {

@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisDatabaseServer
+import BorealisParsing
 import BorealisPostgreSQL
 import BorealisSystem
 import Foundation
@@ -125,7 +126,7 @@ extension ClusterFile {
     file.instances = []
     file.endpoints.sort { $0.name < $1.name }
     file.allow?.sort()
-    let object = try JSONSerialization.jsonObject(with: JSONEncoder().encode(file)) as? [String: Any] ?? [:]
+    let object = try JSONSerialization.jsonObject(with: Data(JSONText.checked(file).utf8)) as? [String: Any] ?? [:]
     var settings: [String: String] = [:]
     for (key, value) in object {
       let data = try JSONSerialization.data(withJSONObject: [value], options: .sortedKeys)

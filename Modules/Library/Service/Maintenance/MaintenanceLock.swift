@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
@@ -67,7 +68,7 @@ package struct MaintenanceLock {
         if let until = holder?.until, until < SystemClock.wallClock { holder = nil }
         let new = change(holder)
         if new == holder { return holder }
-        let encoded = new.flatMap { try? JSONEncoder().encode($0) }.map { String(decoding: $0, as: UTF8.self) }
+        let encoded = new.map { JSONText.encode($0) }
         if try store.replace(key, expecting: text, with: encoded ?? "{}") { return new }
       }
     } catch { throw ControlError("the maintenance lock is unavailable: \(error.detail)") }

@@ -1,6 +1,7 @@
 import Borealis
 import BorealisMachines
 import BorealisMetrics
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
@@ -50,7 +51,7 @@ package struct MetricSampler: Sendable {
         let theirs: [MetricSample] = (try? JSONDecoder().decode([MetricSample].self, from: Data(text.utf8))) ?? []
         samples += theirs.filter { $0.instance != nil && !known.contains($0.instance) }
       }
-      return ["samples": String(decoding: try JSONEncoder().encode(samples), as: UTF8.self)]
+      return ["samples": try JSONText.checked(samples)]
     }
     return Task { await run(cluster, deployment, activity, directory: directory, publishingTo: published) }
   }

@@ -1,6 +1,7 @@
 #if API
   import BorealisAWSProtocol
   import BorealisLifecycle
+  import BorealisParsing
   import BorealisSystem
   import Foundation
 
@@ -56,8 +57,7 @@
     mutating func store(_ secret: Secret) {
       var secret = secret
       secret.changed = SystemClock.wallClock
-      guard let data = try? JSONEncoder().encode(secret) else { preconditionFailure("a secret can always be encoded") }
-      secretDocuments["\(secret.region):\(secret.name)"] = String(decoding: data, as: UTF8.self)
+      secretDocuments["\(secret.region):\(secret.name)"] = JSONText.encode(secret)
     }
 
     // MARK: Master secrets

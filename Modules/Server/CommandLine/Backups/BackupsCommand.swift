@@ -4,6 +4,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisLifecycle
+import BorealisParsing
 import BorealisService
 import Foundation
 
@@ -36,7 +37,7 @@ struct BackupsCommand: ParsableCommand {
         onNote: { printToStderr($0) })
       {
         let summary = try opened.summary()
-        if json { print(try jsonLine(summary)) } else { show(summary, in: opened.history.place.address) }
+        if json { print(try JSONText.checked(summary, .escapingSlashes)) } else { show(summary, in: opened.history.place.address) }
       }
     }
     private func show(_ summary: BackupSummary, in address: String) {
@@ -102,7 +103,7 @@ struct BackupsCommand: ParsableCommand {
       let moment = try PointInTime.echoing(around)
       let commits = try source.open(for: moment).commits(
         around: moment, count: count, largestWithin: within.flatMap(PointInTimeParser.span))
-      if json { return try commits.forEach { print(try jsonLine($0)) } }
+      if json { return try commits.forEach { print(try JSONText.checked($0, .escapingSlashes)) } }
       guard !commits.isEmpty else { return print("the backup has no commits in this range") }
       let rows = commits.map {
         [
@@ -284,12 +285,6 @@ struct SnapshotCommand: ParsableCommand {
       print("snapshot \(name) was deleted")
     }
   }
-}
-
-private func jsonLine(_ value: some Encodable) throws -> String {
-  let encoder = JSONEncoder()
-  encoder.outputFormatting = [.sortedKeys]
-  return String(decoding: try encoder.encode(value), as: UTF8.self)
 }
 
 /// Shows the progress of a long operation on a terminal.

@@ -3,6 +3,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisMount
+import BorealisParsing
 import BorealisService
 import Foundation
 
@@ -28,9 +29,7 @@ struct StatusCommand: ParsableCommand {
       try client.ask(ControlRequest(.status), within: 2 * ControlClient.patience) { reply in
         guard case .status(let status) = reply else { return }
         if json {
-          let encoder = JSONEncoder()
-          encoder.outputFormatting = [.sortedKeys]
-          if let data = try? encoder.encode(status) { print(String(decoding: data, as: UTF8.self)) }
+          print(JSONText.encode(status, .escapingSlashes))
         } else {
           if watch, isatty(1) == 1 { print("\u{1B}[2J\u{1B}[H", terminator: "") }
           print(status.picture)

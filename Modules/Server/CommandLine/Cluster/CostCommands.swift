@@ -173,8 +173,6 @@ struct BillingOptions: ParsableArguments {
   }
   func title(_ book: PriceBook) -> String { "Prices of \(book.name), \(book.date):" }
   func print(_ value: some Encodable) throws {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys]
-    Swift.print(String(decoding: try encoder.encode(value), as: UTF8.self))
+    Swift.print(try JSONText.checked(value, .escapingSlashes))
   }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisParsing
 import BorealisService
 import Foundation
 
@@ -107,9 +108,7 @@ struct EndpointCommand: ParsableCommand {
     func run() throws {
       let all = try EndpointCommand.endpoints(ControlClient(directory: directory))
       if json {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys]
-        return print(String(decoding: try encoder.encode(all), as: UTF8.self))
+        return print(try JSONText.checked(all, .escapingSlashes))
       }
       let lines = table(
         ["endpoint", "type", "members", "routes to", "address", "accepted", "open"],

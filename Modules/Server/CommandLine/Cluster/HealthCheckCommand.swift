@@ -112,9 +112,7 @@ struct HealthCheckCommand: ParsableCommand {
 
   private func show(_ report: Report) throws {
     guard !json else {
-      let encoder = JSONEncoder()
-      encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-      return print(String(decoding: try encoder.encode(report), as: UTF8.self))
+      return print(try JSONText.checked(report))
     }
     let lines =
       ["\(report.result.rawValue.uppercased()): \(report.summary)"]

@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisParsing
 import BorealisService
 import Foundation
 
@@ -106,12 +107,10 @@ struct ParametersCommand: ParsableCommand {
     pending = pending.filter { !$0.value.isEmpty }
     let problems = status?.definitionProblems ?? []
     guard !json else {
-      let encoder = JSONEncoder()
-      encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
       let output = Output(
         revision: report.revision, parameters: report.parameters, localParameters: report.localParameters,
         overriddenByAlterSystem: report.overridden, pendingRestart: pending, problems: problems)
-      return print(String(decoding: try encoder.encode(output), as: UTF8.self))
+      return print(try JSONText.checked(output))
     }
     let all = Set(report.parameters.keys).union(report.localParameters.keys).union(pending.values.joined())
     let rows = (action == .list ? all.sorted() : changes.keys.sorted()).map { name in

@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisParsing
 import BorealisService
 import Foundation
 
@@ -18,17 +19,12 @@ struct GlobalCommand: ParsableCommand {
   private static func ask(_ directory: String, _ request: GlobalRequest, json: Bool = false) throws {
     let text = try ControlClient(directory: directory).ask(ControlRequest(.global(request))) { reply in
       switch reply {
-      case .reply(.global(let status)): print(json ? encoded(status) : status.formatted)
-      case .reply(.regionChange(let change)): print(json ? encoded(change) : change.description)
+      case .reply(.global(let status)): print(json ? JSONText.encode(status, .escapingSlashes) : status.formatted)
+      case .reply(.regionChange(let change)): print(json ? JSONText.encode(change, .escapingSlashes) : change.description)
       default: break
       }
     }
     if !text.isEmpty { print(text) }
-  }
-  private static func encoded(_ value: some Encodable) -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys]
-    return String(decoding: (try? encoder.encode(value)) ?? Data(), as: UTF8.self)
   }
 
   struct Status: ParsableCommand {

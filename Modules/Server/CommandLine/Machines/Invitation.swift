@@ -42,11 +42,7 @@ struct Invitation: Codable, Equatable {
   }
   /// The machine's identity for `borealis serve`, in which the zones are renamed to a, b and c; nil unless `isService`.
   var identity: MachineIdentity? { isService == true ? invited.identity(of: machine, in: cluster) : nil }
-  var line: String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return Self.mark + String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self) + "\n"
-  }
+  var line: String { Self.mark + JSONText.encode(self) + "\n" }
 
   /// Validates the invitation, whose values must be safe to write unquoted into a systemd environment file.
   func check() throws(ControlError) {

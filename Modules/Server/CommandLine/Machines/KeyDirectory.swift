@@ -3,6 +3,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisLifecycle
 import BorealisMachines
+import BorealisParsing
 import BorealisService
 import BorealisSystem
 import Foundation
@@ -87,9 +88,7 @@ struct KeyDirectory {
     record.issued.append(Issued(name: name, role: role, serial: certificate.serial, expiry: certificate.expiry))
   }
   func save() throws {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
-    try Files.write(String(decoding: try encoder.encode(record), as: UTF8.self) + "\n", to: recordFile, mode: 0o600)
+    try Files.write(try JSONText.checked(record, .pretty) + "\n", to: recordFile, mode: 0o600)
   }
 
   func certificate(of name: String) -> Certificate? { Certificate.all(in: Files.text(of: file(of: name)) ?? "").first }

@@ -1,3 +1,4 @@
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
@@ -25,7 +26,7 @@ final class EventLog: Sendable {
   }
 
   func add(_ event: LifecycleEvent) {
-    let line = String(decoding: (try? JSONEncoder().encode(event)) ?? Data(), as: UTF8.self)
+    let line = JSONText.encode(event)
     kept.withLock { events in
       events.insert(event, at: events.lastIndex { $0.time <= event.time }.map { $0 + 1 } ?? 0)
       if events.count > Self.countMax { events.removeFirst(Self.countMax / 10) }

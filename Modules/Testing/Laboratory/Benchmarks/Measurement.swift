@@ -1,3 +1,4 @@
+import BorealisParsing
 import BorealisService
 import Foundation
 
@@ -24,11 +25,7 @@ struct Measurement: Codable {
   /// The resources that the whole machine used for each transaction, or for each megabyte of a bulk load.
   var usage: MachineUsage?
 
-  static func json(_ m: Measurement) -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys]
-    return (try? encoder.encode(m)).map { String(decoding: $0, as: UTF8.self) } ?? "{}"
-  }
+  static func json(_ m: Measurement) -> String { JSONText.encode(m, .escapingSlashes) }
 
   var row: String {
     func number(_ v: Double) -> String {

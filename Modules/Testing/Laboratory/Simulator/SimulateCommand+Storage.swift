@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisArchive
+import BorealisParsing
 import BorealisSimulation
 import BorealisSystem
 import Foundation
@@ -154,9 +155,5 @@ extension SimulateCommand {
         recoveries: s.counts.recoveries, events: s.counts.events, seconds: seconds))
   }
 
-  private func encode(_ value: some Codable) -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys]
-    return (try? encoder.encode(value)).map { String(decoding: $0, as: UTF8.self) } ?? "{}"
-  }
+  private func encode(_ value: some Codable) -> String { JSONText.encode(value, .escapingSlashes) }
 }

@@ -2,6 +2,7 @@
   import BorealisBackupSink
   import BorealisCrypto
   import BorealisHTTPClient
+  import BorealisParsing
   import BorealisSystem
   import Foundation
 
@@ -66,7 +67,7 @@
       let target = try url("/token", at: settings.endpoint(of: "sso_oidc", host: "oidc", region: region), of: "SSO")
       let service = "SSO at \(target.host)"
       let request = HTTPRequest(
-        method: "POST", url: target.text, headers: ["content-type": "application/json"], body: Self.json(fields))
+        method: "POST", url: target.text, headers: ["content-type": "application/json"], body: Array(JSONText.encode(fields).utf8))
       let response = try exchange(request, options(for: target.text), with: service)
       let secrets = [fields["clientSecret"], fields["refreshToken"]]
       let answer = Self.object(try body(of: response, from: service, hiding: secrets, advice: advice))
@@ -79,12 +80,10 @@
       if let next = answer["refreshToken"] as? String { new["refreshToken"] = next }
       // The old refresh token may no longer be valid, so the new one is saved in the cache that the AWS CLI shares. If
       // that fails, the access token still works, and a later refresh at worst asks the user to log in again.
-      try? Files.write(String(decoding: Self.json(new), as: UTF8.self), to: path, mode: 0o600)
+      if let data = try? JSONSerialization.data(withJSONObject: new, options: .sortedKeys) {
+        try? Files.write(String(decoding: data, as: UTF8.self), to: path, mode: 0o600)
+      }
       return token
-    }
-
-    private static func json(_ object: [String: Any]) -> [UInt8] {
-      Array((try? JSONSerialization.data(withJSONObject: object, options: .sortedKeys)) ?? Data())
     }
   }
 #endif

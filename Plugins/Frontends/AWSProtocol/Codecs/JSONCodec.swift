@@ -5,13 +5,13 @@
   /// Converts between JSON and the values of requests and responses.
   package enum JSONCodec {
     static func parse(_ bytes: [UInt8]) throws(InputError) -> AWSValue {
-      let document: JSONValue
-      do { document = try JSONValue(parsing: bytes, depthMax: InputError.depthMax, isStrict: true) } catch {
+      let document: JSONOutline
+      do { document = try JSONOutline(parsing: bytes, depthMax: InputError.depthMax, isStrict: true) } catch {
         throw malformed("\(error.reason), in line \(error.line)")
       }
       return try value(of: document)
     }
-    private static func value(of json: JSONValue) throws(InputError) -> AWSValue {
+    private static func value(of json: JSONOutline) throws(InputError) -> AWSValue {
       switch json.value {
       case .null: return .null
       case .bool(let flag): return .bool(flag)
@@ -35,23 +35,24 @@
     }
 
     /// Appends a value, with timestamps as seconds and binary data in Base64.
-    static func write(_ value: AWSValue, to output: inout [UInt8]) { output += json(of: value).text.utf8 }
+    static func write(_ value: AWSValue, to output: inout [UInt8]) { output += text(of: value).utf8 }
     /// Returns the text of an object whose members keep their order.
     package static func object(_ members: [(name: String, value: AWSValue)]) -> String {
-      JSONValue(.object(members.map { JSONValue.Member($0.name, json(of: $0.value)) })).text
+      "{" + members.map { JSONText.encode($0.name) + ":" + text(of: $0.value) }.joined(separator: ",") + "}"
     }
-    static func json(of value: AWSValue) -> JSONValue {
+    /// Returns the JSON of a value.
+    ///
+    /// Only strings go through `JSONEncoder`, because it writes 1.0 as 1, which some AWS clients return as an integer.
+    static func text(of value: AWSValue) -> String {
       switch value {
-      case .null: JSONValue(.null)
-      case .bool(let flag): JSONValue(.bool(flag))
-      case .integer(let number): JSONValue(.number(String(number)))
-      case .double(let number), .timestamp(let number):
-        JSONValue(number.isFinite ? .number(number.wireText) : .string(number.wireText))
-      case .blob(let bytes): JSONValue(.string(Data(bytes).base64EncodedString()))
-      case .string(let text): JSONValue(.string(text))
-      case .list(let items): JSONValue(.array(items.map(json(of:))))
-      case .object(let members):
-        JSONValue(.object(members.sorted { $0.key < $1.key }.map { JSONValue.Member($0.key, json(of: $0.value)) }))
+      case .null: "null"
+      case .bool(let flag): String(flag)
+      case .integer(let number): String(number)
+      case .double(let number), .timestamp(let number): number.isFinite ? number.wireText : JSONText.encode(number)
+      case .blob(let bytes): JSONText.encode(Data(bytes))
+      case .string(let text): JSONText.encode(text)
+      case .list(let items): "[" + items.map(text(of:)).joined(separator: ",") + "]"
+      case .object(let members): object(members.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
       }
     }
   }

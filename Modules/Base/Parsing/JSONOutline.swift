@@ -1,22 +1,31 @@
-/// A JSON value with the line in which it begins, for files that people edit and for request bodies.
+#if canImport(FoundationEssentials)
+  import FoundationEssentials
+#else
+  import Foundation
+#endif
+
+/// The structure of a JSON file or request, with the line in which each value begins.
+///
+/// It supplies what `JSONDecoder` does not report: the lines of errors, repeated names, and numbers as they were
+/// written. It follows only the punctuation, and leaves strings and numbers to that decoder.
 ///
 /// Comments and repeated names are refused, because they would be lost when the program rewrites the file.
-package struct JSONValue: Sendable {
+package struct JSONOutline: Sendable {
   package enum Value: Sendable {
     case null
     case bool(Bool)
     /// The number as it was written.
     case number(String)
     case string(String)
-    case array([JSONValue])
+    case array([JSONOutline])
     case object([Member])
   }
   package struct Member: Sendable {
     package var name: String
-    package var value: JSONValue
+    package var value: JSONOutline
     package let line: Int
 
-    package init(_ name: String, _ value: JSONValue, line: Int = 0) {
+    package init(_ name: String, _ value: JSONOutline, line: Int = 0) {
       self.name = name
       self.value = value
       self.line = line
@@ -42,7 +51,7 @@ package struct JSONValue: Sendable {
   }
 
   package var members: [Member]? { if case .object(let members) = value { members } else { nil } }
-  package subscript(name: String) -> JSONValue? { members?.first { $0.name == name }?.value }
+  package subscript(name: String) -> JSONOutline? { members?.first { $0.name == name }?.value }
 
   /// Returns the line of the value at a path, or of the last value on that path that exists.
   package func line(of path: [any CodingKey]) -> Int {
@@ -60,35 +69,28 @@ package struct JSONValue: Sendable {
     case .null: "null"
     case .bool(let value): "\(value)"
     case .number(let digits): digits
-    case .string(let text): Self.quoted(text)
+    case .string(let text): JSONText.encode(text)
     case .array(let values): "[\(values.map(\.text).joined(separator: ","))]"
-    case .object(let members): "{\(members.map { Self.quoted($0.name) + ":" + $0.value.text }.joined(separator: ","))}"
+    case .object(let members):
+      "{\(members.map { JSONText.encode($0.name) + ":" + $0.value.text }.joined(separator: ","))}"
     }
-  }
-  private static func quoted(_ text: String) -> String {
-    var bytes: [UInt8] = [34]
-    for byte in text.utf8 {
-      if byte == 34 || byte == 92 { bytes.append(92) }
-      if byte < 32 { bytes += "\\u00\(byte >> 4)\(String(byte & 15, radix: 16))".utf8 } else { bytes.append(byte) }
-    }
-    return String(decoding: bytes + [34], as: UTF8.self)
   }
 }
 
 private struct Parser {
-  typealias Failure = JSONValue.Failure
-  private static let escapes = Dictionary(uniqueKeysWithValues: zip("\"\\/bfnrt".utf8, "\"\\/\u{8}\u{C}\n\r\t".utf8))
+  typealias Failure = JSONOutline.Failure
 
   let bytes: [UInt8]
   let depthMax: Int
   let isStrict: Bool
+  let decoder: JSONDecoder = JSONDecoder()
   var offset = 0
   var line = 1
 
   private var next: UInt8? { offset < bytes.count ? bytes[offset] : nil }
   private func failure(_ reason: String) -> Failure { Failure(line: line, reason: reason) }
 
-  mutating func document() throws(Failure) -> JSONValue {
+  mutating func document() throws(Failure) -> JSONOutline {
     try skipSpace()
     guard next != nil else { throw failure("the file is empty") }
     let value = try value(depth: 1)
@@ -96,32 +98,32 @@ private struct Parser {
     guard next == nil else { throw failure("unexpected text after the closing bracket") }
     return value
   }
-  private mutating func value(depth: Int) throws(Failure) -> JSONValue {
+  private mutating func value(depth: Int) throws(Failure) -> JSONOutline {
     let start = line
-    if skip("\"") { return JSONValue(.string(try string()), line: start) }
+    if skip("\"") { return JSONOutline(.string(try string()), line: start) }
     let isArray = skip("[")
-    guard isArray || skip("{") else { return JSONValue(try literal(), line: start) }
+    guard isArray || skip("{") else { return JSONOutline(try literal(), line: start) }
     guard depth <= depthMax else { throw failure("brackets are nested more than \(depthMax) levels deep") }
-    guard isArray else { return JSONValue(.object(try members(depth: depth + 1)), line: start) }
-    var values: [JSONValue] = []
+    guard isArray else { return JSONOutline(.object(try members(depth: depth + 1)), line: start) }
+    var values: [JSONOutline] = []
     while try hasNext(before: "]", isFirst: values.isEmpty) { values.append(try value(depth: depth + 1)) }
-    return JSONValue(.array(values), line: start)
+    return JSONOutline(.array(values), line: start)
   }
-  private mutating func members(depth: Int) throws(Failure) -> [JSONValue.Member] {
-    var members: [JSONValue.Member] = []
+  private mutating func members(depth: Int) throws(Failure) -> [JSONOutline.Member] {
+    var members: [JSONOutline.Member] = []
     var names: Set<String> = []
     while try hasNext(before: "}", isFirst: members.isEmpty) {
       let start = line
       guard skip("\"") else {
         let word = word()
-        throw failure(word.isEmpty ? "a name is missing" : "the name \(word) must be enclosed in double quotes")
+        throw failure(word.isEmpty ? "a name is missing" : "the name \(word.prefix(64)) must be enclosed in double quotes")
       }
       let name = try string()
       guard names.insert(name).inserted else { throw failure("'\(name.prefix(64))' is specified twice") }
       try skipSpace()
       guard skip(":") else { throw failure("a colon is missing after \"\(name.prefix(64))\"") }
       try skipSpace()
-      members.append(JSONValue.Member(name, try value(depth: depth), line: start))
+      members.append(JSONOutline.Member(name, try value(depth: depth), line: start))
     }
     return members
   }
@@ -138,62 +140,31 @@ private struct Parser {
     }
     return true
   }
-  private mutating func literal() throws(Failure) -> JSONValue.Value {
-    let start = offset
-    _ = skip("-")
-    var isNumber = skip("0") || skipDigits()
-    if skip(".") { isNumber = skipDigits() && isNumber }
-    if skip("e") || skip("E") {
-      _ = skip("+") || skip("-")
-      isNumber = skipDigits() && isNumber
-    }
-    if isNumber, word().isEmpty { return .number(String(decoding: bytes[start..<offset], as: UTF8.self)) }
-    offset = start
+  private mutating func literal() throws(Failure) -> JSONOutline.Value {
     switch word() {
     case "null": return .null
     case "true": return .bool(true)
     case "false": return .bool(false)
     case "": throw failure("a value is missing")
-    case let word: throw failure("\(word) is not a valid value; enclose strings in double quotes")
+    case let word where (try? decoder.decode(Double.self, from: Data(word.utf8))) != nil: return .number(word)
+    case let word: throw failure("\(word.prefix(64)) is not a valid value; enclose strings in double quotes")
     }
   }
-  /// Skips to the next space, comma, colon, quote or bracket, and returns up to the first 64 bytes of the skipped text.
+  /// Skips to the next space, comma, colon, quote or bracket, and returns the skipped text.
   private mutating func word() -> String {
     let start = offset
     while let byte = next, byte > 32, !",:{}[]\"".utf8.contains(byte) { offset += 1 }
-    return String(decoding: bytes[start..<offset].prefix(64), as: UTF8.self)
+    return String(decoding: bytes[start..<offset], as: UTF8.self)
   }
   /// Reads a string whose opening quote has been skipped.
   private mutating func string() throws(Failure) -> String {
-    var result: [UInt8] = []
-    while true {
-      let start = offset
-      while let byte = next, byte >= 32, byte != 34, byte != 92 { offset += 1 }
-      result += bytes[start..<offset]
-      if skip("\"") { break }
-      guard skip("\\") else { throw failure("a string has no closing quote on its line") }
-      guard let scalar = escapedScalar() else {
-        throw failure("a string contains an invalid escape sequence; write a backslash as two backslashes")
-      }
-      result += String(scalar).utf8
+    let start: Int = offset - 1
+    while let byte = next, byte >= 32, byte != 34 { offset += byte == 92 ? 2 : 1 }
+    guard skip("\"") else { throw failure("a string has no closing quote on its line") }
+    guard let text = try? decoder.decode(String.self, from: Data(bytes[start..<offset])) else {
+      throw failure("a string contains invalid UTF-8 or an invalid escape sequence; write a backslash as two backslashes")
     }
-    guard let text = String(validating: result, as: UTF8.self) else { throw failure("a string is not valid UTF-8") }
     return text
-  }
-  private mutating func escapedScalar() -> Unicode.Scalar? {
-    guard skip("u") else {
-      defer { offset += 1 }
-      return next.flatMap { Self.escapes[$0] }.map(Unicode.Scalar.init)
-    }
-    guard let high = codeUnit() else { return nil }
-    guard (0xD800..<0xDC00).contains(high) else { return Unicode.Scalar(high) }
-    guard skip("\\"), skip("u"), let low = codeUnit(), (0xDC00..<0xE000).contains(low) else { return nil }
-    return Unicode.Scalar(0x10000 + (high - 0xD800) << 10 + (low - 0xDC00))
-  }
-  private mutating func codeUnit() -> UInt32? {
-    let digits = bytes[offset...].prefix(4).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-    offset += digits.count
-    return digits.count == 4 ? digits.reduce(0) { $0 << 4 | UInt32($1) } : nil
   }
 
   private mutating func skipSpace() throws(Failure) {
@@ -207,10 +178,5 @@ private struct Parser {
     guard next == UInt8(ascii: symbol) else { return false }
     offset += 1
     return true
-  }
-  private mutating func skipDigits() -> Bool {
-    let start = offset
-    while let byte = next, byte >= 48, byte <= 57 { offset += 1 }
-    return offset > start
   }
 }
