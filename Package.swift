@@ -157,7 +157,7 @@ let package = Package(
     .target(
       name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisParsing"],
       path: "Modules/Protocols/CapacityScaler"),
-    .target(name: "BorealisBackupSink", path: "Modules/Protocols/BackupSink"),
+    .target(name: "BorealisBackupSink", dependencies: ["BorealisCore"], path: "Modules/Protocols/BackupSink"),
 
     // MARK: Further protocols and shared rules
 
@@ -358,7 +358,8 @@ let package = Package(
       ],
       path: "Plugins/KeyProvider/Services"),
     .target(
-      name: "BorealisModelServices", dependencies: ["BorealisBackupSink", "BorealisModelEndpoint", "BorealisParsing", "BorealisS3"],
+      name: "BorealisModelServices",
+      dependencies: ["BorealisBackupSink", "BorealisModelEndpoint", "BorealisParsing", "BorealisS3"],
       path: "Plugins/ModelEndpoint/Services"),
     .systemLibrary(
       name: "CBorealisTCP", path: "Plugins/Transport/TCP/C", pkgConfig: crypto,
@@ -478,7 +479,8 @@ let package = Package(
       path: "Modules/Library/Machines"),
     .target(name: "BorealisTesting", dependencies: ["Borealis"], path: "Modules/Library/Testing"),
     .target(
-      name: "BorealisSQLShell", dependencies: ["BorealisParsing", "BorealisSQLite", "CBorealisSQLite"],
+      name: "BorealisSQLShell",
+      dependencies: ["BorealisCore", "BorealisParsing", "BorealisSQLite", "BorealisSystem", "CBorealisSQLite"],
       path: "Modules/Library/SQLShell"),
     .target(
       name: "BorealisClusterDirectory",

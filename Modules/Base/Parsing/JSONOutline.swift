@@ -116,7 +116,8 @@ private struct Parser {
       let start = line
       guard skip("\"") else {
         let word = word()
-        throw failure(word.isEmpty ? "a name is missing" : "the name \(word.prefix(64)) must be enclosed in double quotes")
+        throw failure(
+          word.isEmpty ? "a name is missing" : "the name \(word.prefix(64)) must be enclosed in double quotes")
       }
       let name = try string()
       guard names.insert(name).inserted else { throw failure("'\(name.prefix(64))' is specified twice") }
@@ -162,7 +163,8 @@ private struct Parser {
     while let byte = next, byte >= 32, byte != 34 { offset += byte == 92 ? 2 : 1 }
     guard skip("\"") else { throw failure("a string has no closing quote on its line") }
     guard let text = try? decoder.decode(String.self, from: Data(bytes[start..<offset])) else {
-      throw failure("a string contains invalid UTF-8 or an invalid escape sequence; write a backslash as two backslashes")
+      throw failure(
+        "a string contains invalid UTF-8 or an invalid escape sequence; write a backslash as two backslashes")
     }
     return text
   }

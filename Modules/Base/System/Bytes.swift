@@ -1,8 +1,11 @@
 extension [UInt8] {
   /// The bytes as lowercase hexadecimal digits.
-  package var hexDigits: String {
+  package var hexDigits: String { hexDigits(from: UInt8(ascii: "a")) }
+  /// The bytes as uppercase hexadecimal digits.
+  package var uppercaseHexDigits: String { hexDigits(from: UInt8(ascii: "A")) }
+  private func hexDigits(from ten: UInt8) -> String {
     String(unsafeUninitializedCapacity: 2 * count) { text in
-      func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : 87) }
+      func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : ten - 10) }
       for (index, byte) in enumerated() {
         (text[2 * index], text[2 * index + 1]) = (digit(byte >> 4), digit(byte & 15))
       }

@@ -123,11 +123,7 @@ package struct SecretFolder: Equatable, Sendable {
     let real = realpath(path, nil)
     defer { free(real) }
     let root = Files.owner(of: path) == 0 && Files.exists("/run") ? "/run" : "/dev/shm"
-    return "\(root)/borealis-secrets-\(Self.digest(real.map { String(cString: $0) } ?? path))"
-  }
-  /// Returns the FNV-1a hash of a text, which unlike `hashValue` is the same in every process.
-  private static func digest(_ text: String) -> String {
-    String(text.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }, radix: 16)
+    return "\(root)/borealis-secrets-" + String(FNV.hash64(real.map { String(cString: $0) } ?? path), radix: 16)
   }
   /// Returns where a file below this folder is kept if it must be plaintext: on tmpfs if the folder is encrypted.
   package func plaintextPath(for file: String) -> String {

@@ -23,7 +23,7 @@ struct TraceTable {
   /// Reads a header line, and fails if it lacks a required column.
   init?(header: String) {
     separator = ";\t".utf8.first(where: header.utf8.contains) ?? UInt8(ascii: ",")
-    names = fields(of: header)
+    names = Self.fields(of: header, separator: separator) ?? []
     let keys = names.map { $0.lowercased().filter { $0.isLetter || $0.isNumber } }
     for (place, key) in keys.enumerated().reversed() {
       if let column = Self.columns[key] { places[column] = place }
@@ -42,25 +42,15 @@ struct TraceTable {
     return notes
   }
 
-  /// Splits a line at the separators outside quotation marks, and removes the marks and the spaces around each field.
-  private func fields(of line: String) -> [String] {
-    var (fields, field, isQuoted) = ([String](), [UInt8](), false)
-    func finish() {
-      while field.last == 32 { field.removeLast() }
-      fields.append(String(decoding: field, as: UTF8.self))
-      field.removeAll(keepingCapacity: true)
+  /// Returns the fields of a line without the spaces around them, or nil if a quotation mark is not closed.
+  private static func fields(of line: String, separator: UInt8) -> [String]? {
+    var reader: CSVReader = CSVReader(line, separator: separator)
+    reader.ignoresLeadingSpaces = true
+    return (try? reader.next())?.fields.map { field in
+      var bytes: Substring.UTF8View = field.utf8.drop { $0 == 32 }
+      while bytes.last == 32 { bytes = bytes.dropLast() }
+      return String(Substring(bytes))
     }
-    for byte in line.utf8 {
-      if byte == UInt8(ascii: "\"") {
-        isQuoted.toggle()
-      } else if byte == separator, !isQuoted {
-        finish()
-      } else if byte != 32 || !field.isEmpty {
-        field.append(byte)
-      }
-    }
-    finish()
-    return fields
   }
 
   /// Parses a number, which may have spaces between its digits and, unless commas separate columns, a decimal comma.
@@ -71,7 +61,9 @@ struct TraceTable {
   }
 
   mutating func moment(_ line: String, _ lineNumber: Int) throws(LoadTraceError) -> LoadTrace.Moment {
-    let fields = fields(of: line)
+    guard let fields = Self.fields(of: line, separator: separator) else {
+      throw LoadTraceError(line: lineNumber, reason: "a quotation mark is not closed")
+    }
     guard fields.dropFirst(names.count).allSatisfy(\.isEmpty) else {
       throw LoadTraceError(line: lineNumber, reason: "there are \(fields.count) values for \(names.count) columns")
     }

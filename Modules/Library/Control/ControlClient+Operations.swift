@@ -44,7 +44,8 @@ extension ManagementService {
   /// Performs a JSON-encoded operation, and returns its encoded `OperationOutcome`.
   func answer(operation text: String) async -> String {
     guard let operation = try? JSONDecoder().decode(ManagementOperation.self, from: Data(text.utf8)) else {
-      return JSONText.encode(OperationOutcome(error: ManagementError(.invalidArgument, "the operation cannot be decoded")))
+      return JSONText.encode(
+        OperationOutcome(error: ManagementError(.invalidArgument, "the operation cannot be decoded")))
     }
     do { return JSONText.encode(OperationOutcome(results: try await perform(operation))) } catch {
       return JSONText.encode(OperationOutcome(error: error))

@@ -1,3 +1,5 @@
+import BorealisSystem
+
 /// The queries of MySQL's and MariaDB's `information_schema` behind the shell's commands `.tables` and `.indexes`.
 struct MySQLCatalog: ServerCatalog {
   let dumpProgram = "mysqldump or mariadb-dump"
@@ -10,7 +12,7 @@ struct MySQLCatalog: ServerCatalog {
 
   private func names(_ name: String, in view: String, _ pattern: String?) -> String {
     // The pattern is sent as a hexadecimal literal, because the escaping in a quoted string depends on `sql_mode`.
-    let digits = (pattern ?? "%").utf8.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    let digits = Array((pattern ?? "%").utf8).hexDigits
     return """
       SELECT DISTINCT CAST(\(name) AS CHAR) FROM information_schema.\(view) WHERE table_schema = DATABASE()
       AND CONVERT(table_name USING utf8mb4) COLLATE utf8mb4_general_ci LIKE _utf8mb4 X'\(digits)' ORDER BY 1

@@ -1,3 +1,4 @@
+import BorealisParsing
 import BorealisSQLite
 
 /// How a shell shows results.
@@ -55,7 +56,7 @@ struct ResultWriter {
       if count == 1 { writeHeader { $0.map(ResultWriter.csv).joined(separator: ",") } }
       write(row.map { $0 == .null ? "" : ResultWriter.csv(plain($0)) }.joined(separator: ",") + "\n")
     case .json:
-      let pairs = zip(columns, row).map { ResultWriter.json($0) + ":" + ResultWriter.json($1) }
+      let pairs = zip(columns, row).map { JSONText.encode($0) + ":" + ResultWriter.json($1) }
       write((count == 1 ? "[{" : ",\n{") + pairs.joined(separator: ",") + "}")
     case .line:
       let width = columns.map(ShownText.width).max() ?? 0
@@ -148,24 +149,8 @@ struct ResultWriter {
     // JSON has neither NaN nor infinity. NaN becomes null, and infinity becomes 1e999, which parsers read as infinity.
     case .real(let value) where value.isNaN: "null"
     case .real(let value): value.isInfinite ? (value < 0 ? "-1e999" : "1e999") : "\(value)"
-    case .text(let value): json(value)
-    case .blob: json("\(value)")
+    case .text(let value): JSONText.encode(value)
+    case .blob: JSONText.encode("\(value)")
     }
-  }
-  static func json(_ text: String) -> String {
-    var out = "\""
-    for scalar in text.unicodeScalars {
-      switch scalar {
-      case "\"": out += "\\\""
-      case "\\": out += "\\\\"
-      case "\n": out += "\\n"
-      case "\r": out += "\\r"
-      case "\t": out += "\\t"
-      case _ where scalar.value < 0x20:
-        out += "\\u00" + (scalar.value < 16 ? "0" : "") + String(scalar.value, radix: 16)
-      default: out.unicodeScalars.append(scalar)
-      }
-    }
-    return out + "\""
   }
 }

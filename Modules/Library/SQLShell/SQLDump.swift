@@ -1,4 +1,5 @@
 import BorealisSQLite
+import BorealisSystem
 import Foundation
 
 /// Writes a database as SQL from which any SQLite creates an equal database.
@@ -157,16 +158,5 @@ struct SQLDump {
     if shortest.utf8.count(where: { (48...57).contains($0) }) <= 15 { return shortest }
     return String(format: "%.18e", value)
   }
-  private static let digits = Array("0123456789ABCDEF".utf8)
-  private static func hexadecimal(_ bytes: [UInt8]) -> String {
-    var out: [UInt8] = []
-    out.reserveCapacity(bytes.count * 2 + 3)
-    out.append(contentsOf: "X'".utf8)
-    for byte in bytes {
-      out.append(digits[Int(byte >> 4)])
-      out.append(digits[Int(byte & 15)])
-    }
-    out.append(39)
-    return String(decoding: out, as: UTF8.self)
-  }
+  private static func hexadecimal(_ bytes: [UInt8]) -> String { "X'\(bytes.uppercaseHexDigits)'" }
 }

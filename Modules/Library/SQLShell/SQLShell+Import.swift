@@ -1,3 +1,4 @@
+import BorealisParsing
 import Foundation
 
 // `.import`: a whole SQLite database, or the rows of a table from comma-separated values.

@@ -1,3 +1,5 @@
+import BorealisCore
+
 /// Measures, quotes and escapes text for a terminal.
 enum ShownText {
   /// The ranges of code points that take two columns: East Asian wide and fullwidth characters, and emoji.
@@ -47,7 +49,7 @@ enum ShownText {
       case "\r": out += "\\r"
       case "\t": out += "\\t"
       case _ where scalar.properties.generalCategory == .control:
-        out += "\\x" + (scalar.value < 16 ? "0" : "") + String(scalar.value, radix: 16)
+        out += "\\x" + hexadecimal(UInt64(scalar.value), digits: 2)
       default: out.unicodeScalars.append(scalar)
       }
     }

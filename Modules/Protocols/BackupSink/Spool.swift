@@ -1,3 +1,4 @@
+import BorealisCore
 import Synchronization
 
 /// The persistent forwarding queue of a `SpoolingBackupSink`.
@@ -11,10 +12,7 @@ import Synchronization
 final class Spool: Sendable {
   private static let markerPrefix = "zz.spool/"
   static func isMarker(_ name: String) -> Bool { name.hasPrefix(markerPrefix) }
-  private static func marker(_ number: UInt64) -> String {
-    let digits = String(number, radix: 16)
-    return markerPrefix + String(repeating: "0", count: 16 - digits.count) + digits
-  }
+  private static func marker(_ number: UInt64) -> String { markerPrefix + hexadecimal(number, digits: 16) }
 
   private struct Entry: Equatable {
     let object: BackupObject

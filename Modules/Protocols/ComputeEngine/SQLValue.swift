@@ -1,3 +1,5 @@
+import BorealisSystem
+
 /// A value of a column or a parameter.
 public enum SQLValue: Hashable, Sendable {
   /// NULL.
@@ -33,7 +35,7 @@ extension SQLValue: ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral, Expr
     case .real(let value): "\(value)"
     case .text(let value): value
     case .blob(let bytes):
-      "x'" + bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() + "'"
+      "x'" + bytes.hexDigits + "'"
     }
   }
 }

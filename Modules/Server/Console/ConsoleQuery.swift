@@ -161,7 +161,7 @@
       }
     }
     private static func hexadecimal(_ bytes: [UInt8]) -> String {
-      "0x" + bytes.prefix(bytesMax).map { String(Int($0) + 256, radix: 16).dropFirst() }.joined()
+      "0x" + Array(bytes.prefix(bytesMax)).hexDigits
     }
 
     // MARK: Database servers

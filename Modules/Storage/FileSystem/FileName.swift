@@ -1,3 +1,5 @@
+import BorealisSystem
+
 /// The name of a directory entry.
 ///
 /// As in POSIX, a name is a sequence of bytes, and a `String` is encoded as UTF-8. A valid name has 1 to 255 bytes,
@@ -29,8 +31,7 @@ public struct FileName: Hashable, Sendable, ExpressibleByStringLiteral, CustomSt
   ///
   /// `FileSystemCore.hash` derives from it the position at which a directory listing resumes (`DirectoryEntry.cookie`).
   static func hash(_ bytes: [UInt8]) -> UInt64 {
-    var h: UInt64 = 0xCBF2_9CE4_8422_2325
-    for byte in bytes { h = (h ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
+    var h: UInt64 = FNV.hash64(bytes)
     h = (h ^ (h >> 30)) &* 0xBF58_476D_1CE4_E5B9
     h = (h ^ (h >> 27)) &* 0x94D0_49BB_1331_11EB
     return h ^ (h >> 31)

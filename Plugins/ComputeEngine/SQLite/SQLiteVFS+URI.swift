@@ -1,3 +1,4 @@
+import BorealisSystem
 import CBorealisSQLite
 
 // Support for programs that can select a VFS only through a URI.
@@ -13,8 +14,7 @@ extension SQLiteVFS {
       case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, 0x2D, 0x2E, 0x2F, 0x5F, 0x7E:
         text.unicodeScalars.append(Unicode.Scalar(byte))
       default:
-        text += byte < 16 ? "%0" : "%"
-        text += String(byte, radix: 16, uppercase: true)
+        text += "%" + [byte].uppercaseHexDigits
       }
     }
     return text + "?vfs=" + name

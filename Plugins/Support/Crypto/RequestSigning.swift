@@ -35,7 +35,7 @@ package enum RequestSigning {
     let kept = Array("-._~\(others)".utf8)
     return bytes.map { byte in
       let isPlain = (97...122).contains(byte | 32) || (48...57).contains(byte) || kept.contains(byte)
-      return isPlain ? String(Unicode.Scalar(byte)) : "%" + [byte].hexDigits.uppercased()
+      return isPlain ? String(Unicode.Scalar(byte)) : "%" + [byte].uppercaseHexDigits
     }.joined()
   }
 }

@@ -69,8 +69,7 @@ package struct ServerAccount: Sendable {
   ///
   /// A copy of a directory thus gets another ID, and a cluster that is restored to the same path gets the same ID.
   package static func reserve(for path: String, in reservations: String = reservations) -> UInt32 {
-    // Unlike Swift's `Hasher`, FNV-1a gives the same result in every process.
-    let hash = path.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+    let hash = FNV.hash64(path)
     var id = range.lowerBound + UInt32(hash % UInt64(range.count))
     // If the reservation cannot be written, the ID is used without one. Two clusters then share an ID only if their
     // paths hash to the same one of the 146 million IDs.

@@ -260,7 +260,7 @@ package final class ServerDirectories: Sendable {
   private func ownAddress(_ cluster: String, port: UInt16, _ taken: [EngineAddress]) -> EngineAddress? {
     // The second and third bytes of the addresses come from an FNV-1a hash of the cluster's directory, so they are the
     // same at each start and usually differ between clusters.
-    let hash = "\(root)/\(cluster)".utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
+    let hash = FNV.hash32("\(root)/\(cluster)")
     let network = "127.\(1 + hash % 254).\(hash >> 8 & 255)"
     let others = knownAddresses(cluster)
     let free = (1...64).lazy.map { EngineAddress(host: "\(network).\($0)", port: port) }

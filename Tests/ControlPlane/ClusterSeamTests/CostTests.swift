@@ -112,7 +112,7 @@ import Testing
   }
   @Test(arguments: [
     ("", 1), ("when,cpu\n1,2", 1), ("time,processors\n1,2\n2,-1", 3), ("time,processors\r\n1,nan", 2),
-    ("time,processors\n1", 2),
+    ("time,processors\n1", 2), ("time,processors\n1,\"2", 2),
     ("time,processors\n1,0,5", 2), ("time,processors\n202612210000,1", 2), ("time,processors\n01/02/2026 10:00,1", 2),
     ("time,processors\n46357,1\n46357.25,1", 3), ("time;processors;memory_bytes\n1;1;16.384", 2),
     ("time,processors\n0,1\n900000,1", 3), ("# borealis load trace, format 2\n", 1),

@@ -18,7 +18,8 @@ import Testing
     #expect(JSONText.encode(Sample()) == compact)
     #expect(try JSONText.checked(Sample()) == compact)
     #expect(JSONText.encode(Sample(), .escapingSlashes) == compact.replacing("/", with: "\\/"))
-    #expect(JSONText.encode(["b": ["/"], "a": []], .pretty) == "{\n  \"a\" : [\n\n  ],\n  \"b\" : [\n    \"/\"\n  ]\n}")
+    #expect(
+      JSONText.encode(["b": ["/"], "a": []], .pretty) == "{\n  \"a\" : [\n\n  ],\n  \"b\" : [\n    \"/\"\n  ]\n}")
   }
 
   @Test func aNumberThatIsNotFiniteDoesNotEmptyTheDocument() {

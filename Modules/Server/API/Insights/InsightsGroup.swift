@@ -2,6 +2,7 @@
   import Borealis
   import BorealisAWSProtocol
   import BorealisMetrics
+  import BorealisSystem
 
   /// A dimension group of Performance Insights, such as `db.wait_event`.
   struct InsightsGroup: Sendable {
@@ -32,7 +33,7 @@
 
     /// Returns the ID of a statement, which is its FNV-1a hash.
     static func identifier(of statement: String) -> String {
-      let hash = statement.utf8.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
+      let hash = FNV.hash64(statement)
       return String(hash, radix: 16, uppercase: true)
     }
 

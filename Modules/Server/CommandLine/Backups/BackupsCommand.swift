@@ -37,7 +37,11 @@ struct BackupsCommand: ParsableCommand {
         onNote: { printToStderr($0) })
       {
         let summary = try opened.summary()
-        if json { print(try JSONText.checked(summary, .escapingSlashes)) } else { show(summary, in: opened.history.place.address) }
+        if json {
+          print(try JSONText.checked(summary, .escapingSlashes))
+        } else {
+          show(summary, in: opened.history.place.address)
+        }
       }
     }
     private func show(_ summary: BackupSummary, in address: String) {

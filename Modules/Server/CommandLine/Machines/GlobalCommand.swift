@@ -20,7 +20,8 @@ struct GlobalCommand: ParsableCommand {
     let text = try ControlClient(directory: directory).ask(ControlRequest(.global(request))) { reply in
       switch reply {
       case .reply(.global(let status)): print(json ? JSONText.encode(status, .escapingSlashes) : status.formatted)
-      case .reply(.regionChange(let change)): print(json ? JSONText.encode(change, .escapingSlashes) : change.description)
+      case .reply(.regionChange(let change)):
+        print(json ? JSONText.encode(change, .escapingSlashes) : change.description)
       default: break
       }
     }

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisSystem
 
 /// The DNS names of the endpoints in one Region.
 ///
@@ -70,7 +71,7 @@ struct NameTemplate {
   func name(_ text: String) -> String {
     let label = prefix + text
     guard label.utf8.count > 63 else { return "\(label).\(domain)" }
-    let hash = label.utf8.reduce(UInt64(0xCBF2_9CE4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
+    let hash = FNV.hash64(label)
     return "\(label.prefix(45))--\(hexadecimal(hash, digits: 16)).\(domain)"
   }
 }

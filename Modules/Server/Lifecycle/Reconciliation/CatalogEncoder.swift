@@ -8,7 +8,11 @@ struct CatalogEncoder: Sendable {
   mutating func text(of catalog: Catalog) throws -> String {
     let positions: [String: Int] = Dictionary(records.indices.map { (records[$0].id, $0) }) { $1 }
     texts = try catalog.clusters.map { cluster in
-      if let known = positions[cluster.id], records[known] == cluster { texts[known] } else { try JSONText.checked(cluster) }
+      if let known = positions[cluster.id], records[known] == cluster {
+        texts[known]
+      } else {
+        try JSONText.checked(cluster)
+      }
     }
     records = catalog.clusters
     var rest: Catalog = catalog

@@ -248,7 +248,7 @@ final class ServiceDirectory: Sendable {
       let name = try machine.map(MachineIdentity.init(in:))?.service
       // The default pool is a range of loopback addresses that depends on an FNV-1a hash of the service's name or path,
       // so that two services on one machine seldom get the same pool.
-      let hash = (name ?? path).utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
+      let hash = FNV.hash32(name ?? path)
       guard name == nil else { return (127 << 24 | (1 + hash % 14) << 20, 4096) }
       return (127 << 24 | (1 + hash % 254) << 16, 256)
     }

@@ -67,7 +67,8 @@
       let target = try url("/token", at: settings.endpoint(of: "sso_oidc", host: "oidc", region: region), of: "SSO")
       let service = "SSO at \(target.host)"
       let request = HTTPRequest(
-        method: "POST", url: target.text, headers: ["content-type": "application/json"], body: Array(JSONText.encode(fields).utf8))
+        method: "POST", url: target.text, headers: ["content-type": "application/json"],
+        body: Array(JSONText.encode(fields).utf8))
       let response = try exchange(request, options(for: target.text), with: service)
       let secrets = [fields["clientSecret"], fields["refreshToken"]]
       let answer = Self.object(try body(of: response, from: service, hiding: secrets, advice: advice))

@@ -1,4 +1,5 @@
 import BorealisComputeEngine
+import BorealisSystem
 
 /// Reads values of query results, and writes them into the statements of a comparison.
 enum ComparisonSQL {
@@ -16,11 +17,8 @@ enum ComparisonSQL {
 
   static func identifier(_ name: String) -> String { "`" + name.escaping("`", with: "`") + "`" }
   /// Returns a hexadecimal literal, which the server cannot parse as SQL.
-  static func string(_ text: String) -> String { "_utf8mb4 " + hexadecimal(text.utf8) }
-  private static func hexadecimal(_ bytes: some Sequence<UInt8>) -> String {
-    let digits: [UInt8] = Array("0123456789ABCDEF".utf8)
-    return "X'" + String(decoding: bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self) + "'"
-  }
+  static func string(_ text: String) -> String { "_utf8mb4 " + hexadecimal(Array(text.utf8)) }
+  private static func hexadecimal(_ bytes: [UInt8]) -> String { "X'\(bytes.uppercaseHexDigits)'" }
   /// Returns the literals for a row that consists of `Operand.selection`s.
   static func literals(_ row: [SQLValue]) -> [String] {
     stride(from: 0, to: row.count - 1, by: 2).map { (index: Int) -> String in

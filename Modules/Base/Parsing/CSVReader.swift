@@ -1,14 +1,17 @@
-import BorealisParsing
-
 /// Reads comma-separated values (RFC 4180) from text that arrives in parts.
 ///
 /// Lines end with LF, CR LF or CR. Quoted values can contain separators, line ends and doubled quotes. Empty lines are
 /// skipped.
-struct CSVReader {
+package struct CSVReader {
   /// A record, and the line that it begins in, counted from 1.
-  struct Record: Equatable {
-    var fields: [String]
-    var line: Int
+  package struct Record: Equatable {
+    package var fields: [String]
+    package var line: Int
+  }
+  /// Why the input is not valid.
+  package struct Failure: Error, CustomStringConvertible {
+    package let description: String
+    fileprivate init(_ description: String) { self.description = description }
   }
   private enum Place { case start, plain, quoted, closed }
   private static let quote = UInt8(ascii: "\"")
@@ -22,7 +25,7 @@ struct CSVReader {
   private var isOver = false
   private var isSeparatorGuessed = false
   /// Whether spaces at the start of a field are ignored, so that `a, "b"` has the fields `a` and `b`.
-  var ignoresLeadingSpaces = false
+  package var ignoresLeadingSpaces = false
 
   /// Creates a reader at the start of the input.
   ///
@@ -30,17 +33,23 @@ struct CSVReader {
   ///   - separator: The field separator, or nil to detect it. Unless the first line declares one (`sep=;`), the
   ///     detected separator is whichever of comma, semicolon and tab occurs most often outside quotes in that line.
   ///   - more: Returns the next part in UTF-8, or nil at the end.
-  init(separator: UInt8?, _ more: @escaping () throws -> [UInt8]?) {
+  package init(separator: UInt8?, _ more: @escaping () throws -> [UInt8]?) {
     self.separator = separator
     self.more = more
   }
 
+  /// Creates a reader of a whole text.
+  package init(_ text: String, separator: UInt8) {
+    self.init(separator: separator) { nil }
+    (bytes, isOver) = (Array(text.utf8), true)
+  }
+
   /// Makes `next` detect the separator again, unless the caller or a `sep=` line has specified it.
-  mutating func forgetGuessedSeparator() { if isSeparatorGuessed { separator = nil } }
+  package mutating func forgetGuessedSeparator() { if isSeparatorGuessed { separator = nil } }
   /// Buffers at least 64 KiB, or the rest of the input, and returns a second reader of the complete buffered lines.
   ///
   /// This reader's position does not change.
-  mutating func preview() throws -> CSVReader {
+  package mutating func preview() throws -> CSVReader {
     while bytes.count - at < 1 << 16, !isOver { try fill() }
     var copy = self
     copy.more = { nil }
@@ -81,8 +90,8 @@ struct CSVReader {
 
   /// Returns the next record, or nil at the end.
   ///
-  /// - Throws: `ShellError` with the line number, for an unclosed quote or invalid UTF-8.
-  mutating func next() throws -> Record? {
+  /// - Throws: `Failure` with the line number, for an unclosed quote or invalid UTF-8.
+  package mutating func next() throws -> Record? {
     if separator == nil {
       try skipEmptyLines()
       findSeparator()
@@ -91,7 +100,7 @@ struct CSVReader {
     if at == bytes.count { return nil }
     let end = try recordEnd()
     guard String(validating: bytes[at..<end], as: UTF8.self) != nil else {
-      throw ShellError("line \(line) \(TextFile.refusal)")
+      throw Failure("line \(line) \(TextFile.refusal)")
     }
     var record = Record(fields: [], line: line)
     while true {
@@ -145,7 +154,7 @@ struct CSVReader {
       index += 1
     }
     guard place != .quoted else {
-      throw ShellError("the record that starts on line \(line) has an unterminated quoted field")
+      throw Failure("the record that starts on line \(line) has an unterminated quoted field")
     }
     return index
   }
