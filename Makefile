@@ -37,6 +37,7 @@ tiers.test-product := product
 tiers.test-ci := ci
 tiers.test-release := core product ci long
 tiers.test-long := $(tiers.test-release)
+tiers.test-platforms := platform
 tiers.soak := soak
 tiers.bench-targets := bench
 tiers.docs := api-reference
@@ -47,8 +48,8 @@ SHARD_OPTION := $(if $(SHARD),--shard '$(SHARD)')
 server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fPIC -o $(1)/borealis_access.so \
   Plugins/AccessLibrary/*.c -ldl
 
-.PHONY: demo tool package image examples test test-product test-ci test-release test-long soak test-build test-list \
-  test-only test-times test-baseline test-package test-hosts run-on-test-build run-on-package fleet-test mount-stress \
+.PHONY: demo tool package image examples test test-product test-ci test-release test-long test-platforms soak test-build \
+  test-list test-only test-times test-baseline test-package test-hosts run-on-test-build run-on-package fleet-test mount-stress \
   docs sim sim-coverage planted-bugs lint format bench-sqlite bench-mysql bench-postgresql bench-targets clean check-image-host \
   setup setup-server setup-rados setup-ceph setup-etcd setup-image setup-package setup-s3 setup-sysbench
 
@@ -105,23 +106,26 @@ test: run-on-test-build ; @:
 # Tests every other feature at least once.
 test-product: run-on-test-build ; @:
 
-# Tests the released programs, the package and combinations. Long parts use the time until the Unix time DEADLINE.
+# Tests the released programs, the package and combinations.
 test-ci: run-on-test-build ; @:
 
-# Runs every test that has a fixed length, on the package. Without PART, it continues where it stopped.
+# Runs those tiers and the long tests, on the package. Without PART, it continues where it stopped.
 test-release test-long: run-on-package ; @:
+
+# Tests other systems, the containers and the benchmarks' code, on the package. It also continues where it stopped.
+test-platforms: run-on-package ; @:
 
 # Runs the campaigns on the package. Each campaign of the simulator takes SIM_MINUTES, which is 5 by default.
 soak: run-on-package ; @:
 
 run-on-test-build: test-build
-	$(RUN) run '$(PARTS)' .build-tests/debug $(if $(DEADLINE),--deadline $(DEADLINE)) $(SHARD_OPTION)
+	$(RUN) run '$(PARTS)' .build-tests/debug $(SHARD_OPTION)
 
 run-on-package: package test-build
-	$(RUN) run '$(PARTS)' .build-tests/debug --package $(PACKAGE_FILE) $(if $(filter long,$(PARTS)),--resume) $(SHARD_OPTION)
+	$(RUN) run '$(PARTS)' .build-tests/debug --package $(PACKAGE_FILE) $(if $(filter long platform,$(PARTS)),--resume) $(SHARD_OPTION)
 
 test-build: setup-server $(if $(filter-out core,$(PARTS)),setup-rados)
-	@targets=$$($(RUN) targets '$(PARTS)$(if $(DEADLINE), long)') && echo "Building $${targets:-all targets}." && \
+	@targets=$$($(RUN) targets '$(PARTS)') && echo "Building $${targets:-all targets}." && \
 	  BOREALIS_TEST_BUILD=1 Tests/Runner/measure_build.py .build-history/modules.json $(call test_build,.build-tests)
 	@$(call server_plugin,.build-tests/debug)
 

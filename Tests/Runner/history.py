@@ -1,21 +1,17 @@
 """Remembers when and at which commit each part last passed, and how long it took.
 
 The results of this checkout are in .build-history. The baseline is a committed copy of them, so that a fresh clone
-also knows which parts have waited longest, and which times are usual.
+also knows which parts have passed, and which times are usual.
 """
 
 import datetime
 import json
 import pathlib
-import random
 from collections.abc import Sequence
 from typing import Any, TypedDict
 
 from execution import Result
 from part import Part
-
-# A part fits into spare time only if it could take this much longer than expected.
-MARGIN = 1.25
 
 
 class Pass(TypedDict, total=False):
@@ -78,17 +74,6 @@ class History:
         self.local = read(self.folder / "parts.json")
         self.local.pop(part.name, None)
         write(self.folder / "parts.json", self.local)
-
-    def longest_waiting(self, parts: list[Part], seconds: float, seed: int) -> Part | None:
-        """The part with the oldest pass that fits into `seconds`. The seed chooses among those of the same day.
-
-        A part that has never passed has no measured duration, and is left to the release tests. The table's estimate
-        counts too, because it includes builds that the measured run may have found in a cache.
-        """
-        known = [part for part in parts if self.last_pass(part)]
-        fitting = [part for part in known if MARGIN * max(part.seconds, self.seconds(part)) <= seconds]
-        random.Random(seed).shuffle(fitting)
-        return min(fitting, key=lambda part: self.last_pass(part)["date"], default=None)
 
     def update_baseline(self, parts: list[Part]) -> None:
         passes = {part.name: entry for part in parts if (entry := self.last_pass(part))}

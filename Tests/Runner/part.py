@@ -16,7 +16,8 @@ class Tier(enum.Enum):
     CORE = "core"  # In `make test`.
     PRODUCT = "product"  # In `make test-product`.
     CI = "ci"  # In `make test-ci`. Every run of CI has these three tiers.
-    LONG = "long"  # In `make test-release` with the three above, and in the spare time of CI.
+    LONG = "long"  # In `make test-release` with the three above.
+    PLATFORM = "platform"  # In `make test-platforms`: other systems, containers, and a trial of each benchmark.
     SOAK = "soak"  # In `make soak`. These campaigns repeat random tests of the other tiers many more times.
     BENCH = "bench"  # In `make bench-targets`.
 

@@ -8,7 +8,7 @@ from functools import partial
 
 from part import EVERYTHING, TOOL, Part, Tier
 
-CORE, PRODUCT, CI, LONG, SOAK, BENCH = Tier
+CORE, PRODUCT, CI, LONG, PLATFORM, SOAK, BENCH = Tier
 # The tests with these reasons are skipped on a machine that can run everything else.
 EXPECTED_SKIPS = ("this process may forward", "writes missing fixtures")
 
@@ -128,7 +128,9 @@ def containers(name: str, seconds: int, *needs: str) -> Part:
     command = f'env PATH="$PWD/.build-aws/bin:$PATH" Tests/EndToEnd/Containers/{script}.py "$PACKAGE"'
     needs = ("aws", "package", "image", *needs)
     timeout = 1500 + 3 * seconds
-    return Part(name, LONG, seconds, timeout, command, alone=INSTALLS, needs=needs, needs_root=True, reads_manual=True)
+    return Part(
+        name, PLATFORM, seconds, timeout, command, alone=INSTALLS, needs=needs, needs_root=True, reads_manual=True
+    )
 
 
 def upgrade(script: str) -> str:
@@ -373,12 +375,12 @@ PARTS = [
     Part("etcd-unit", LONG, 10, 600, "Tests/EndToEnd/Machines/etcd_unit.py", needs=("etcd",)),
     Part("maintenance", LONG, 60, 900, 'Tests/EndToEnd/Upgrade/commands.py "$BOREALIS"', needs=("etcd",)),
     Part("ceph-proofs", LONG, 200, 1800, f'{CEPH_TOOL} Tests/EndToEnd/Ceph/proofs.py "$BOREALIS"', needs=("ceph",)),
-    Part("benchmarks", LONG, 200, 1800, 'for kind in volume sqlite postgresql; do "$LAB" bench $kind --trial; done',
+    Part("benchmarks", PLATFORM, 200, 1800, 'for kind in volume sqlite postgresql; do "$LAB" bench $kind --trial; done',
          alone=MEASURES, builds=TOOL),
-    Part("benchmarks-disks-zones", LONG, 180, 1200,
+    Part("benchmarks-disks-zones", PLATFORM, 180, 1200,
          '"$LAB" bench postgresql --only disks,majority-disks-limited,zones --trial', alone=MEASURES,
          needs_root=True, builds=TOOL),
-    Part("benchmarks-large", LONG, 150, 1200,
+    Part("benchmarks-large", PLATFORM, 150, 1200,
          '"$LAB" bench postgresql --only large,tmpfs --trial; "$LAB" bench mysql --only large --trial',
          alone=MEASURES, needs=("mysql", "sysbench"), needs_root=True, builds=TOOL),
     # The demo announces three failovers, and all of them must take place.
@@ -632,7 +634,7 @@ PARTS = [
          needs=("package",), needs_root=True),
     Part("runtime-types", LONG, 10, 600, 'Tests/EndToEnd/Package/runtime-types.sh "$BOREALIS" "$LAB"'),
     Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/EndToEnd/Containers/chart.py", needs=("helm",)),
-    Part("pods", LONG, 600, 2400, aws("pods.py", folder="Containers"), needs=("aws", "etcd", "nftables"),
+    Part("pods", PLATFORM, 600, 2400, aws("pods.py", folder="Containers"), needs=("aws", "etcd", "nftables"),
          needs_root=True),
     containers("image", 700, "compose", "mariadb"),
     containers("image-versions", 900, "opentofu"),
@@ -650,12 +652,12 @@ PARTS = [
 
     # Other distributions and architectures. The parts for Debian build the last commit, without uncommitted changes.
     Part("requirements", PRODUCT, 5, 600, "Tests/EndToEnd/Platforms/requirements.py"),
-    Part("headers", CI, 60, 1200, 'Tests/EndToEnd/Platforms/headers.py "$BUILD"', computes=True, needs=("headers",)),
-    Part("headers-all", LONG, 500, 3600, 'Tests/EndToEnd/Platforms/headers.py "$BUILD" --all', computes=True,
+    Part("headers", PLATFORM, 60, 1200, 'Tests/EndToEnd/Platforms/headers.py "$BUILD"', computes=True, needs=("headers",)),
+    Part("headers-all", PLATFORM, 500, 3600, 'Tests/EndToEnd/Platforms/headers.py "$BUILD" --all', computes=True,
          needs=("headers",)),
-    Part("macos", LONG, 30, 900, "Tests/EndToEnd/Platforms/macos.py", computes=True, needs=("zig",),
+    Part("macos", PLATFORM, 30, 900, "Tests/EndToEnd/Platforms/macos.py", computes=True, needs=("zig",),
          reads_repository=True),
-    *(Part(f"debian-{number}", LONG, 3000, 10800, f"Tests/EndToEnd/Platforms/debian.sh {name}", needs=("roots",),
+    *(Part(f"debian-{number}", PLATFORM, 3000, 10800, f"Tests/EndToEnd/Platforms/debian.sh {name}", needs=("roots",),
            needs_root=True) for number, name in ((12, "bookworm"), (13, "trixie"))),
 
     # Further engines, faults and measurements.
@@ -702,7 +704,7 @@ PARTS = [
     Part("fresh-service", LONG, 600, 3600,
          'env PATH="$PWD/.build-aws/bin:$PATH" Tests/EndToEnd/Package/three-hosts.sh "$PACKAGE" service',
          alone=INSTALLS, needs=("aws", "package", "hosts"), needs_root=True),
-    *(Part(f"cgroup-v2-{name}", LONG, seconds, 7200,
+    *(Part(f"cgroup-v2-{name}", PLATFORM, seconds, 7200,
            f'Tests/EndToEnd/Package/guest.sh "$PACKAGE" Tests/EndToEnd/Package/enforced-sizes.sh {name}',
            needs=("package", "guest"), needs_root=True)
       for name, seconds in (("cluster", 600), ("service", 700), ("machines", 1200))),

@@ -15,7 +15,7 @@ import times
 from execution import Executor, Result
 from history import History
 from inputs import Inputs, checked_out_commit, first_seed
-from part import EVERYTHING, Part, Tier
+from part import EVERYTHING, Part
 from parts import EXPECTED_SKIPS, PARTS
 from shards import Shard
 
@@ -155,19 +155,6 @@ class Run:
         for stage in stages:
             self.executor.run_all([part for part in parts if part in stage], self.report)
 
-    def use_spare_time(self, parts: list[Part], deadline: float) -> None:
-        """Runs the parts that have waited longest, one at a time, while one fits before the Unix time `deadline`."""
-        waiting = [part for part in parts if part not in self.planned]
-        while not self.executor.interrupted.is_set() and not any(result.failure for result in self.results):
-            spare = max(0, deadline - time.time())
-            part = self.history.longest_waiting(waiting, spare, self.seed)
-            if part is None:
-                print(f"No further long part fits into the remaining {spare:.0f} s.")
-                return
-            print(f"{spare:.0f} s remain for {part.name}, which last passed on {self.history.last_pass(part)['date']}.")
-            waiting.remove(part)
-            self.execute([part])
-
     def report(self, result: Result) -> None:
         part, skips = result.part, unexpected_skips(result)
         if result.failure or skips:
@@ -215,8 +202,6 @@ def run(options: argparse.Namespace) -> bool:
         current.resume(parts)
     else:
         current.execute(parts)
-    if options.deadline:
-        current.use_spare_time(select(Tier.LONG.value), options.deadline)
     return current.summarize(is_strict=bool(os.environ.get("CI")))
 
 
@@ -243,7 +228,6 @@ def main() -> None:
     runs.add_argument("build", type=pathlib.Path, help="the directory of the test build")
     runs.add_argument("--package", type=pathlib.Path, help="the result of `make package`, to test instead of the tool")
     runs.add_argument("--resume", action="store_true", help="omit the parts that have passed with the same files")
-    runs.add_argument("--deadline", type=float, help="add long parts that end by this Unix time")
     runs.add_argument("--shard", type=Shard.parse, help="run only one share of the parts, such as 2/3")
     commands.add_parser("targets", parents=[selection], help="print the targets to build, or nothing for all targets")
     commands.add_parser("install", parents=[selection], help="install the programs that the parts need")

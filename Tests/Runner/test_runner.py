@@ -10,7 +10,6 @@ import pathlib
 import re
 import subprocess
 import tempfile
-import time
 import unittest
 from unittest import mock
 
@@ -234,21 +233,6 @@ class HistoryTests(unittest.TestCase):
         with contextlib.redirect_stdout(io.StringIO()):
             run.Run(self.build, tool / "a.deb").execute([part])
         self.assertEqual((tool / "test-logs/a.log").read_text(), f"{self.build} {tool}/borealis {tool}/a.deb\n")
-
-    def test_spare_time_goes_to_the_parts_that_have_waited_longest_and_fit(self) -> None:
-        passes = {"recent": (3, 1), "old": (2, 1), "too-long": (1, 9000)}
-        table = {name: {"date": f"2020-01-0{day}", "wall": wall} for name, (day, wall) in passes.items()}
-        history.write(self.root / "Tests/Runner/Baseline/parts.json", table)
-        parts = [Part(name, Tier.LONG, 1, 300, "true") for name in [*passes, "unmeasured"]]
-        for spare, expected in ((0, []), (3600, ["old", "recent"])):
-            with contextlib.redirect_stdout(io.StringIO()):
-                current = run.Run(self.build)
-                current.use_spare_time(parts, time.time() + spare)
-            self.assertEqual([result.part.name for result in current.results], expected)
-        current.history.update_baseline(parts)
-        self.shell("rm -r .build-history")
-        dates = {name: entry["date"] for name, entry in history.History(self.root).baseline.items()}
-        self.assertEqual([name for name, date in dates.items() if date.startswith("2020")], ["too-long"])
 
     def test_a_run_on_the_package_builds_the_laboratory_only_for_a_part_that_uses_it(self) -> None:
         (self.root / "Makefile").write_text("tool: ; echo made >>build/trace\n")

@@ -56,10 +56,18 @@ package enum FormatLevel {
   /// The level of release 0.2.0, and of processes that do not report a level.
   package static let first = 1
   /// The highest level that this release can read and write.
-  package static let supported = 4
+  package static let supported = 5
+  /// The highest level of the previous release, to which a cluster can return until `upgrade finish` has raised it.
+  ///
+  /// Every feature, setting and option that this previous release could not read needs a higher level.
+  package static let previous: Int = 4
   /// The release that is assumed for a process that does not report its own.
   package static let firstRelease = "0.2.0"
 
+  /// The message that refuses a feature until the cluster or the service has a level.
+  package static func refusal(of feature: String, needing level: Int) -> String {
+    "\(feature) needs format level \(level); upgrade all machines, and run `borealis upgrade finish DIRECTORY`"
+  }
   /// The explanation and the remedy for data at `path` whose level is above `supported`.
   package static func refusal(of level: Int, at path: String) -> (detail: String, advice: String) {
     (

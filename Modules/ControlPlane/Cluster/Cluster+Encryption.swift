@@ -45,17 +45,17 @@ extension Storage {
 extension Cluster {
   /// The backup destination with the cluster's keys, or nil if the backup is turned off.
   package nonisolated var backupDestination: BackupDestination? { archiving.isOn ? archiving.place : nil }
-  /// The format level that `raiseFormatLevel()` has stored, or the first level if it has not been called.
+  /// The format level that `raiseFormatLevel(to:)` has stored, or the first level if it has not been called.
   ///
   /// It is kept separately, because an open volume still shows the metadata that it read when it was opened.
   nonisolated var raisedFormatLevel: Int { archiving.raisedFormatLevel.withLock { $0 } }
 
   /// Raises the format level of a volume whose storage nodes run in this process; blocks.
-  package nonisolated func raiseFormatLevel() throws(MetadataStoreError) {
+  package nonisolated func raiseFormatLevel(to level: Int) throws(MetadataStoreError) {
     guard fleet.remote == nil else {
       throw MetadataStoreError(.notFound, "the format level of this volume is not kept in its metadata")
     }
-    _ = try fleet.metadataStore.change(.raise(formatLevel: FormatLevel.supported))
-    archiving.raisedFormatLevel.withLock { $0 = FormatLevel.supported }
+    _ = try fleet.metadataStore.change(.raise(formatLevel: level))
+    archiving.raisedFormatLevel.withLock { $0 = max($0, level) }
   }
 }

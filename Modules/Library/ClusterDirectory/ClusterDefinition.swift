@@ -60,7 +60,7 @@ package struct ClusterDefinition: Codable, Hashable, Sendable {
   }
 }
 
-/// Encodes and decodes JSON documents whose member `format` holds their version, which must be 1.
+/// Encodes and decodes JSON documents whose member `format` holds their version, which begins at 1.
 package enum StoredJSON {
   /// Returns the text of a document, or nil only if there is no such file; blocks.
   package static func text(at path: String) throws(ControlError) -> String? {
@@ -68,12 +68,13 @@ package enum StoredJSON {
   }
   package static func encode(_ value: some Encodable) -> String { JSONText.encode(value) }
   package static func decode<Document: Decodable>(
-    _ text: String, at place: String, advice: String = "remove it"
+    _ text: String, at place: String, advice: String = "remove it", highestFormat: Int = 1
   ) throws(ControlError) -> Document {
     let data = Data(text.utf8)
-    if let head = try? JSONDecoder().decode(Head.self, from: data), head.format != 1 {
+    if let head = try? JSONDecoder().decode(Head.self, from: data), !(1...highestFormat).contains(head.format) {
       throw ControlError(
-        "\(place) has format \(head.format), but this version supports only format 1; use the version that wrote it")
+        "\(place) has format \(head.format), but this version supports only \(highestFormat == 1 ? "format 1" : "formats up to \(highestFormat)"); use the version that wrote it"
+      )
     }
     guard let document = try? JSONDecoder().decode(Document.self, from: data) else {
       throw ControlError("\(place) is damaged; \(advice)")

@@ -104,11 +104,17 @@ extension ClusterFile {
   /// Refuses a change from `old` that cannot be made, or with which the cluster could not start; blocks.
   ///
   /// Settings that have not changed are not checked, so that an invalid one does not prevent the change of another.
-  /// `byProgram` means that the change comes from a Swift program that embeds the cluster.
-  package func checkChange(from old: ClusterFile, in directory: String, byProgram: Bool = false) throws(ControlError) {
+  /// `byProgram` means that the change comes from a Swift program that embeds the cluster. `formatLevel` is that
+  /// of the running cluster.
+  package func checkChange(
+    from old: ClusterFile, in directory: String, byProgram: Bool = false, formatLevel: Int? = nil
+  ) throws(ControlError) {
     let changed = ClusterSetting.all.filter { $0.json(self) != $0.json(old) }
     for setting in changed {
       if let feature = setting.feature, setting.json(self) != nil { try require(feature) }
+      if setting.formatLevel > FormatLevel.previous, setting.json(self) != nil {
+        try old.require(levelOf: setting, running: formatLevel, in: directory)
+      }
       let obstacle: String? =
         switch setting.effect {
         case .creation where old.isBegun != true: "can only be chosen for a new cluster; restore a backup into one"
@@ -132,6 +138,22 @@ extension ClusterFile {
       throw ControlError("spare storage nodes can only be added, and only to a cluster without remote storage")
     }
     try checkBackupChange(from: old, in: directory)
+  }
+  /// Throws if the cluster can still return to a release that does not know a setting; blocks.
+  ///
+  /// - Parameter running: The format level of the running cluster, or nil if the cluster is stopped.
+  private func require(levelOf setting: ClusterSetting, running: Int?, in directory: String) throws(ControlError) {
+    var level: Int? = isBegun == true ? FormatLevel.supported : running
+    if nodes == nil, storage == nil {
+      do { level = try FileMetadataStore(directory: directory).load()?.formatLevel ?? level } catch {
+        throw ControlError("\(error)")
+      }
+    }
+    let name: String = "the setting \"\(setting.name)\""
+    guard let level else {
+      throw ControlError("\(name) depends on the format level, which only the running cluster knows; start it first")
+    }
+    if level < setting.formatLevel { throw ControlError(FormatLevel.refusal(of: name, needing: setting.formatLevel)) }
   }
   /// Applies settings to a configuration, except those that an embedding Swift program supplies itself; may block.
   package func apply(_ settings: [ClusterSetting], to configuration: inout ClusterConfiguration) throws(ControlError) {

@@ -372,6 +372,9 @@ public struct ClusterFile: Sendable, Hashable {
     volume.nodes.pageSize = pageSize ?? Storage.defaultNodes.pageSize
     volume.owner = (identifier, engine, zones)
     volume.encryption = try keyring(in: directory)
+    if let network = try ManagedNetwork.load(from: directory) {
+      volume.volume.formatLevel = min(network.formatLevel ?? FormatLevel.previous, FormatLevel.supported)
+    }
     return volume
   }
 }

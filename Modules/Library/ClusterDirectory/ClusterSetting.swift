@@ -62,8 +62,6 @@ package struct ClusterSetting: Sendable {
   package let scope: Scope
   package let effect: Effect
   package let copy: Copy
-  /// The first release that accepts the key, as the changelog numbers it; 0.1.0 means that every release does.
-  package let firstRelease: String
   /// The text that is shown to users in place of a value if the key is not set.
   package let unset: String
   package let help: String
@@ -71,6 +69,8 @@ package struct ClusterSetting: Sendable {
   /// The feature that the cluster must support before the setting may differ from its default.
   package let feature: Feature?
   /// The format level from which all hosts of a cluster know the setting.
+  ///
+  /// A new setting has a level above `FormatLevel.previous`, so that a rollback never finds it in `cluster.json`.
   package let formatLevel: Int
   let type: Any.Type
   let isRequired: Bool
@@ -87,7 +87,7 @@ package struct ClusterSetting: Sendable {
   /// Declares a setting; if `property` is nil, the value is kept in `ClusterFile.otherSettings`.
   package init<Value: Codable & Sendable>(
     _ name: String, _ property: WritableKeyPath<ClusterFile, Value?>?, _ scope: Scope,
-    _ effect: Effect, copy: Copy, since firstRelease: String, default unset: String = "none", _ help: String,
+    _ effect: Effect, copy: Copy, default unset: String = "none", _ help: String,
     values: Values = .any, needs feature: Feature? = nil, formatLevel: Int = 1,
     parse: (@Sendable (String, ClusterFile) throws -> Value)? = nil,
     apply: @escaping @Sendable (Value?, inout ClusterConfiguration) throws -> Void = { _, _ in }
@@ -100,7 +100,6 @@ package struct ClusterSetting: Sendable {
     self.scope = scope
     self.effect = effect
     self.copy = copy
-    self.firstRelease = firstRelease
     self.unset = unset
     self.help = help
     self.values = values

@@ -43,6 +43,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var proxyIdlePercent: Int?
   /// Whether the endpoints lead to the primary while the cluster is a secondary; nil means true.
   package var forwardsWrites: Bool?
+  /// The format level of a new volume, or nil if the service can still return to the previous release.
+  package var formatLevel: Int?
   /// The API service, if it spans several machines.
   ///
   /// The cluster then does not listen on the addresses itself. The service's *gateways* do, and forward to the hosts.

@@ -24,13 +24,15 @@ extension BackupSource {
   ///   - lost: Commits after `point` that the backup lacks (see `LostCommitFiles`).
   ///   - isRecovery: Whether the original is lost. Known damage then causes only a warning, because the intact pages of
   ///     the latest commit are better than none. A replacement from the destination alone is always a recovery.
+  ///   - formatLevel: The highest format level that the new volume may get.
   ///   - base: The configuration of a Swift program, which may supply the storage and the policy.
   /// - Returns: The new volume's origin. If the backup destination refused the hold and the cluster was created without
   ///   one, `rejection` is the destination's error.
   package func makeCluster(
     _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool,
     storage: StorageAddress? = nil, expires: UInt64 = .max, replacing replaced: BackupDefinition? = nil,
-    adding lost: LostCommitFiles? = nil, isRecovery: Bool = false, over base: ClusterConfiguration? = nil
+    adding lost: LostCommitFiles? = nil, isRecovery: Bool = false, formatLevel: Int = FormatLevel.supported,
+    over base: ClusterConfiguration? = nil
   ) throws -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
     var new = described
     new.isBegun = nil
@@ -61,7 +63,7 @@ extension BackupSource {
       shared = try (storage ?? new.storage.map { try StorageAddress($0) }).map {
         try SharedDirectory.takeEmpty($0, for: target.staging, volume.replication)
       }
-      volume.place = shared?.place ?? volume.place
+      (volume.place, volume.volume.formatLevel) = (shared?.place ?? volume.place, formatLevel)
       let owner = "\(new.identifier) in \(target.path)"
       var held = try wait {
         try await history.readableOrigin(

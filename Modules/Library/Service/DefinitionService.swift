@@ -128,9 +128,7 @@ final class DefinitionService: ClusterFeature {
     guard deployment.host != nil, formatLevel > FormatLevel.first,
       await cluster.status().formatLevel ?? FormatLevel.first < formatLevel
     else { return }
-    throw ManagementError(
-      .refused,
-      "\(feature) needs format level \(formatLevel); upgrade all machines, and run `borealis upgrade finish DIRECTORY`")
+    throw ManagementError(.refused, FormatLevel.refusal(of: feature, needing: formatLevel))
   }
   func snapshot() async -> DefinitionStore.Snapshot { await onThread { [store] in store.snapshot } }
 

@@ -70,11 +70,12 @@ struct SettingsService: ClusterFeature {
   private func store(_ values: [String: String], isChecked: Bool = true) async throws {
     try await definition.serialized {
       let old = await definition.snapshot().accepted
+      let level: Int? = await definition.cluster.status().formatLevel
       do {
         let new = try await onThread(throwing: {
           var new = old
           for (name, json) in values.sorted(by: <) { try new.assign(name, json: json) }
-          try new.checkChange(from: old, in: definition.store.directory)
+          try new.checkChange(from: old, in: definition.store.directory, formatLevel: level)
           return new
         })
         try await runTrial(new, replacing: old, naming: values.keys.sorted(), isChecked: isChecked)

@@ -72,7 +72,8 @@ package struct ServiceCheck: Sendable {
     return Report(
       findings: findings.sorted { $0.severity > $1.severity },
       summary: "the service has \(clusters) cluster\(clusters == 1 ? "" : "s")\(machines)"
-        + supervisor.backupsInFormerDestinations.map { "; " + $0 }.joined(),
+        + supervisor.backupsInFormerDestinations.map { "; " + $0 }.joined()
+        + (supervisor.awaitsFinish(catalog) ? "; " + RollingUpgrade.adviceToFinish(in: supervisor.layout.path) : ""),
       comparedClusters: catalog.clusters.compactMap { compared($0, in: catalog) })
   }
   private func compared(_ cluster: ClusterRecord, in catalog: Catalog) -> ComparedCluster? {
@@ -121,6 +122,9 @@ extension ServiceCheck {
       let request: ControlRequest = try decode(line)
       if let id = request.arguments["keys"].flatMap({ UInt64($0) }) {
         return [StoredJSON.encode(ControlReply.done(StoredJSON.encode(try supervisor.answer(keyReport: id))))]
+      }
+      if request.arguments["finish"] != nil {
+        return [StoredJSON.encode(ControlReply.done(StoredJSON.encode(UpgradeFinish.Reply(supervisor))))]
       }
       if let transfer = request.arguments["transfer"] {
         return [

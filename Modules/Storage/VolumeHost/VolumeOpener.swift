@@ -38,9 +38,9 @@ struct VolumeOpener: Sendable {
       volume: access.volume, epoch: .zero, pageSize: pageSize, extentPages: options.extentPages,
       groupPages: groupPages, policy: policy.name, allocationLimit: options.allocationLimit)
     metadata.isBeingCreated = true
-    // A new volume gets this release's highest format level, unless the transport knows the cluster's level. Such a
+    // A new volume gets the format level of its options, unless the transport knows the cluster's level. Such a
     // transport reaches storage nodes on other machines, which may run an earlier release without the newest formats.
-    if access.transport.activeFormatLevel == nil { metadata.formatLevel = FormatLevel.supported }
+    if access.transport.activeFormatLevel == nil { metadata.formatLevel = options.formatLevel }
     let epoch: VolumeEpoch
     let first: GroupConfiguration
     do {

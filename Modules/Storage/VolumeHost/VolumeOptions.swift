@@ -1,6 +1,7 @@
 import BorealisCore
 import BorealisReplicationPolicy
 import BorealisVolume
+import BorealisWire
 
 /// The options of a volume.
 ///
@@ -39,6 +40,8 @@ public struct VolumeOptions: Sendable {
   package var gate: CommitGate?
   /// The number of deltas of a cached page after which the writer logs an image of it, or 0 for no limit.
   package var deltasPerImage: UInt8 = 200
+  /// The format level of a new volume, unless its storage machines support only a lower one.
+  package var formatLevel: Int = FormatLevel.supported
 
   /// Creates the default options, with protection groups of 10 GiB.
   ///

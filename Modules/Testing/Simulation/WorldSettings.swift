@@ -10,7 +10,7 @@ package struct WorldSettings: Sendable {
   /// Whether the features and limits are those of a PostgreSQL cluster; only the volume's size and the times differ.
   package var hasProductionSettings: Bool = false
   /// The cluster's format level, which decides the features that the seed can enable.
-  package var formatLevel: Int = FormatLevel.supported
+  package var formatLevel: Int = 4
   /// The names of the members of `WorldFault.all` that are injected.
   package var faults: [String] = []
   /// The limits of writers and readers.
@@ -152,7 +152,8 @@ extension SimulationOptions {
   }
 
   private mutating func drawFeatures(_ world: inout WorldSettings) {
-    let level: Int = pick("level", Array(FormatLevel.first...FormatLevel.supported) + [4, 4, 4, 4])
+    // Level 5 adds no format of a volume.
+    let level: Int = pick("level", [1, 2, 3, 4, 4, 4, 4, 4])
     world.formatLevel = level
     compressesImages =
       Format.recordHeader.allows(RecordHeader.versionCompressed, at: level) && has("compression", 2, in: 3)

@@ -110,6 +110,11 @@ def levels(fleet: Fleet) -> None:
         machine.lose()
     for path in files["idle0"] + files["orders"]:
         path.write_text(json.dumps(json.loads(path.read_text()) | {"format": highest - 1}))
+    for path in fleet.work.glob("?/s/replicas/*"):
+        replica = json.loads(path.read_text())
+        catalog = json.loads(replica["files"]["catalog.json"]) | {"format": 1, "formatLevel": None}
+        replica["files"]["catalog.json"] = json.dumps(catalog)
+        path.write_text(json.dumps(replica))
     for name in "ac":
         fleet.machines[name].boot()
     fleet.route()

@@ -27,20 +27,6 @@ import Testing
     }
     return table(["Setting", "Default", "A change applies", "Shared by", "Kept by", "Meaning"], rows)
   }
-  /// The settings that each release has added since 0.2.0, which is the earliest target of a downgrade.
-  static func downgrades(_ all: [ClusterSetting]) -> String {
-    func numbers(_ release: String) -> [Int] { release.split(separator: ".").compactMap { Int($0) } }
-    func precedes(_ one: String, _ other: String) -> Bool { numbers(one).lexicographicallyPrecedes(numbers(other)) }
-    func canChange(_ setting: ClusterSetting) -> Bool { setting.effect == .live || setting.effect == .restart }
-    func cell(_ settings: [ClusterSetting]) -> String { settings.map { "`\($0.name)`" }.joined(separator: ", ") }
-    let releases: [String] = Set(all.map(\.firstRelease)).sorted(by: precedes)
-    var rows: [[String]] = []
-    for release in releases where precedes("0.2.0", release) {
-      let added = all.filter { $0.firstRelease == release }
-      rows.append([release, cell(added.filter(canChange)), cell(added.filter { !canChange($0) })])
-    }
-    return table(["Added in", "Settings to reset", "Settings that `borealis set` cannot reset"], rows)
-  }
   static func events() -> String {
     let rows = EventType.allCases.map { type in
       let levels = type.definition.levels.map(\.rawValue).joined(separator: " or ")
@@ -102,18 +88,9 @@ import Testing
   @Test func theReferenceHasEverySetting() throws {
     try expect("Reference/ClusterFile.md", has: Self.settings(ClusterSetting.builtIn))
   }
-  @Test func theStepsOfADowngradeHaveEveryLaterSetting() throws {
-    try expect("Operating/Upgrades.md", has: Self.downgrades(ClusterSetting.builtIn))
-  }
-  /// A release gains no settings, so a new setting must name the version of this build.
-  @Test func newSettingsNameTheNextRelease() {
-    let next = String(ProcessStatus.currentRelease.prefix { $0 != "+" })
-    var counts: [String: Int] = [:]
-    for setting in ClusterSetting.builtIn where setting.firstRelease != next {
-      counts[setting.firstRelease, default: 0] += 1
-    }
-    let released: [String: Int] = ["0.1.0": 11, "0.2.0": 11, "0.3.0": 16, "0.4.0": 9]
-    #expect(counts == released)
+  /// The previous release refuses a `cluster.json` with an unknown key, so a rollback must never find one.
+  @Test func newSettingsWaitForTheNextFormatLevel() {
+    #expect(ClusterSetting.builtIn.count { $0.formatLevel <= FormatLevel.previous } == 50)
   }
   @Test func theReferenceHasEveryEvent() throws {
     try expect("Reference/StatusEventsMetrics.md", has: Self.events())

@@ -12,8 +12,8 @@ import Testing
 
   @Test func oneDeclarationReachesEverything() async throws {
     let setting = ClusterSetting(
-      "spareLimit", nil, .region, .restart, copy: .restore, since: "0.10.0", default: "0", "An example.",
-      values: .range(1...9),
+      "spareLimit", nil, .region, .restart, copy: .restore, default: "0", "An example.",
+      values: .range(1...9), formatLevel: FormatLevel.supported,
       apply: { (limit: Int?, cluster) in if let limit { cluster.storage.spares = limit } })
     PluginRegistry.state.withLock { $0.settings = [setting] }
     var file = Self.plain
@@ -43,7 +43,29 @@ import Testing
     let differences = backup.differences(of: Self.plain, isReplacement: false)
     #expect(differences.contains("The setting spareLimit has the default; the original had 7."))
     #expect(GeneratedPages.settings(ClusterSetting.all).contains("| `spareLimit` | 0 | At a restart | All hosts |"))
-    #expect(GeneratedPages.downgrades(ClusterSetting.all).hasSuffix("| 0.10.0 | `spareLimit` |  |\n"))
+    // The refusal until the upgrade is finished, for a stopped cluster and for a running one on other machines.
+    func refusal(_ old: ClusterFile, in directory: String, running: Int? = nil) -> String {
+      var new = old
+      new[stored: "spareLimit"] = 7
+      do { try new.checkChange(from: old, in: directory, formatLevel: running) } catch { return "\(error)" }
+      return ""
+    }
+    try withTemporaryDirectory { directory in
+      var old = Self.plain
+      let store = FileMetadataStore(directory: directory)
+      var metadata = VolumeMetadata(
+        volume: VolumeID(1), epoch: .zero, pageSize: 8192, extentPages: 1, groupPages: 1, policy: "single",
+        allocationLimit: 1)
+      (old.isBegun, metadata.formatLevel) = (nil, FormatLevel.previous)
+      try store.create(metadata)
+      #expect(refusal(old, in: directory).contains("`borealis upgrade finish DIRECTORY`"))
+      _ = try store.change(.raise(formatLevel: FormatLevel.supported))
+      #expect(refusal(old, in: directory) == "")
+      old.nodes = ["127.0.0.1:1"]
+      #expect(refusal(old, in: directory).contains("start it first"))
+      #expect(refusal(old, in: directory, running: FormatLevel.previous).contains("upgrade finish"))
+      #expect(refusal(old, in: directory, running: FormatLevel.supported) == "")
+    }
   }
 
   @Test(arguments: [

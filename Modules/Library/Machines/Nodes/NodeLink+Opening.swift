@@ -149,8 +149,8 @@ extension NodeLink {
       roster = membership.roster
       if roster.metadata != nil { break }
     }
-    // A new volume starts at the highest format level that all its machines support.
-    let level = commonFormatLevel
+    // A new volume starts at the highest format level that all its machines support, and that its service allows.
+    let level: Int = min(commonFormatLevel, storage.volume.formatLevel)
     if roster.volume == proposed, level > FormatLevel.first { try raiseFormatLevel(of: roster.volume, to: level) }
     return roster
   }

@@ -163,9 +163,6 @@ final class Replicator: Sendable {
     try? runJobs(&machine)
   }
   private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {
-    // The connections between Regions stay at format level 1 for volumes up to level 4. Those levels change no message
-    // between Regions, and raising the level of the connections would disconnect Regions of release 0.2.0.
-    if volume.metadata.formatLevel > 4 { rpc.transport.raiseFormatLevel(to: volume.metadata.formatLevel) }
     let replicated = ReplicatedVolume(volume) { [self] epoch in
       // This closure runs before the pages become inconsistent. It returns true if the volume must also be reopened,
       // because readers of other hosts may be following this epoch (see `shareWithOtherHosts`).

@@ -167,17 +167,28 @@ package struct RollingUpgrade {
     let others = processes.filter { $0.release != target }.map(\.title)
     guard others.isEmpty else { return " These processes run another release: \(others.joined(separator: ", "))." }
     guard (status.formatLevel ?? FormatLevel.first) < processes.map(\.highestFormatLevel).min() ?? 0 else { return "" }
-    return " All machines are upgraded. When you no longer need to roll back, run "
-      + "`borealis upgrade finish \(ShellWord.quoted(directory))`."
+    return " All machines are upgraded, so \(Self.adviceToFinish(in: directory))."
   }
 
   // MARK: Finishing
 
+  /// The advice of `borealis check` for a cluster or a service that only waits for the end of its upgrade.
+  package static func adviceToFinish(in directory: String) -> String {
+    "when you no longer need to roll back, run `borealis upgrade finish \(ShellWord.quoted(directory))`"
+  }
   /// Raises the format level to the highest one of this release, and returns a summary.
   package static func finish(in directory: String, file: ClusterFile) throws -> String {
     try refuseObsoleteProcesses(in: directory)
     guard file.nodes != nil else {
-      _ = try ControlClient(directory: directory).perform(SecurityOperation.raiseFormatLevel)
+      let client: ControlClient = try ControlClient(directory: directory)
+      var release: String?
+      try client.ask(ControlRequest(.status), within: 60) {
+        if case .status(let status) = $0 { release = status.release }
+      }
+      guard release == ProcessStatus.currentRelease else {
+        throw ControlError("the cluster runs another release than the installed one; restart it, and try again")
+      }
+      _ = try client.perform(SecurityOperation.raiseFormatLevel)
       return "The cluster runs at format level \(FormatLevel.supported). Earlier releases can no longer open it."
     }
     let (check, level) = (try MaintenanceCheck(observing: directory), FormatLevel.supported)

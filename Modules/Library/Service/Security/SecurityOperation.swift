@@ -36,4 +36,8 @@ package enum SecurityOperation {
   }
   /// Raises the format level of a cluster whose storage nodes run in its own process.
   package static let raiseFormatLevel = ManagementOperation("raise-format-level")
+  /// Raises the format level, but not above `level`.
+  package static func raiseFormatLevel(to level: Int) -> ManagementOperation {
+    ManagementOperation(raiseFormatLevel.name, arguments: ["level": "\(level)"])
+  }
 }

@@ -138,8 +138,9 @@ final class SecurityService: ClusterFeature {
       return [:]
     }
     hooks.operations[SecurityOperation.listNodeKeys.name] = { _, _ in ["keys": try await encrypted().nodeKeys()] }
-    hooks.operations[SecurityOperation.raiseFormatLevel.name] = { _, cluster in
-      try await onThread(throwing: { try cluster.raiseFormatLevel() })
+    hooks.operations[SecurityOperation.raiseFormatLevel.name] = { arguments, cluster in
+      let level: Int = min(arguments["level"].flatMap { Int($0) } ?? .max, FormatLevel.supported)
+      try await onThread(throwing: { try cluster.raiseFormatLevel(to: level) })
       return [:]
     }
   }

@@ -138,6 +138,12 @@ struct HealthCheckCommand: ParsableCommand {
     }
     if let regions = seen.global?.regions.count { parts.append("\(regions) Region\(regions == 1 ? "" : "s")") }
     if let latest = status.backup?.latest { parts.append("restorable to \(utc(latest))") }
+    let supported: Int = (status.processes ?? []).map(\.highestFormatLevel).reduce(FormatLevel.supported, min)
+    if !isPaused, status.release == ProcessStatus.currentRelease, supported == FormatLevel.supported,
+      status.formatLevel ?? supported < supported, !ControlClient.isManaged(directory)
+    {
+      parts.append(RollingUpgrade.adviceToFinish(in: directory))
+    }
     return parts.joined(separator: "; ")
   }
 

@@ -191,13 +191,16 @@ struct UpgradeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Raise the format level, which enables new features and prevents a rollback.",
       discussion: """
-        The command is refused while a machine is unreachable or a process runs an older release. In a service on \
-        several machines, it applies to all clusters, and a stopped or paused one gets the level at its next start.
+        The command is refused while a machine is unreachable or a process runs an older release. In a service, it \
+        applies to all clusters, and a stopped or paused one gets the level at its next start.
         """)
-    @Argument(help: "The directory of any running host, or of any machine of a service.") var directory: String
+    @Argument(help: "The directory of a running cluster, host or service.") var directory: String
 
     func run() throws {
-      if let service = try LeaderClient(directory: directory) { return print(try service.finishUpgrade()) }
+      if ServiceCheck.isService(directory) { return print(try UpgradeFinish.run(in: directory)) }
+      guard !ControlClient.isManaged(directory) else {
+        throw ControlError("the cluster in \(directory) belongs to a service; specify the directory of that service")
+      }
       print(try RollingUpgrade.finish(in: directory, file: try clusterFile(in: directory)))
     }
   }

@@ -19,7 +19,7 @@ public struct Catalog: Codable, Equatable, Sendable {
   var storedProxies: [ProxyRecord]?
   var storedDeployments: [BlueGreenRecord]?
   var storedMachines: [MachineRecord]?
-  /// The format level to which the machines raise every volume that they open, or nil if no upgrade was finished.
+  /// The format level to which the service raises every volume that it opens, or nil if each keeps its own.
   var formatLevel: Int?
   /// What the services of other Regions have last reported, by Region.
   var peers: [String: PeerRecord]?

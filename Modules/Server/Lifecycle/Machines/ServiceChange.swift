@@ -30,7 +30,7 @@ extension FleetDriver {
     switch change {
     case .changeLimitedKeys(let change, let caller): return try changeLimitedKeys(change, caller: caller)
     case .awaitFiles: return areFilesInEffect ? [] : ["the machines"]
-    case .finishUpgrade: return try finishUpgrade()
+    case .finishUpgrade: return try supervisor.finishUpgrade()
     case .transfer(let request): return [StoredJSON.encode(supervisor.answer(transfer: request))]
     case .moveVolume(let cluster, let source, let target):
       var begun: (cluster: ClusterRecord, target: String)?

@@ -55,7 +55,8 @@ extension StepRunner {
     let work: String =
       platform.plantedBug == .restoreIntoView ? directory : "\(supervisor.layout.path)/restores/\(record.id)"
     defer { Files.removeAll(work) }
-    try found.createVolume(file, in: work, isCopied: isCopied, isRecovery: placement.isLost)
+    try found.createVolume(
+      file, in: work, isCopied: isCopied, isRecovery: placement.isLost, formatLevel: catalog.activeFormatLevel)
     supervisor.views?.remove(record.id)
     try update { current in
       current.placement?.isNew = false

@@ -28,7 +28,8 @@ protocol ServiceBackups {
 /// A commit in a backup, from which the volume of a cluster on several machines can be created.
 protocol RestorableCommit {
   /// Creates the volume that `file` describes; `directory` must be empty, and must be named after the cluster's ID.
-  func createVolume(_ file: ClusterFile, in directory: String, isCopied: Bool, isRecovery: Bool) throws
+  func createVolume(_ file: ClusterFile, in directory: String, isCopied: Bool, isRecovery: Bool, formatLevel: Int)
+    throws
 }
 
 struct ArchivedCommit: RestorableCommit {
@@ -36,13 +37,16 @@ struct ArchivedCommit: RestorableCommit {
   /// The resource ID of the cluster that gets the volume.
   let cluster: String
 
-  func createVolume(_ file: ClusterFile, in directory: String, isCopied: Bool, isRecovery: Bool) throws {
+  func createVolume(_ file: ClusterFile, in directory: String, isCopied: Bool, isRecovery: Bool, formatLevel: Int)
+    throws
+  {
     // An interrupted attempt may have left holds on the source backup, for a volume that has now been discarded. They
     // are released unless this call restores a lost volume.
     for hold in try found.source.summary().holds where hold.owner.hasSuffix("/" + cluster) && !isRecovery {
       found.source.release(hold: hold.name)
     }
-    _ = try found.source.makeCluster(file, in: directory, at: found.point, isCopied: isCopied, isRecovery: isRecovery)
+    _ = try found.source.makeCluster(
+      file, in: directory, at: found.point, isCopied: isCopied, isRecovery: isRecovery, formatLevel: formatLevel)
   }
 }
 

@@ -32,15 +32,18 @@ final class CatalogStore: Sendable {
   init(_ layout: ServiceDirectory, _ options: LifecycleService.Options, _ fleet: Fleet? = nil) throws(LifecycleError) {
     self.fleet = fleet
     let (path, folder) = (layout.path + "/catalog.json", SecretFolder(layout.path))
+    // A new service starts at the highest format level, unless one of its machines might not support that.
+    let hasOtherRelease: Bool =
+      fleet?.reports.recent().contains { $0.report.release != ProcessStatus.currentRelease } == true
     var found: (catalog: Catalog, backup: CatalogBackup, warnings: [String])
     do {
       let continuesService: Bool = try fleet?.installReplica() == true && platform.plantedBug != .awaitDestination
       do {
         if fleet?.hasReplica == false { try fleet?.checkIsShared(layout.catalogArchive()) }
-        found = try Self.open(path, layout, options, readsBackup: !continuesService)
+        found = try Self.open(path, layout, options, readsBackup: !continuesService, hasOtherRelease: hasOtherRelease)
       } catch let outdated as CatalogBackup.Outdated {
         try fleet?.replaceReplica(after: outdated)
-        found = try Self.open(path, layout, options, readsBackup: true)
+        found = try Self.open(path, layout, options, readsBackup: true, hasOtherRelease: hasOtherRelease)
       }
       if let fleet, fleet.isEtcdNew, !found.catalog.machines.isEmpty {
         found.warnings += [fleet.removeAbsentEtcdMembers()].compactMap(\.self)
@@ -73,7 +76,8 @@ final class CatalogStore: Sendable {
     if let problem = hosts?.update(current) { throw LifecycleError(.unavailable, nil, problem) }
   }
   private static func open(
-    _ path: String, _ layout: ServiceDirectory, _ options: LifecycleService.Options, readsBackup: Bool
+    _ path: String, _ layout: ServiceDirectory, _ options: LifecycleService.Options, readsBackup: Bool,
+    hasOtherRelease: Bool
   ) throws
     -> (catalog: Catalog, backup: CatalogBackup, warnings: [String])
   {
@@ -87,7 +91,10 @@ final class CatalogStore: Sendable {
       guard let text = try folder.text(of: path, bytesMax: 1 << 30) else {
         throw ControlError("cannot read \(path); check its owner and permissions")
       }
-      local = try StoredJSON.decode(text, at: path, advice: "move it away, so that its backup is restored") as Catalog
+      local =
+        try StoredJSON.decode(
+          text, at: path, advice: "move it away, so that its backup is restored", highestFormat: Catalog.highestFormat)
+        as Catalog
     }
     let (backup, newer) = try CatalogBackup.open(layout, options, local: local, reads: readsBackup)
     if var local, newer == nil {
@@ -96,7 +103,8 @@ final class CatalogStore: Sendable {
     }
     try layout.prepare(options, restoring: local == nil ? newer?.files ?? [:] : [:])
     if let local { try folder.write(text(of: local), to: path + ".outdated") }
-    let (catalog, warnings) = newer?.restored(from: backup.address, replacesFile: local != nil) ?? (Catalog(), [])
+    var (catalog, warnings) = newer?.restored(from: backup.address, replacesFile: local != nil) ?? (Catalog(), [])
+    if newer == nil, !hasOtherRelease { catalog.raiseFormatLevel() }
     try folder.write(text(of: catalog), to: path)
     return (catalog, backup, warnings)
   }
@@ -119,6 +127,7 @@ final class CatalogStore: Sendable {
       var after = before
       let value = try body(&after)
       guard after != before else { return value }
+      try after.checkFormatLevel(of: ClusterSetting.all)
       after.revision = (before.revision ?? 0) + 1
       let text = try encoder.withLock { [after] in try $0.text(of: after) }
       if isLimited, text.utf8.count > Self.bytesMax, try text.utf8.count > Self.text(of: before).utf8.count + 64 {

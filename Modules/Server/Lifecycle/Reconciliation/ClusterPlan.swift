@@ -25,6 +25,8 @@ enum ClusterStep: Equatable, Sendable {
   case forgetRegion(String)
   /// Tells the cluster what has changed in `network.json`, such as its DNS names and its storage limit.
   case setNames
+  /// Gives a volume the service's format level; on several machines, the agents do that.
+  case raiseFormatLevel(Int)
   /// Records the running engine version in the catalog, after a backtrack or a restore has undone a major upgrade.
   case recordVersion(String)
   case addInstance(InstanceRecord)
@@ -64,7 +66,7 @@ enum ClusterStep: Equatable, Sendable {
     case .set(let subject, _): subject
     case .forgetRegion: .regions
     case .finishImport: .source
-    case .setNames, .recordVersion: .settings
+    case .setNames, .raiseFormatLevel, .recordVersion: .settings
     case .addInstance(let instance), .modifyInstance(let instance, _): .instance(instance.id)
     case .removeInstance(let id), .confirmInstance(let id), .forgetInstance(let id): .instance(id)
     case .setEndpoint(let id, _, _), .removeEndpoint(let id), .forgetEndpoint(let id): .endpoint(id)
@@ -180,6 +182,9 @@ struct ClusterPlan {
     steps += deploymentSteps
     if record.pendingPassword != nil { steps.append(.setPassword) }
     steps += snapshots
+    if record.placement == nil, let level = target.formatLevel, status.formatLevel ?? level < level {
+      steps.append(.raiseFormatLevel(level))
+    }
     for subject: ClusterStep.Subject in [.parameters, .settings, .proxy] {
       if let values = changes[subject] { steps.append(.set(subject, values)) }
     }

@@ -29,6 +29,8 @@ struct ClusterTarget: Equatable, Sendable {
   private let storageLimit: UInt64?
   /// The machines and the hosts, if the service has several machines.
   private let service: ManagedNetwork.Service?
+  /// The format level that the volume must have, or nil if it keeps its own.
+  let formatLevel: Int?
   /// The path of the service's access keys relative to the cluster directory, or nil without IAM authentication.
   var iamCredentials: String? { record.acceptsIAMTokens == true ? "../../credentials" : nil }
 
@@ -47,7 +49,7 @@ struct ClusterTarget: Equatable, Sendable {
     // An imported database admits no other machine until its roles have been checked.
     let isUnchecked: Bool = record.imported != nil && record.phase != .created
     allow = service == nil ? catalog.allowedNetworks(of: record).map { isUnchecked ? [] : $0 + standby } : []
-    isPaused = catalog.isPaused(record)
+    (isPaused, formatLevel) = (catalog.isPaused(record), catalog.formatLevel)
     storageLimit = record.storageLimit ?? catalog.storageLimit
     let hasClients = !record.needsCleaning && record.instances.contains { !$0.isDeleting }
     let proxies = catalog.proxies.filter { $0.cluster == record.id }
@@ -102,7 +104,7 @@ struct ClusterTarget: Equatable, Sendable {
     network.storageLimit = storageLimit
     network.proxyIdlePercent = proxyIdlePercent
     network.forwardsWrites = record.forwardsWrites == false ? false : nil
-    network.service = service
+    (network.service, network.formatLevel) = (service, formatLevel)
     network.identifiers = Dictionary(record.instanceIdentifiers.map { ("\($0.host)", $0.identifier) }) { one, _ in one }
     network.dnsNames = dnsNames
     network.clusterIdentifier = iamCredentials == nil ? nil : record.identifier

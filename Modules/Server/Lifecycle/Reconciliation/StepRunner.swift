@@ -33,6 +33,7 @@ struct StepRunner {
       try target.network.save(in: directory)
       // A failure can be ignored, because the operation only makes the cluster read the saved file sooner.
       _ = try? process.perform(ManagedOperation.names)
+    case .raiseFormatLevel(let level): try process.perform(SecurityOperation.raiseFormatLevel(to: level))
     case .recordVersion(let version): try update { $0.engineVersion = version }
     case .addInstance(let instance):
       try target.network.save(in: directory)
@@ -108,7 +109,9 @@ struct StepRunner {
       let file = target.newFile(replication: supervisor.options.replication)
       if let origin = record.startingPoint {
         let (source, point) = try resolve(origin)
-        _ = try source.makeCluster(file, in: directory, at: point, isCopied: origin.isCopied)
+        _ = try source.makeCluster(
+          file, in: directory, at: point, isCopied: origin.isCopied,
+          formatLevel: supervisor.store.current.activeFormatLevel)
         postCreation(from: origin)
       } else {
         try ClusterDirectory.prepare(directory)

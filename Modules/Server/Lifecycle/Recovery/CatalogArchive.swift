@@ -21,7 +21,8 @@ struct CatalogArchive: Sendable {
     let newest = Dictionary(try copies(of: service).map { (Files.parent(of: $0), $0) }) { $1 }
     return try newest.values.sorted().map { name in
       let text = String(decoding: try call { try await $0.read(name, nil) }, as: UTF8.self)
-      return try StoredJSON.decode(text, at: "\(place.address)/\(name)", advice: "restore it from a copy")
+      return try StoredJSON.decode(
+        text, at: "\(place.address)/\(name)", advice: "restore it from a copy", highestFormat: Catalog.highestFormat)
     }
   }
   /// Returns a prefix that sorts after the names of all copies with an earlier generation or revision.

@@ -29,7 +29,7 @@ struct ServiceIdentity: Codable, Equatable, Sendable {
 /// One version of a catalog as the backup destination stores it.
 ///
 /// If the service has an encryption key, the contents are complete and encrypted. Otherwise they omit all passwords and
-/// keys.
+/// keys. The copy has the same `format` as its catalog.
 struct CatalogCopy: Codable, Sendable {
   struct Contents: Codable, Sendable {
     var catalog: Catalog
@@ -41,7 +41,7 @@ struct CatalogCopy: Codable, Sendable {
   /// The files of the service's directory that an encrypted copy includes.
   static let fileNames = ["credentials", "limited-keys", "authority/ca.key", "authority/ca.crt", "metrics-token"]
 
-  private var format = 1
+  private let format: Int
   let service: ServiceIdentity
   let revision: UInt64
   /// The directory of the service, and the location of this copy, at the time when it was written.
@@ -67,7 +67,7 @@ struct CatalogCopy: Codable, Sendable {
   init(of catalog: Catalog, _ service: ServiceIdentity, in directory: String, location: String, keyring: Keyring?)
     throws
   {
-    (self.service, self.directory, self.location) = (service, directory, location)
+    (format, self.service, self.directory, self.location) = (catalog.format, service, directory, location)
     (revision, machine, process) = (catalog.revision ?? 0, Self.localMachine, getpid())
     guard let keyring else {
       plain = Contents(withoutSecretsOf: catalog)

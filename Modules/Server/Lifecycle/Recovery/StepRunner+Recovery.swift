@@ -98,7 +98,8 @@ extension StepRunner {
     var file = target.newFile(replication: original?.replication ?? supervisor.options.replication)
     file.instances = original?.instances ?? file.instances
     _ = try found.source.makeCluster(
-      target.applied(to: file), in: directory, at: found.point, isCopied: true, isRecovery: true)
+      target.applied(to: file), in: directory, at: found.point, isCopied: true, isRecovery: true,
+      formatLevel: catalog.activeFormatLevel)
     try Files.syncDirectory(of: directory)
     post(
       "The cluster's directory was lost, so the cluster is restored from its backup, whose last commit is from "

@@ -260,7 +260,9 @@
       let leader: SimulatedProcess
       var source: SimulatedImport?
 
-      func createVolume(_ file: ClusterFile, in directory: String, isCopied: Bool, isRecovery: Bool) throws {
+      func createVolume(_ file: ClusterFile, in directory: String, isCopied: Bool, isRecovery: Bool, formatLevel: Int)
+        throws
+      {
         try leader.useDestination(for: 200...3000)
         try leader.writing { try RestoreTarget.checkIsEmpty(directory) }
         if leader.isAlive { source?.isHeld = true }
