@@ -30,7 +30,7 @@ import Testing
       let serves = ["available", "paused"].contains($0.state)
       let isLocked = error.state == "55P03"
       // role == "writer"
-      let fine = instance.knownState == .paused && name == "writer"
+      let fine = instance.state == .paused && name == "writer"
       """
     #expect(TidyRules.stateLiterals(SourceText(path: "Modules/X.swift", text: code)).map(\.line) == [1, 2, 3])
     #expect(TidyRules.stateLiterals(SourceText(path: "Examples/X.swift", text: code)).isEmpty)

@@ -42,7 +42,7 @@ enum TidyRules {
       guard words.contains("state") || words.contains("role"), file.lines[number - 1].contains(comparison) else {
         return nil
       }
-      let message: String = "a role or a state is compared with a literal: use `isWriter`, `knownState` or the like"
+      let message: String = "a role or a state is compared with a literal: use `isWriter` or a case such as `.paused`"
       return Violation(path: file.path, line: number, message: message)
     }
   }

@@ -28,7 +28,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var role: String
     /// `available`, `failed`, `changing`, `paused`, or `leaving` if it will be removed when its last client
     /// disconnects.
-    public var state: String
+    public var state: State
     /// The zone that it runs in.
     public var zone: String
     /// The instance class or capacity range, or the current capacity if a custom scaler decides the size.
@@ -349,7 +349,7 @@ extension Cluster {
     return ClusterStatus.Instance(
       identifier: member.identifier.name, role: member.role.rawValue,
       state: member.leavingSince != nil && member.state == .available
-        ? ClusterStatus.Instance.State.leaving.rawValue : member.state.rawValue,
+        ? .leaving : ClusterStatus.Instance.State(rawValue: member.state.rawValue),
       zone: zoneName(member.zone),
       size: BuiltInScalers.name(of: member.scaler) ?? member.capacity.description,
       memoryBytes: member.capacity.memory.value, tier: member.tier.value,

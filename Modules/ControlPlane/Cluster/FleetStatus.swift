@@ -148,8 +148,8 @@ extension ClusterStatus {
     public var isPrimary: Bool
     /// Whether it is the Region that was asked.
     public var isLocal: Bool
-    /// The raw value of its `GlobalStatus.Region.State`.
-    public var state: String
+    /// Its replication state.
+    public var state: State
     /// The replication lag of a secondary in milliseconds; nil if it is unknown.
     public var lagMilliseconds: Double?
     /// Its release; nil if it is unreachable.
@@ -157,7 +157,7 @@ extension ClusterStatus {
     /// A description of its problems; nil if it reports none.
     public var problem: String?
 
-    package init(name: String, isPrimary: Bool, isLocal: Bool, state: String) {
+    package init(name: String, isPrimary: Bool, isLocal: Bool, state: State) {
       (self.name, self.isPrimary, self.isLocal, self.state) = (name, isPrimary, isLocal, state)
     }
   }

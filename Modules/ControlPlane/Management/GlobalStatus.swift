@@ -25,36 +25,12 @@ public enum GlobalRequest: Hashable, Sendable, Codable {
 public struct GlobalStatus: Hashable, Sendable, Codable {
   /// One Region.
   public struct Region: Hashable, Sendable, Codable {
-    /// The replication state of a Region.
-    public enum State: String, Hashable, Sendable, Codable {
-      /// It is the primary, and its writer accepts connections.
-      case writing
-      /// It is the primary, and has no writer at the moment.
-      case changing
-      /// It has not completed its initial copy, so it cannot serve reads or be promoted.
-      case copying
-      /// It is catching up by a page comparison with the primary.
-      case comparing
-      /// It applies the primary's log.
-      case following
-      /// It has a complete earlier state, but is not receiving anything from the primary.
-      case waiting
-      /// It is unreachable from the Region that was asked.
-      case silent
-
-      /// Decodes a state.
-      ///
-      /// A state that only a later release knows is read as `changing`.
-      public init(from decoder: any Decoder) throws {
-        self = State(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .changing
-      }
-    }
     /// Its name.
     public var name: String
     /// The `host:port` address that the Region listens on.
     public var address: String
     /// Its replication state.
-    public var state: State
+    public var state: ClusterStatus.Region.State
     /// The durable LSN of its volume; nil if it is unreachable or has not completed its initial copy.
     ///
     /// A secondary uses the primary's LSNs.
@@ -70,7 +46,7 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
     /// The highest format level that the Region supports; nil whenever `release` is nil.
     public var highestFormatLevel: Int?
 
-    package init(name: String, address: String, state: State) {
+    package init(name: String, address: String, state: ClusterStatus.Region.State) {
       (self.name, self.address, self.state) = (name, address, state)
     }
   }
@@ -112,9 +88,4 @@ public struct RegionChange: Hashable, Sendable, Codable, CustomStringConvertible
   public var description: String {
     "\(to) replaced \(from) as the primary in \(milliseconds) ms. \(loss ?? "No data was lost.")"
   }
-}
-
-extension ClusterStatus.Region {
-  /// The value of `state`, or nil if only a later release knows it.
-  package var knownState: GlobalStatus.Region.State? { GlobalStatus.Region.State(rawValue: state) }
 }

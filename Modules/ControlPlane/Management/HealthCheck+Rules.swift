@@ -259,6 +259,6 @@ extension HealthCheck {
 extension ClusterStatus {
   /// Whether an instance serves clients, or is out of service on purpose.
   fileprivate func isHealthy(_ instance: Instance) -> Bool {
-    instance.servesClients || instance.knownState == .changing && isPaused == true
+    instance.servesClients || instance.state == .changing && isPaused == true
   }
 }

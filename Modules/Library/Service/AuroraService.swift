@@ -40,7 +40,7 @@ final class AuroraService: ClusterFeature {
   /// Plugins/AccessLibrary/topology.c describes its format.
   func publishTopology(of status: ClusterStatus, in network: ManagedNetwork) {
     let remote = definition.deployment.host?.otherInstances ?? []
-    var lines = status.instances.filter { $0.knownState != .failed && $0.knownState != .leaving }.compactMap {
+    var lines = status.instances.filter { $0.state != .failed && $0.state != .leaving }.compactMap {
       instance -> String? in
       guard let identifier = network.identifier(of: instance.identifier) else { return nil }
       // Drivers must never see two writers, or mistake an instance that is still being promoted for the writer.

@@ -9,7 +9,7 @@ extension ClusterStatus {
     regions = global.regions.map { one in
       var region = Region(
         name: one.name, isPrimary: one.name == global.primary, isLocal: one.name == global.region,
-        state: one.state.rawValue)
+        state: one.state)
       region.lagMilliseconds = one.lagMilliseconds
       region.release = one.release
       region.problem = one.trouble

@@ -64,7 +64,7 @@ extension DefinitionService {
     let parameters = snapshot.accepted.engineParameters
     // A paused cluster is not queried, because the query would resume it.
     guard !parameters.isEmpty, let query = engine?.adapter.overriddenParametersQuery,
-      await cluster.status().instances.allSatisfy({ $0.knownState != .paused })
+      await cluster.status().instances.allSatisfy({ $0.state != .paused })
     else {
       return report
     }

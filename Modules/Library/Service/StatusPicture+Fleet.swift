@@ -40,7 +40,7 @@ extension ClusterStatus {
     let rows = regions.map { region in
       [
         region.name + (region.isLocal ? " (this one)" : ""), region.isPrimary ? "primary" : "secondary",
-        region.knownState == .silent ? "UNREACHABLE" : region.state,
+        region.state == .silent ? "UNREACHABLE" : region.state.rawValue,
         region.lagMilliseconds.map { "\(fixed($0, 0)) ms" } ?? "", region.release ?? "unknown",
       ]
     }

@@ -23,7 +23,7 @@ extension ClusterStatus {
         + (isServed ? ["address"] : []) + (hasVersions ? ["version"] : []),
       instances.map { instance in
         [
-          instance.identifier, standbyOf == nil ? instance.role : "standby", instance.state,
+          instance.identifier, standbyOf == nil ? instance.role : "standby", instance.state.rawValue,
           instance.host ?? instance.zone, instance.size,
           "\(instance.tier)",
           "\(instance.connections) of \(instance.connectionsMax)", "\(instance.commits)", "\(instance.queries)",

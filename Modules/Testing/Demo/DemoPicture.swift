@@ -61,7 +61,7 @@ final class DemoPicture {
     var lines = ["  \(title)", ""]
     for zone in cluster.configuration.zones {
       let instances = status.instances.filter { $0.zone == zone }.map {
-        "\($0.identifier) \($0.isAvailable ? $0.role : $0.state.uppercased())"
+        "\($0.identifier) \($0.isAvailable ? $0.role : $0.state.rawValue.uppercased())"
       }
       let nodes = status.nodes.filter { $0.zone == zone }.map { node in
         node.isRunning

@@ -190,7 +190,7 @@ import Testing
     #expect(atStart == "backup-unverified")
   }
   @Test func aSecondaryRegionNeedsTheWriterOfThePrimary() throws {
-    func secondary(_ primary: GlobalStatus.Region.State) throws -> String {
+    func secondary(_ primary: ClusterStatus.Region.State) throws -> String {
       try reasons { seen in
         seen.status.instances.removeFirst()
         seen.global?.region = "us"

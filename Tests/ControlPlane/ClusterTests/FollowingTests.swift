@@ -42,7 +42,9 @@ struct FollowingTests {
         quick
       })
   }
-  private func states(_ cluster: Cluster) async -> Set<String> { Set(await cluster.status().instances.map(\.state)) }
+  private func states(_ cluster: Cluster) async -> Set<String> {
+    Set(await cluster.status().instances.map(\.state.rawValue))
+  }
 
   @Test("fifteen readers follow several at a time, a second failover waits for none, and endpoints lead to none before")
   func afterFailover() async throws {

@@ -17,7 +17,9 @@ import Testing
       let (first, second) = assigned.host == "one" ? (hosts[0], hosts[1]) : (hosts[1], hosts[0])
       #expect(assigned.term == 1 && !second.isWriting)
       try await eventually("each host shows both instances") {
-        await second.status().instances.map { $0.role + " " + $0.state } == ["writer available", "reader available"]
+        await second.status().instances.map { $0.role + " " + $0.state.rawValue } == [
+          "writer available", "reader available",
+        ]
       }
 
       let report = try await second.failover()

@@ -49,7 +49,7 @@ import Testing
     #expect(try decoded(#"{"reason":"r","later":1}"#, as: ControlReport.self).reason == "r")
     let region = try decoded(
       #"{"name":"eu","address":"a:1","state":"later","bytesSent":0}"#, as: GlobalStatus.Region.self)
-    #expect(region.state == .changing && region.release == nil)
+    #expect(region.state == .unknown("later") && region.release == nil)
   }
 
   @Test("A report with default values still has every field that its decoder requires") func requiredFields() throws {

@@ -69,7 +69,7 @@ extension EngineService {
   /// Waits until no instance is restarting or failed, because a restart of the writer can also restart its readers.
   func awaitInstances() async throws {
     let deadline = ContinuousClock.now + Self.readerTimeout
-    while let late = await cluster.status().instances.first(where: { [.changing, .failed].contains($0.knownState) }) {
+    while let late = await cluster.status().instances.first(where: { [.changing, .failed].contains($0.state) }) {
       guard .now < deadline else {
         throw ManagementError(.failed, "\(late.identifier) has not started again; `borealis events` shows why")
       }

@@ -93,7 +93,7 @@ package struct HealthProbe: Sendable {
   /// Such states last for a moment after each start, pause, resumption and failover.
   private static func isInTransition(_ status: ClusterStatus) -> Bool {
     guard let backup = status.backup, status.redundancy != nil else { return true }
-    return status.instances.contains { $0.knownState == .changing }
+    return status.instances.contains { $0.state == .changing }
       || backup.place != nil && backup.trouble == nil && (backup.latest == nil || backup.contentsVerifiedAt == nil)
       || status.nodes.contains(where: \.lacksDiskMeasurement)
   }

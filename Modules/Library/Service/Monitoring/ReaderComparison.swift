@@ -54,7 +54,7 @@ package struct ReaderComparison {
 
   /// Returns the readers that have data of their own, which a paused reader has not.
   package static func readers(among instances: [ClusterStatus.Instance]) -> [ClusterStatus.Instance] {
-    instances.filter { $0.isReader && $0.knownState != .paused }
+    instances.filter { $0.isReader && $0.state != .paused }
   }
   /// Returns what differs and what could not be compared; blocks for at most the timeout.
   package static func findings(in directory: String, _ status: ClusterStatus, timeout: Duration)
@@ -100,7 +100,7 @@ package struct ReaderComparison {
   }
 
   private func compare(_ reader: Instance) throws {
-    if let other = [writer, reader].first(where: { !$0.isAvailable && $0.knownState != .leaving }) {
+    if let other = [writer, reader].first(where: { !$0.isAvailable && $0.state != .leaving }) {
       throw ControlError("the state of \(other.identifier) is \(other.state)")
     }
     if engine == "mysql" || engine == "mariadb" { return try compareMySQL(reader, isMariaDB: engine == "mariadb") }

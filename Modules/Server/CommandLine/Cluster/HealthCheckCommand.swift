@@ -125,7 +125,7 @@ struct HealthCheckCommand: ParsableCommand {
   /// Summarizes what was checked, for a result without findings.
   private func describe(_ seen: HealthCheck.Observation) -> String {
     let status = seen.status
-    let isPaused = status.instances.contains { $0.knownState == .paused }
+    let isPaused = status.instances.contains { $0.state == .paused }
     var parts = ["cluster \(status.identifier) is \(isPaused ? "paused" : "running")"]
     if let copies = status.redundancy { parts.append("\(copies.availableCopies) of \(copies.requiredCopies) copies") }
     if let full = status.redundancy?.fullCopiesSummary { parts.append(full) }

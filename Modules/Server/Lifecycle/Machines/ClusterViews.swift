@@ -120,7 +120,7 @@ final class ClusterViews: Sendable {
       for reader in record.placement?.scaledReaders ?? [] {
         guard let index = status.instances.firstIndex(where: { $0.identifier == reader.id }) else { continue }
         status.instances[index].isScaled = true
-        if reader.leavingSince != nil { status.instances[index].state = ClusterStatus.Instance.State.leaving.rawValue }
+        if reader.leavingSince != nil { status.instances[index].state = .leaving }
       }
       seen.process = .running(status)
       if status.instances.contains(where: \.acceptsClients) { starts.withLock { $0.noteServing(id) } }

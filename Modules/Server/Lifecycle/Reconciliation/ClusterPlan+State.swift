@@ -104,7 +104,7 @@ extension ClusterPlan {
     instance.promotionTier = found.tier
     return ClusterState.Instance(
       record: instance,
-      status: found.acceptsClients ? .available : found.knownState == .leaving ? .deleting : .creating,
+      status: found.acceptsClients ? .available : found.state == .leaving ? .deleting : .creating,
       isWriter: found.isWriter, isScaled: true, address: record.address(ofHost: host),
       needsReboot: found.pendingRestart != nil)
   }

@@ -158,7 +158,7 @@ struct ClusterPlan {
   private func steps(for status: ClusterStatus) -> [ClusterStep] {
     guard record.phase == .created, !record.needsCleaning else {
       // A secondary cluster is ready only when it has copied the primary's database, including the user accounts.
-      let isReady = status.instances.contains(where: \.acceptsClients) && seen.localRegion?.knownState != .copying
+      let isReady = status.instances.contains(where: \.acceptsClients) && seen.localRegion?.state != .copying
       return (isReady && record.failure == nil ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
     }
     let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
@@ -189,8 +189,8 @@ struct ClusterPlan {
       if let values = changes[subject] { steps.append(.set(subject, values)) }
     }
     if hasOtherNames, record.placement == nil { steps.append(.setNames) }
-    if record.placement != nil, seen.localRegion?.knownState == .writing {
-      let gone = (status.regions ?? []).filter { $0.knownState == .silent && !target.regions.contains($0.name) }
+    if record.placement != nil, seen.localRegion?.state == .writing {
+      let gone = (status.regions ?? []).filter { $0.state == .silent && !target.regions.contains($0.name) }
       steps += gone.map { .forgetRegion($0.name) }
     }
     if record.commands.isEmpty, target.deployment == nil, let known = record.majorVersion,

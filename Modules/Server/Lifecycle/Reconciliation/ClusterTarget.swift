@@ -270,7 +270,7 @@ struct ClusterDependencies: Equatable, Sendable {
       isSourceReady = isReadable == true || source.failure != nil || source.placement?.lacksQuorum == true
     } else if record.replication?.sourceAddress != nil {
       let seen = primary.flatMap { $0.phase == .created && $0.isRecovering != true ? observation($0.id) : nil }
-      isSourceReady = seen?.localRegion?.knownState == .writing
+      isSourceReady = seen?.localRegion?.state == .writing
     }
   }
 }

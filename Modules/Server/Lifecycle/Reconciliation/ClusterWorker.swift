@@ -171,7 +171,7 @@ final class ClusterWorker: Sendable {
   private func observe(_ record: ClusterRecord) {
     observing.withLock { _ in
       let seen = supervisor.views?.observe(id) ?? observeDirectory(record)
-      let failed = (seen.status?.instances ?? []).filter { $0.knownState == .failed }.map(\.identifier)
+      let failed = (seen.status?.instances ?? []).filter { $0.state == .failed }.map(\.identifier)
       if let status = seen.status { report(status.obsoleteProcesses, of: record) }
       state.withLock { [seen] state in
         state.failedSince = Dictionary(failed.map { ($0, state.failedSince[$0] ?? platform.now) }) { first, _ in first }

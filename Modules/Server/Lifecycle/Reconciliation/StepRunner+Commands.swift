@@ -118,8 +118,8 @@ extension StepRunner {
       // arrived. The reported lag may have been measured up to `age` milliseconds ago.
       let waited = (ContinuousClock.now - began) / .milliseconds(1) - age
       let regions: [ClusterStatus.Region] = ClusterObservation(process: source.observe()).status?.regions ?? []
-      if regions.contains(where: { $0.name == primary.region && $0.knownState != .silent }) {
-        let own = regions.first { $0.name == record.region && $0.knownState == .following }
+      if regions.contains(where: { $0.name == primary.region && $0.state != .silent }) {
+        let own = regions.first { $0.name == record.region && $0.state == .following }
         if let lag = own?.lagMilliseconds, lag < waited { return }
       } else if primary.failure != nil || supervisor.observation(of: primary.id)?.isDown == true {
         return post("The primary cluster is down, so this cluster may lack its last commits", "failure")

@@ -247,7 +247,7 @@ extension LifecycleService {
   package func isFollowing(_ secondary: ClusterRecord, _ primary: ClusterRecord) -> Bool {
     [primary, secondary].allSatisfy { member in
       let regions: [ClusterStatus.Region] = supervisor.observation(of: member.id)?.status?.regions ?? []
-      return regions.contains { $0.name == secondary.region && $0.knownState == .following }
+      return regions.contains { $0.name == secondary.region && $0.state == .following }
     }
   }
 }
