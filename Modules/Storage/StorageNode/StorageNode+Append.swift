@@ -52,13 +52,6 @@ extension StorageNode {
       state.segments[i].owesAck = true
       return
     }
-    let confirmable = confirmableSCL(i)
-    guard confirmable == state.segments[i].scl else {
-      if confirmable > state.segments[i].acked { sendAck(i, confirmable, into: &out) }
-      state.segments[i].owesAck = true
-      awaitsJournaledSCL = true
-      return
-    }
     let highest = configuration.plantedBug == .countReceiptNotSCL
     sendAck(i, highest ? state.segments[i].chain.highest : state.segments[i].scl, into: &out)
   }

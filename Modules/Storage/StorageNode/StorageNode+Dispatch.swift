@@ -187,10 +187,6 @@ extension StorageNode {
     // No status is sent during a page copy. The requester could conclude from the SCL that the segment has all its
     // data, although pages are still missing.
     if reply.kind == .status, state.segments[i].isHydrating { return }
-    if reply.kind == .prepared || reply.kind == .truncated, confirmableSCL(i) < state.segments[i].scl {
-      awaitsJournaledSCL = true
-      return replies.append(reply)
-    }
     let message: Message? =
       switch reply.kind {
       case .prepared: preparedMessage(i)

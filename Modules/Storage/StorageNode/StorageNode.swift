@@ -59,8 +59,6 @@ package struct StorageNode: ~Copyable, Sendable {
   var departures: [GroupConfiguration] = []
   /// The replies that wait until the state that they report is durable in the journal.
   var replies: [Reply] = []
-  /// Whether an acknowledgement or a reply needs a promoted segment's SCL to be queued for the journal.
-  var awaitsJournaledSCL: Bool = false
 
   // MARK: Jobs and ticks
 
@@ -131,7 +129,7 @@ package struct StorageNode: ~Copyable, Sendable {
   /// Whether `nextJob(.background)` is likely to return a job.
   package var hasBackgroundWork: Bool {
     guard backgroundJob == nil else { return false }
-    if store.hasBackgroundWork || hasSCLsToRecord { return true }
+    if store.hasBackgroundWork { return true }
     if store.pack.isCollecting { return !reader.reads.isReading(for: .coalescing) }
     guard store.pack.bytes.isEmpty else { return false }
     // No new work is reported after a write failure until the retry is due. Nor is any reported while the node holds
@@ -160,10 +158,7 @@ package struct StorageNode: ~Copyable, Sendable {
         for i in state.segments.indices { state.recordFacts(i, &store) }
         hasFactsForSealing = true
       }
-      // Facts have priority, so the SCLs take turns with the other jobs. Otherwise commits could starve the page copy.
-      if store.lastKind != .facts { recordPromotedSCLs() }
       stageBackgroundWork(now: now)
-      if !store.hasBackgroundWork { recordPromotedSCLs() }
       operations = store.nextBackgroundJob(
         withPages: factsOfAbandonableCopies() + coalescer.factsOfCoalescing(state, store))
     }

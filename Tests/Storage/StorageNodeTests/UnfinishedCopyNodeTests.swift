@@ -58,11 +58,9 @@ import Testing
     let error = node.backend.perform(job)
     node.machine.complete(job, error: error, now: cluster.now, into: &cluster.wire)
   }
-  /// The SCL with which release 0.4.0 would start node 2 during its page copy.
-  private var journaledSCL: UInt64 { cluster.nodes[2].machine.store.state.segment(pg0)?.scl.value ?? 0 }
 
-  @Test("a promoted segment acknowledges only what an earlier release would find, and finishes its copy under load")
-  func acknowledgementsSurviveADowngrade() throws {
+  @Test("a promoted segment acknowledges records, and finishes its copy under load")
+  func acknowledgementsDuringAPromotion() throws {
     try promote()
     let start = log.last.value
     var acknowledged = start
@@ -76,28 +74,23 @@ import Testing
       cluster.deliver()
       guard segment(2).isPromoted else { break }
       acknowledged = max(acknowledged, cluster.acks(2).max() ?? 0)
-      try #require(acknowledged <= journaledSCL)
     }
     #expect(acknowledged > start)
     #expect(!segment(2).isHydrating)
   }
 
-  @Test("a promoted segment reports to a recovery only what an earlier release would find")
-  func reportsSurviveADowngrade() throws {
+  @Test("a promoted segment reports to a recovery the SCL that it had before a restart")
+  func reportsAfterARestart() throws {
     try promote()
     append(1)
     runOneJob(.log)
     try cluster.nodes[2].restart(now: cluster.now, using: &generator)
-    try #require(journaledSCL < cluster.scl(2))
     cluster.give(.prepare, cluster.header(membership: 2), to: 2)
     func reported() -> [LSN] {
       cluster.take(2) { if case .prepared(let status, _, _, _, _) = $0 { status.scl } else { nil } }
     }
-    cluster.deliver()
-    #expect(reported().isEmpty)
     cluster.settle()
     #expect(reported() == [log.last])
-    #expect(journaledSCL == log.last.value)
   }
 
   /// Lets node 1 miss the discard of page 0 and many changes, and then receive only the first pages of node 0.
