@@ -31,6 +31,8 @@ TEST_BUILD := --traits API,CommandLine,Etcd,GRDB,KeyServices,ModelServices,MySQL
 test_build = env BOREALIS_TARGETS=$$targets \
   BOREALIS_INDEX_STORE=$(CURDIR)/$(1)/$(shell $(SWIFT) -print-target-info | sed -n 's/.*"unversionedTriple": "\(.*\)".*/\1/p')/debug/index/store \
   $(SWIFT_BUILD) $(TEST_BUILD) --scratch-path $(1) --disable-index-store --build-tests -Xswiftc -use-ld=lld
+# Package.swift compiles each of our modules in one job, which is fastest from scratch. These do the same for other packages.
+WHOLE_MODULES := $(foreach flag,-wmo -disable-batch-mode -no-emit-module-separately-wmo -num-threads 2,-Xswiftc $(flag))
 # The tiers of the goals on the command line. They share one build and one run, and PART=name,name replaces them.
 tiers.test := core
 tiers.test-product := product
@@ -126,7 +128,8 @@ run-on-package: package test-build
 
 test-build: setup-server $(if $(filter-out core,$(PARTS)),setup-rados)
 	@targets=$$($(RUN) targets '$(PARTS)') && echo "Building $${targets:-all targets}." && \
-	  BOREALIS_TEST_BUILD=1 Tests/Runner/measure_build.py .build-history/modules.json $(call test_build,.build-tests)
+	  BOREALIS_TEST_BUILD=1 Tests/Runner/measure_build.py .build-history/modules.json $(call test_build,.build-tests) \
+	  $(WHOLE_MODULES)
 	@$(call server_plugin,.build-tests/debug)
 
 # `make test-only SUITES=VolumeTests [FILTER=name]` builds only these test targets, file by file and without

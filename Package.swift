@@ -840,9 +840,11 @@ enum Profile: String, CaseIterable {
     case .demo: ["Modules/Base/Core", "Modules/Base/Wire"]
     case .test, .coverage:
       [
-        "Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/Testing/Simulation",
-        "Plugins/StorageBackend/", "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/",
-        "Plugins/Encryption/", "Plugins/Support/Crypto", "Modules/Testing/BackupSimulation",
+        "Modules/Base/Core", "Modules/Base/System", "Modules/Base/Wire", "Modules/Protocols/CapacityScaler",
+        "Modules/Protocols/ComputeEngine", "Modules/Protocols/ReplicationPolicy", "Modules/Protocols/StorageBackend",
+        "Modules/Protocols/Transport", "Modules/Storage/", "Modules/Testing/BackupSimulation",
+        "Modules/Testing/Simulation", "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/",
+        "Plugins/StorageBackend/Files", "Plugins/Support/Crypto", "Plugins/Transport/",
         // The first counts heap allocations, including its own, and the second scans every source file.
         "Tests/Storage/AllocationTests", "Tests/TidyTests",
       ]
