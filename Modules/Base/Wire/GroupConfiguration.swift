@@ -139,7 +139,7 @@ public struct GroupConfiguration: Hashable, Sendable {
   public var geometry: UInt32
 
   /// Creates a configuration.
-  package init(
+  @usableFromInline package init(
     group: ProtectionGroupID, epoch: MembershipEpoch, proposedBy: VolumeEpoch, members: [SegmentMember],
     rule: QuorumRule, pending: QuorumRule? = nil, hydrationTarget: LSN = .zero, geometry: UInt32 = 0
   ) {

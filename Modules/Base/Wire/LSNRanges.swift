@@ -60,7 +60,7 @@ public import BorealisCore
   package var floor: LSN
 
   /// Creates a retention; by default everything is visible and nothing is pinned.
-  package init(
+  @usableFromInline package init(
     epoch: VolumeEpoch = .zero, sequence: UInt32 = 0,
     visible: [LSNRange] = [LSNRange(after: .zero, through: .max)], pins: [LSN] = [], floor: LSN = .max
   ) {
@@ -132,7 +132,7 @@ extension Retention {
     b.append(floor)
   }
   /// Reads the encoded form.
-  package init(from r: inout ByteReader) throws(DecodeError) {
+  @usableFromInline package init(from r: inout ByteReader) throws(DecodeError) {
     epoch = VolumeEpoch(try r.u32())
     sequence = try r.u32()
     visible = try LSNRange.list(from: &r)

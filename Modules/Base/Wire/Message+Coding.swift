@@ -13,7 +13,7 @@ private let versionWithOpening: UInt8 = 2
 
 extension Message {
   /// The byte that names the kind of message on the wire.
-  package var kind: UInt8 {
+  @usableFromInline package var kind: UInt8 {
     switch self {
     case .append: 1
     case .appendAck: 2
@@ -66,7 +66,7 @@ extension Message {
   }
 
   /// Begins a message's bytes: the envelope, whose length and checksum `seal` fills in.
-  package static func begin(kind: UInt8, _ h: MessageHeader, capacity: Int) -> [UInt8] {
+  @usableFromInline package static func begin(kind: UInt8, _ h: MessageHeader, capacity: Int) -> [UInt8] {
     var b: [UInt8] = []
     b.reserveCapacity(MessageHeader.encodedSize + capacity)
     b.appendInteger(magic)
@@ -215,7 +215,7 @@ extension Message {
   ///
   /// - Parameter verifying: Whether to verify the message's checksum. Pass false only if the bytes never left this
   ///   process.
-  package static func decode(
+  @usableFromInline package static func decode(
     _ bytes: [UInt8], verifying: Bool = true
   ) throws(DecodeError) -> (header: MessageHeader, message: Message) {
     try bytes.withUnsafeBytesTyped { raw throws(DecodeError) in

@@ -21,7 +21,7 @@ public import BorealisCore
   /// It distinguishes two recoveries that have chosen the same epoch.
   package var opening: OpeningID
   /// Creates an envelope.
-  package init(
+  @usableFromInline package init(
     volume: VolumeID, sender: PeerID, volumeEpoch: VolumeEpoch,
     group: ProtectionGroupID = ProtectionGroupID(0), membershipEpoch: MembershipEpoch = .zero,
     opening: OpeningID = .none
@@ -52,7 +52,7 @@ public import BorealisCore
   /// Whether there is no record.
   @usableFromInline package var isEmpty: Bool { range.isEmpty }
   /// Calls `body` with each record's header and encoded bytes (header and payload), in order.
-  package func forEach(
+  @usableFromInline package func forEach(
     verifying: Bool = true, _ body: (RecordHeader, UnsafeRawBufferPointer) -> Void
   ) throws(DecodeError) {
     try bytes.withUnsafeBytesTyped { raw throws(DecodeError) in
@@ -121,7 +121,7 @@ extension Array where Element == UInt8 {
   /// Whether damage is known and not yet repaired.
   package var isDamaged: Bool
   /// Creates a status.
-  package init(
+  @usableFromInline package init(
     scl: LSN, gcPoint: LSN, knownVDL: LSN, minReadPoint: LSN, truncationEpoch: VolumeEpoch, usedBytes: UInt64 = 0,
     isDamaged: Bool = false
   ) {

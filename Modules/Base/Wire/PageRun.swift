@@ -40,7 +40,7 @@ public import BorealisCore
     bytes.append(contentsOf: image)
   }
   /// Calls `body` with the zero-based position, the LSN and the image of each version.
-  package func forEach(_ body: (Int, LSN, UnsafeRawBufferPointer) -> Void) {
+  @usableFromInline package func forEach(_ body: (Int, LSN, UnsafeRawBufferPointer) -> Void) {
     bytes.withUnsafeBytes { raw in
       var at = range.lowerBound
       for number in 0..<count {

@@ -55,7 +55,7 @@ public import BorealisCore
   package var isCopyDelta = false
 
   /// Creates a header.
-  package init(
+  @usableFromInline package init(
     lsn: LSN, previousInVolume: LSN, previousInGroup: LSN, previousOfPage: LSN, page: PageID,
     group: ProtectionGroupID, epoch: VolumeEpoch, kind: RecordKind, isConsistencyPoint: Bool,
     timestamp: UInt64 = 0, payloadSize: Int
@@ -96,7 +96,7 @@ extension RecordHeader {
   }
 
   /// Appends the header only and returns its offset; the caller appends the payload, then calls `seal`.
-  package func beginEncoding(into buffer: inout [UInt8]) -> Int {
+  @usableFromInline package func beginEncoding(into buffer: inout [UInt8]) -> Int {
     let start = buffer.count
     let version = isCopyDelta ? Self.versionCopyDelta : isCompressed ? Self.versionCompressed : Self.version
     withUnsafeTemporaryAllocation(byteCount: RecordHeader.encodedSize, alignment: 8) { raw in
@@ -135,7 +135,7 @@ extension RecordHeader {
   ///
   /// - Parameter verifying: Whether to verify the checksum. Pass false only if the same bytes were verified before in
   ///   this process.
-  package static func decode(
+  @usableFromInline package static func decode(
     _ bytes: UnsafeRawBufferPointer, at offset: Int = 0, verifying: Bool = true
   ) throws(DecodeError) -> RecordHeader {
     guard offset >= 0, bytes.count - offset >= encodedSize else {

@@ -1,4 +1,4 @@
-public import BorealisCore
+import BorealisCore
 
 /// Applies a record's payload to a page image.
 ///
@@ -20,7 +20,7 @@ public import BorealisCore
   }
 
   /// Checks a payload against a page size without applying it.
-  package static func validate(
+  @usableFromInline package static func validate(
     kind: RecordKind, payload: UnsafeRawBufferPointer, pageSize: Int
   ) throws(DecodeError) {
     if let block = CompressedImage.block(kind: kind, payload: payload) {
@@ -53,7 +53,7 @@ public import BorealisCore
   /// Applies a payload to `page`, whose count is the page size; a malformed one is refused before any byte changes.
   ///
   /// So is a delta that copies from another version of the page, with the code `checksumMismatch`.
-  package static func apply(
+  @usableFromInline package static func apply(
     kind: RecordKind, payload: UnsafeRawBufferPointer, to page: UnsafeMutableRawBufferPointer
   ) throws(DecodeError) {
     if let block = CompressedImage.block(kind: kind, payload: payload) {

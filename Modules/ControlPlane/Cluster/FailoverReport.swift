@@ -1,4 +1,4 @@
-public import BorealisClusterModel
+import BorealisClusterModel
 
 /// The result and the timeline of a failover; all times are in nanoseconds since 1970-01-01 UTC.
 public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertible {
