@@ -18,7 +18,7 @@ struct Simulator: Sendable {
 
   static let all: [Simulator] = [
     Simulator(
-      name: "world", summary: "A volume with any features, limits and faults, and an operator.",
+      name: "world", summary: "A volume with any features, limits and faults.",
       options: storage.union([.workload, .backup])
     ) { try $0.simulateStorage(SimulationOptions.init(worldSeed:)) },
     Simulator(name: "pages", summary: "A volume whose clients change random pages.", options: storage) {
