@@ -13,12 +13,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from stored import TOTALS, WRITE, WRITTEN, private_place, query, running, unpack, value
+from stored import TOTALS, WRITE, WRITTEN, query, run_checks, running, value
 from support.checks import equal, expect
 from support.credentials import NO_ACCOUNT
 from support.login import POSTGRESQL, Login
-from support.machines import Fleet, Machine, isolate
-from support.scenarios import run_scenarios
+from support.machines import Fleet, Machine
+from support.released import unpack
 from support.system import run
 
 COMMIT = "6bff8be8"
@@ -109,5 +109,4 @@ def check_service(fleet: Fleet) -> None:
 
 
 if __name__ == "__main__":
-    isolate()
-    run_scenarios(packs, pg, machines, setup=private_place)
+    run_checks(packs, pg, machines)

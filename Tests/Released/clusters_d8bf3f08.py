@@ -9,11 +9,10 @@ import json
 import sys
 
 sys.dont_write_bytecode = True
-from stored import TOTALS, WRITE, WRITTEN, private_place, query, running, unpack, value
+from stored import TOTALS, WRITE, WRITTEN, query, run_checks, running, value
 from support.checks import equal
 from support.login import POSTGRESQL, Login
-from support.machines import isolate
-from support.scenarios import run_scenarios
+from support.released import unpack
 from support.system import run
 
 COMMIT = "d8bf3f08"
@@ -55,5 +54,4 @@ def three(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    isolate()
-    run_scenarios(pg, three, setup=private_place)
+    run_checks(pg, three)

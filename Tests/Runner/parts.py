@@ -409,19 +409,15 @@ PARTS = [
          needs=("aws",)),
     Part("aws-configurations", LONG, 90, 1500, aws("configurations.py"), needs=AWS_MYSQL),
     Part("aws-collation", LONG, 200, 2400, aws("collation_version.py"), needs=("aws",), needs_root=True),
-    Part("aws-collation-0.5", LONG, 700, 3600,
-         'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
-         + aws("collation_version.py", "left_by_release"), needs=("aws",), needs_root=True),
     Part("aws-engines", LONG, 70, 1500, aws("engines.py"), needs=AWS_MYSQL),
     Part("aws-master-user", LONG, 200, 1800, operations(master_user=""),
          needs=(*WITH_PROXY, "postgresql-versions", "pgaudit", "extensions")),
     Part("aws-master-data", PRODUCT, 20, 900, operations(master_data="version_15"),
          needs=("aws", "postgresql-versions")),
-    Part("aws-master-data-long", LONG, 800, 3600,
-         'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
-         + operations(master_data="version_13 version_14 version_16 version_17 version_18 extensions raster_drivers "
-                      "earlier_release"),
+    Part("aws-master-data-long", LONG, 200, 3600,
+         operations(master_data="version_13 version_14 version_16 version_17 version_18 extensions raster_drivers"),
          needs=("aws", "postgresql-versions", "postgis")),
+    Part("aws-master-data-0.5", LONG, 30, 900, operations(master_data_release=""), needs=("aws",), needs_root=True),
     Part("aws-blue-green", LONG, 110, 1800, operations(api_blue_green=""), needs=WITH_PROXY),
     Part("aws-mysql", LONG, 190, 1800, aws("lifecycle.py", "commands mysql storage_limit"), needs=AWS_MYSQL),
     Part("aws-recovery", LONG, 130, 1800, aws("recovery.py", "times times_under_load headless lost_disk lost_files"),
@@ -539,9 +535,8 @@ PARTS = [
     Part("postgresql-rewinds", LONG, 330, 3000,
          scripts("Replication", postgresql_rewinds="undo keeps_data interrupted copies regions versions major_upgrade "
                  "blue_green"), needs=(*WITH_PROXY, "postgresql-versions")),
-    Part("postgresql-outside-0.5", LONG, 700, 3600,
-         "old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); "
-         + aws("postgresql_releases.py", '"$old"', "Replication"), needs=("aws",)),
+    Part("postgresql-outside-0.5", LONG, 50, 1500, scripts("Replication", postgresql_releases=""), needs=("aws",),
+         needs_root=True),
 
     # Several writers, Parallel Query and models.
     Part("features", PRODUCT, 30, 900, tests=targets("Feature"), width=2),
@@ -568,9 +563,8 @@ PARTS = [
          needs=(*AWS_MYSQL, "key-services", "etcd")),
     Part("service-keys", LONG, 1300, 3600, security(service_keys="one_machine withdrawn_key machines returning_key"),
          needs=("aws", "key-services", "etcd"), needs_root=True),
-    Part("service-keys-0.5", LONG, 700, 3600,
-         'old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); export BOREALIS_RELEASE_0_5="$old"; '
-         + security(service_keys="earlier_release"), needs=("aws", "key-services"), needs_root=True),
+    Part("service-keys-0.5", LONG, 40, 1500, security(service_keys="earlier_release"), needs=("aws", "key-services"),
+         needs_root=True),
     Part("encryption-ceph", LONG, 90, 1500, f"{CEPH_TOOL} {security(encryption='ceph')}", needs=("aws", "ceph")),
     Part("logins-long", LONG, 600, 3600, security(logins="", audit="postgresql mariadb"),
          needs=(*AWS_MYSQL, "etcd", "pgaudit", "mariadb-audit"), needs_root=True),
@@ -621,6 +615,8 @@ PARTS = [
          needs=("aws", "etcd"), needs_root=True),
     Part("released-0.5-clusters", CI, 15, 900, aws("clusters_d8bf3f08.py", "", "Released"), needs=("aws",),
          needs_root=True),
+    Part("released-0.6-clusters", CI, 60, 1500, aws("clusters_b39eb18c.py", "", "Released"), needs=("aws",),
+         needs_root=True),
     Part("released-downgrades", CI, 5, 600, "Tests/EndToEnd/Upgrade/downgrades.py", needs_root=True),
     Part("released-0.1-clusters", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-52eb01a backups'),
     Part("released-programs", CI, 30, 1200,
@@ -641,10 +637,9 @@ PARTS = [
     containers("kubernetes", 2200, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-levels", LONG, 120, 1500, 'Tests/Released/run.sh "$BOREALIS" levels', needs_root=True),
     Part("released-client", LONG, 600, 3600, "Tests/Released/programs.py --package", reads_manual=True),
-    Part("mysql-outside-upgrade", LONG, 800, 3600,
-         "old=$(Tests/EndToEnd/Upgrade/build-release.sh d8bf3f08); for engine in mysql mariadb; do "
-         f'{with_mysql("8.4")} {MYSQL_OUTSIDE} $engine upgrade --old "$old"; done',
-         needs=("mysql", "mariadb", "mysql-clients")),
+    Part("mysql-outside-upgrade", LONG, 120, 1800,
+         f'for engine in mysql mariadb; do {with_mysql("8.4")} {MYSQL_OUTSIDE} $engine upgrade; done',
+         needs=("mysql", "mariadb", "mysql-clients"), needs_root=True),
     Part("mixed-releases", LONG, 900, 3600, upgrade("mixed.py"), needs=("etcd",)),
     Part("rolling-upgrade", LONG, 700, 3600, upgrade("commands.py"), needs=("etcd",)),
     Part("rolling-service", LONG, 800, 3600, upgrade("rolling_service.py"),

@@ -3,7 +3,6 @@
 
 Borealis asks `getconf` for the version, so the test replaces that program in a private mount namespace, which needs
 root. It also replaces the locale en_US.UTF-8 with one that sorts by code point, so the former indexes are corrupt.
-If BOREALIS_RELEASE_0_5 names the program of release 0.5.0, the scenario `left_by_release` is available too.
 """
 
 import contextlib
@@ -13,12 +12,13 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 from support.checks import contains, equal, expect
 from support.login import DATABASE, POSTGRESQL, Login
+from support.machines import isolate
+from support.released import private_place, unpack
 from support.scenarios import run_scenarios
 from support.service import SHOP, Service, refused
 from support.waiting import TIMEOUT, wait_until
@@ -346,37 +346,20 @@ def regions(service: Service) -> None:
         equal(remote.sql("SHOW enable_indexscan"), "on")
 
 
-def left_by_release(service: Service) -> None:
-    """A cluster opens whose rebuild release 0.5.0 could not finish, and that release can run it afterwards."""
-    current, released = service.binary, os.environ["BOREALIS_RELEASE_0_5"]
-
-    def install(binary: str) -> None:
-        service.binary = binary
-        service.restart(signal.SIGTERM)
-
-    install(released)
-    master, app = create(service, instances=1)
-    master.sql(PEOPLE)
-    stop(service)
-    with new_glibc(service.work):
-        request(service, NEW_VERSION)
-        service.rds.start_db_cluster(**SHOP)
-        await_event(service, "function unaccent(text) does not exist")
-        install(current)
-        await_available(service)
-        equal(app.sql(BY_INDEX), NEW_ORDER)
-        master.sql("DROP INDEX folded")
-        await_check(service)
-        stop(service)
-        install(released)
-        start(service, NEW_VERSION)
-        equal(app.sql(BY_INDEX), NEW_ORDER)
+def left_by_release(fresh: Service) -> None:
+    """A cluster opens whose rebuild release 0.5.0 could not finish, because it did not find a function of PEOPLE."""
+    with private_place(fresh.binary), new_glibc(fresh.work):
+        service = Service(fresh.binary)
+        service.directory = unpack("d8bf3f08", "collation")
+        with service:
+            await_available(service)
+            master = service.login("shop")
+            equal(dataclasses.replace(master, user="app", password="app-Password-1").sql(BY_INDEX), NEW_ORDER)
+            equal(master.sql(INVALID), "")
+            await_check(service)
 
 
 if __name__ == "__main__":
-    if os.environ.get("BOREALIS_ISOLATED_PROCESS") != str(os.getpid()):
-        os.environ["BOREALIS_ISOLATED_PROCESS"] = str(os.getpid())
-        os.execvp("unshare", ["unshare", "--mount", "--propagation", "private", sys.executable, *sys.argv])
-    with_release = [left_by_release] if "BOREALIS_RELEASE_0_5" in os.environ else []
+    isolate()
     scenarios = [rebuild, failed_indexes, prepared_transactions, interruptions, extension_tables, regions]
-    run_scenarios(*scenarios, *with_release, setup=Service)
+    run_scenarios(*scenarios, left_by_release, setup=Service)

@@ -263,25 +263,5 @@ def raster_drivers(binary: str) -> None:
         shop.denied(f"SELECT ST_AsJPEG({raster})", "Could not load the output GDAL driver")
 
 
-def earlier_release(binary: str) -> None:
-    """A cluster of release 0.5.0 gets the privileges at its upgrade, and that release can run it again."""
-    old = os.environ["BOREALIS_RELEASE_0_5"]
-    with serving(old) as service, OutsidePostgreSQL() as source:
-        shop = service.create("shop", EngineVersion="15")
-        shop.denied("TABLE pg_replication_origin_status", "permission denied")
-        for program in (binary, old):
-            service.stop()
-            for directory in service.cluster_directories():
-                wait_until("the cluster has stopped", lambda one=directory: service.stop_cluster(one))
-            service.binary = program
-            service.start()
-            service.wait("shop")
-            shop.sees("SELECT count(*) FROM pg_replication_origin_status", "0")
-            if program == binary:
-                check_row_security(shop)
-                check_subscription(shop, source, 15)
-        contains(client(dataclasses.replace(shop, user="backup"), "pg_dump", "-t", "tenants").decode(), "second")
-
-
 if __name__ == "__main__":
-    run_scenarios(*map(on_version, VERSIONS), extensions, raster_drivers, earlier_release)
+    run_scenarios(*map(on_version, VERSIONS), extensions, raster_drivers)

@@ -4,11 +4,13 @@
 import argparse
 import contextlib
 import os
+import shutil
 import signal
 import sys
 import threading
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 sys.dont_write_bytecode = True
 import pymysql
@@ -16,6 +18,7 @@ from support.checks import contains, equal, expect
 from support.hosts import Fleet, Place
 from support.outside_mysql import OutsideMySQL, neutral
 from support.places import settle, start
+from support.released import unpack
 from support.sessions import Refusal, login, session, sql
 from support.system import free_port
 
@@ -32,15 +35,12 @@ def outside(name: str) -> OutsideMySQL:
     return servers[name]
 
 
-def create(name: str, *more: str, binary: str | None = None) -> Place:
-    place = fleet.place(name)
-    place.binary = binary or place.binary
-    return start(place, "--engine", fleet.engine, "--replication", "single", *more)
+def create(name: str, *more: str) -> Place:
+    return start(fleet.place(name), "--engine", fleet.engine, "--replication", "single", *more)
 
 
-def restart(place: Place, binary: str | None = None) -> None:
+def restart(place: Place) -> None:
     place.stop()
-    place.binary = binary or place.binary
     start(place)
 
 
@@ -461,48 +461,43 @@ def regions(_: Place) -> None:
     first.stop()
 
 
+@contextlib.contextmanager
+def stored(state: str) -> Iterator[Place]:
+    """Gives a cluster of release 0.5.0 that has not started yet, and replaces the outside servers with its own."""
+    folder, former = unpack("d8bf3f08", fleet.engine, state, into=Path(fleet.work)), dict(servers)
+    for name, port in {"source": 29950, "replica": 29951, "second": 29952}.items():
+        if (folder / name).exists():
+            # Both engines can be tested at the same time.
+            port += 10 * (fleet.engine == "mariadb")
+            servers[name] = OutsideMySQL(fleet.engine, str(folder / name), has_gtids=name != "source", port=port)
+            fleet.endings.append(servers[name].kill)
+    place = Place(fleet, state, str(folder / "moved"))
+    yield place
+    place.stop()
+    for name in [name for name, server in servers.items() if server is not former.get(name)]:
+        servers.pop(name).kill()
+    servers.update(former)
+    shutil.rmtree(folder)
+
+
 def upgrade(_: Place) -> None:
-    """Replication of release 0.5.0 continues unless it was evidently stopped, and a rollback works."""
-    expect(options.old, "this scenario needs --old")
-    source = outside("source")
-    source.sql("CREATE TABLE IF NOT EXISTS mysql.rds_history (n INT)")
-    for case in ("running", "cutover", "unused"):
-        place = create(case, "--readers", "0", binary=options.old)
-        configure(place, case)
-        if case != "unused":
-            once(place, START)
-            catch_up(place, case)
-        if case == "running":
-            once(
-                place,
-                "CALL mysql.rds_set_configuration('binlog retention hours', 48)",
-                "CREATE TABLE main.t (n SERIAL)",
-            )
-            replicas = follow(place, "main", case)
-            once(place, "INSERT INTO main.t VALUES ()")
-            with writing(case):
-                time.sleep(1)
-                place.kill()
-                place.binary = fleet.binary
-                start(place)
-            source.sql("INSERT INTO mysql.rds_history VALUES (1)")
-            catch_up(place, case)
-            contains(place.said("up"), "did not record whether it was running")
-            deliver(place, "main", *replicas)
-            for binary in (options.old, fleet.binary):
-                restart(place, binary)
-                equal(sql(place, "CALL mysql.rds_show_configuration")[0][1], "48")
-                catch_up(place, case)
-            deliver(place, "main", *replicas)
-        else:
-            if case == "cutover":
-                once(place, STOP, "INSERT INTO cutover.t VALUES (2)")
-            source.sql(f"DROP DATABASE {case}")
-            restart(place, fleet.binary)
-            equal(threads(place), ["No", "No"])
+    """Replication of release 0.5.0 continues unless it was evidently stopped."""
+    with stored("running") as place:
+        start(place)
+        outside("source").sql("INSERT INTO mysql.rds_history VALUES (1)")
+        catch_up(place, "moved")
+        contains(place.said("up"), "did not record whether it was running")
+        deliver(place, "main", outside("replica"), outside("second"))
+        restart(place)
+        equal(sql(place, "CALL mysql.rds_show_configuration")[0][1], "48")
+        catch_up(place, "moved")
+        deliver(place, "main", outside("replica"), outside("second"))
+    for state, rows in (("cutover", "2"), ("unused", "0")):
+        with stored(state) as place:
+            outside("source").sql("DROP DATABASE moved")
+            equal(threads(start(place)), ["No", "No"])
             await_source(place, "failed")
-            equal(sql(place, f"SELECT count(*) FROM {case}.t"), [["2" if case == "cutover" else "0"]])
-        place.stop()
+            equal(sql(place, "SELECT count(*) FROM moved.t"), [[rows]])
 
 
 def master_user(place: Place) -> None:
@@ -542,7 +537,6 @@ parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("engine", choices=["mysql", "mariadb"])
 parser.add_argument("scenarios", nargs="+", choices=[scenario.__name__ for scenario in SCENARIOS])
-parser.add_argument("--old", type=os.path.abspath, help="the tool of release 0.5.0")
 options = parser.parse_args()
 signal.signal(signal.SIGTERM, lambda *_: sys.exit("The test was stopped."))
 with Fleet(os.path.abspath(options.borealis), options.engine) as fleet:

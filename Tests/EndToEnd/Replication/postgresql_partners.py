@@ -80,12 +80,14 @@ class Shop:
 class Exchange:
     """Replicates the table `sent` from a cluster to an outside server, and the table `received` from there.
 
-    The tables have no key, so that a row that arrives twice is noticed.
+    The tables have no key, so that a row that arrives twice is noticed. Unless `is_new`, they already replicate.
     """
 
-    def __init__(self, cluster: Login, outside: OutsidePostgreSQL) -> None:
+    def __init__(self, cluster: Login, outside: OutsidePostgreSQL, is_new: bool = True) -> None:
         self.cluster, self.outside = cluster, outside
-        self.numbers = itertools.count(1)
+        self.numbers = itertools.count(1 if is_new else 1_000_000)
+        if not is_new:
+            return
         for login in (cluster, outside.login):
             login.sql("CREATE TABLE sent (n int); CREATE TABLE received (n int)")
         cluster.sql("CREATE PUBLICATION export FOR TABLE sent")

@@ -1,79 +1,67 @@
 #!/usr/bin/env python3
-"""Replication with outside PostgreSQL servers across upgrades from release 0.5.0 and rollbacks to it.
+"""Upgrades clusters of release 0.5.0 that replicate with outside PostgreSQL servers. It needs root.
 
-Usage: postgresql_releases.py BINARY OLD
+Usage: postgresql_releases.py BINARY [SCENARIO...]
 """
 
-import os
-import signal
-import sys
+import contextlib
+from collections.abc import Iterator
 
 from postgresql_partners import ENDED, Exchange, Shop, expect_ended, rows
 from support.checks import equal
 from support.directory import Workspace
+from support.machines import isolate
 from support.outside_postgresql import OutsidePostgreSQL
+from support.released import private_place, unpack
+from support.scenarios import run_scenarios
+
+PROGRAMS, PARTNER_PORT, STANDBY_PORT = "/usr/lib/postgresql/15/bin", 29941, 29942
 
 
-def run(space: Workspace, new: str, old: str) -> None:
-    def change(shop: Shop, binary: str, how: signal.Signals = signal.SIGTERM) -> None:
-        space.stop(shop.name, how)
-        space.binary = binary
-        shop.up()
+@contextlib.contextmanager
+def stored(binary: str, state: str) -> Iterator[tuple[Workspace, OutsidePostgreSQL]]:
+    """Unpacks a state of the clusters, and runs the outside server with which they exchange rows."""
+    space = Workspace(binary)
+    space.path.rmdir()
+    space.path = unpack("d8bf3f08", "outside", state)
+    with space, OutsidePostgreSQL(programs=PROGRAMS, path=space.path / "partner", port=PARTNER_PORT) as outside:
+        yield space, outside
 
-    def backtrack(shop: Shop, snapshot: str) -> None:
-        shop.ask("backtrack", "--to", f"snapshot:{snapshot}", "--yes")
 
-    def upgrade(shop: Shop, exchange: Exchange, how: signal.Signals) -> None:
-        events = shop.events(ENDED)
-        with OutsidePostgreSQL(shop.login) as standby:
-            with exchange.load():
-                change(shop, new, how)
-            exchange.flows()
-            standby.sees(rows("sent"), shop.login.sql(rows("sent")))
-        equal(shop.events(ENDED), events)
-
-    # A clone of the old release, which still inherits its pages, is no fresh copy.
-    space.binary = old
-    Shop(space, "source").create()
-    space.tool("clone", "source", "shop", "--live", "--replication", "single")
-    space.stop("source")
+def upgrade(space: Workspace, outside: OutsidePostgreSQL) -> tuple[Shop, Exchange]:
+    """Starts the cluster, and expects that both subscriptions and a physical standby continue."""
     shop = Shop(space).up()
-    shop.ask("snapshot", "empty")
-    with OutsidePostgreSQL() as outside:
-        exchange = Exchange(shop.login, outside)
-        shop.ask("snapshot", "old")
-        upgrade(shop, exchange, signal.SIGKILL)
+    exchange = Exchange(shop.login, outside, is_new=False)
+    with OutsidePostgreSQL(shop.login, programs=PROGRAMS, path=space.path / "standby", port=STANDBY_PORT) as standby:
+        exchange.flows()
+        standby.sees(rows("sent"), shop.login.sql(rows("sent")))
+    equal(shop.events(ENDED), [])
+    return shop, exchange
 
-        # A backtrack to a state of the old release is a rewind, and that release runs on the new timeline.
+
+def clone(binary: str) -> None:
+    """A killed clone that still inherits its pages is no fresh copy, but a backtrack to its past is a rewind."""
+    with stored(binary, "clone") as (space, outside):
+        shop, exchange = upgrade(space, outside)
         length = len(outside.log())
-        backtrack(shop, "old")
+        shop.ask("backtrack", "--to", "snapshot:old", "--yes")
         expect_ended(shop, exchange, length, "backtracked")
-        with exchange.load():
-            change(shop, old)
-        shop.ask("failover")
-        exchange.flows()
 
-    # Replication that was set up after a backtrack of the old release continues.
-    backtrack(shop, "empty")
-    with OutsidePostgreSQL() as outside:
-        exchange = Exchange(shop.login, outside)
-        upgrade(shop, exchange, signal.SIGTERM)
 
-        # A replacement that the old release has restored but never started is a rewind.
-        shop.ask("snapshot", "latest-state")
-        exchange.flows()
-        space.stop("shop")
+def backtracked(binary: str) -> None:
+    """Replication that was set up after a backtrack of the release continues."""
+    with stored(binary, "backtracked") as (space, outside):
+        upgrade(space, outside)
+
+
+def replaced(binary: str) -> None:
+    """A replacement that the release has restored but never started is a rewind."""
+    with stored(binary, "replaced") as (space, outside):
         length = len(outside.log())
-        space.environment["BOREALIS_SUPERUSER_PASSWORD"] = shop.login.password
-        space.run(old, "restore", "shop", "replacement", "--replace", "--to", "snapshot:latest-state")
-        expect_ended(Shop(space, "replacement").up(), exchange, length, "restored")
+        shop = Shop(space, "replacement").up()
+        expect_ended(shop, Exchange(shop.login, outside, is_new=False), length, "restored")
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
-        sys.exit(__doc__)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("The test was stopped."))
-    binaries = [os.path.realpath(path) for path in sys.argv[1:]]
-    with Workspace(binaries[0]) as workspace:
-        run(workspace, *binaries)
-    print("ok")
+    isolate()
+    run_scenarios(clone, backtracked, replaced, setup=private_place)

@@ -1,8 +1,5 @@
 #!/usr/bin/env python3
-"""Rotates, discards, withdraws and returns the keys of services. Usage: service_keys.py BINARY [SCENARIO...]
-
-The scenario `earlier_release` needs the program of release 0.5.0 in $BOREALIS_RELEASE_0_5.
-"""
+"""Rotates, discards, withdraws and returns the keys of services. Usage: service_keys.py BINARY [SCENARIO...]"""
 
 import contextlib
 import json
@@ -19,6 +16,7 @@ from support.checks import contains, equal, expect
 from support.credentials import without_account
 from support.login import Login
 from support.machines import CLIENT, Fleet, Machine, isolate
+from support.released import private_place, unpack
 from support.scenarios import run_scenarios
 from support.service import SMALL, Service, open_copy, refused, restore_snapshot, take_snapshot
 from support.system import run
@@ -149,8 +147,8 @@ def restart(service: Service, *options: str) -> None:
     service.start()
 
 
-def single(keys: Keys, binary: str = "") -> Service:
-    service = Service(binary or keys.binary, *SMALL, f"--key={keys.old}", f"--key=orders={FIRST}")
+def single(keys: Keys) -> Service:
+    service = Service(keys.binary, *SMALL, f"--key={keys.old}", f"--key=orders={FIRST}")
     service.environment |= keys.environment
     return service
 
@@ -201,29 +199,34 @@ def one_machine(keys: Keys) -> None:
             expect(verified.returncode == 0, verified)
 
 
-def earlier_release(keys: Keys) -> None:
-    """Release 0.5.0 has rotated only the running cluster, and the former keys still exist."""
-    with single(keys, os.environ["BOREALIS_RELEASE_0_5"]) as service:
-        fill(service, "shop")
-        take_snapshot(service, "shop", "one")
-        stop(service, "shop")
-        live = fill(service, "live", **ORDERS)
-        restart(service, f"--key={keys.new}", f"--other-key={keys.old}", f"--key=orders={SECOND}")
-        (directory,) = service.directory.glob("clusters/live-*")
-        wait_until("it is rotated", lambda: "now wrapped" in tool(service, "events", directory).stdout)
+@contextlib.contextmanager
+def stored_service(keys: Keys) -> Iterator[tuple[Service, str]]:
+    """Runs the service of release 0.5.0 with its current keys, and gives it with its former default key."""
+    with private_place(keys.binary):
+        folder = unpack("d8bf3f08", "keys")
+        for name, backup in json.loads((folder / "vault.json").read_text()).items():
+            vault(f"transit/restore/{name}", {"backup": backup, "force": True})
         vault("transit/keys/second/rotate", {})
+        service = Service(keys.binary, *SMALL, f"--key=file:{folder}/new", f"--key=orders={SECOND}")
+        service.directory = folder / "s"
+        service.environment |= keys.environment
+        with service:
+            yield service, f"file:{folder}/old"
 
-        service.binary = keys.binary
-        restart(service, f"--key={keys.new}", f"--key=orders={SECOND}")
-        await_status(service, f"{keys.old}: former, may be", "the versions before 2 may be discarded")
-        discard(keys.old)
+
+def earlier_release(keys: Keys) -> None:
+    """Release 0.5.0 has rotated `live`, but not the stopped cluster `shop`, and the former keys still exist."""
+    with stored_service(keys) as (service, old):
+        service.wait("live")
+        (directory,) = service.directory.glob("clusters/live-*")
+        await_status(service, f"{old}: former, may be", "the versions before 2 may be discarded")
+        discard(old)
         discard(FIRST)
         retire_versions(SECOND)
         equal(tool(service, "key", "check", directory).returncode, 0)
         stop(service, "live")
         has_rows(start(service, "shop"))
-        start(service, "live")
-        has_rows(live)
+        has_rows(start(service, "live"))
         has_rows(restore_snapshot(service, "one", "from-one"))
         equal(tool(service, "audit", service.directory, "--verify").returncode, 0)
 

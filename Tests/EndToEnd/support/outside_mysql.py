@@ -32,15 +32,17 @@ class OutsideMySQL:
     """A running server with a binary log, and the account `mover` with the password `secret`.
 
     Register `kill` in `Fleet.endings`. MySQL has GTIDs only with `has_gtids`, which its replicas of a cluster need.
-    With `options`, the server has those instead of any settings for replication.
+    With `options`, the server has those instead of any settings for replication. If `directory` has the files of a
+    stopped server, that one is started.
     """
 
     def __init__(
-        self, engine: str, directory: str, *, has_gtids: bool = True, options: list[str] | None = None
+        self, engine: str, directory: str, *, has_gtids: bool = True, options: list[str] | None = None, port: int = 0
     ) -> None:
-        self.engine, self.directory, self.port = engine, directory, free_port()
+        self.engine, self.directory, self.port = engine, directory, port or free_port()
         self.process: subprocess.Popen | None = None
-        os.makedirs(directory)
+        is_new = not os.path.exists(directory)
+        os.makedirs(directory, exist_ok=True)
         shared = ["--no-defaults", f"--datadir={directory}/data", "--innodb-use-native-aio=OFF"]
         shared += ["--innodb-doublewrite=OFF", "--innodb-flush-log-at-trx-commit=2", "--innodb-buffer-pool-size=32M"]
         shared += ["--user=root"] if os.geteuid() == 0 else []
@@ -48,22 +50,21 @@ class OutsideMySQL:
             shared += ["--innodb-redo-log-capacity=16M", "--performance-schema=OFF"]
             self.command = [program(engine, "mysqld"), *shared, "--mysqlx=OFF", "--sync-binlog=0"]
             self.command += ["--gtid-mode=ON", "--enforce-gtid-consistency=ON"] if has_gtids and options is None else []
-            run(self.command[0], *shared, "--initialize-insecure")
+            creation = [self.command[0], *shared, "--initialize-insecure"]
         else:
             shared += ["--innodb-log-file-size=16M"]
             self.command = [program(engine, "mariadbd"), *shared]
-            run(
-                program(engine, "mariadb-install-db"),
-                *shared,
-                "--skip-test-db",
-                "--auth-root-authentication-method=normal",
-            )
+            creation = [program(engine, "mariadb-install-db"), *shared, "--skip-test-db"]
+            creation += ["--auth-root-authentication-method=normal"]
+        if is_new:
+            run(*creation)
         self.command += [f"--port={self.port}", "--bind-address=127.0.0.1", "--socket=socket", "--skip-name-resolve"]
         replication = [f"--server-id={self.port}", "--log-bin=binlog", "--relay-log=relay", "--binlog-format=ROW"]
         self.command += replication if options is None else options
         self.start()
-        grant = "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO mover"
-        self.sql("SET sql_log_bin = 0", "CREATE USER mover IDENTIFIED BY 'secret'", grant)
+        if is_new:
+            grant = "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO mover"
+            self.sql("SET sql_log_bin = 0", "CREATE USER mover IDENTIFIED BY 'secret'", grant)
 
     def start(self) -> None:
         with open(f"{self.directory}/log", "a") as log:

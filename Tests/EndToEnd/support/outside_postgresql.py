@@ -24,21 +24,34 @@ class OutsidePostgreSQL:
 
     `login` is its superuser. With `standby_of`, it is a physical standby of that server, optionally with the new
     replication slot `slot`. `programs` is the directory of its programs, by default that of Debian's newest version.
-    `options` are further ones for `initdb`.
+    `options` are further ones for `initdb`. If `path` has the files of a stopped server, that one is started, and
+    `port` must be its port.
     """
 
     def __init__(
-        self, standby_of: Login | None = None, slot: str = "", programs: str = "", options: tuple[str, ...] = ()
+        self,
+        standby_of: Login | None = None,
+        slot: str = "",
+        programs: str = "",
+        options: tuple[str, ...] = (),
+        path: Path | None = None,
+        port: int = 0,
     ) -> None:
         self.programs = Path(programs or Path(max(glob.glob("/usr/lib/postgresql/*/bin/initdb"))).parent)
         self.standby_of, self.slot, self.options = standby_of, slot, options
-        self.path = Path(tempfile.mkdtemp(prefix="outside."))
+        self.path = path or Path(tempfile.mkdtemp(prefix="outside."))
         account = (standby_of.user, standby_of.password) if standby_of else ("postgres", "outside-password")
-        self.login = Login(POSTGRESQL, "127.0.0.1", free_port(), *account, "postgres")
+        self.login = Login(POSTGRESQL, "127.0.0.1", port or free_port(), *account, "postgres")
         self.sql, self.sees = self.login.sql, self.login.sees
         self.connection = connection_string(self.login)
 
     def __enter__(self) -> "OutsidePostgreSQL":
+        if not (self.path / "data").exists():
+            self.create()
+        self.start()
+        return self
+
+    def create(self) -> None:
         if os.geteuid() == 0:
             shutil.chown(self.path, "postgres")
         if self.standby_of:
@@ -66,8 +79,6 @@ class OutsidePostgreSQL:
                 f"listen_addresses='127.0.0.1'\nport={self.login.port}\nunix_socket_directories=''\nwal_level=logical\n"
                 f"fsync=off\nshared_buffers=16MB\nwal_retrieve_retry_interval=1s\n{limits}"
             )
-        self.start()
-        return self
 
     def __exit__(self, failure: object, *_: object) -> None:
         if failure:
