@@ -18,15 +18,19 @@ sys.dont_write_bytecode = True
 from release import VERSION, changelog_names, extract
 
 Command = dict[str, Any]
-# The program as a word of its own, and its arguments up to the end of the shell command.
-CALL = re.compile(r"""(?:^|[\s(])borealis((?: +(?:"[^"]*"|'[^']*'|[^\s"'|;&#)]+)+)+)""")
+# The program at the beginning of a shell command, and its arguments up to the end of that command.
+CALL = re.compile(r"""(?:^|[(|;&])\s*(?:\$ |sudo |\w+=\S+ )*borealis((?: +(?:"[^"]*"|'[^']*'|[^\s"'|;&#)]+)+)+)""")
+# The help texts omit this option of the argument parser.
+BUILT_IN = "--generate-completion-script"
 
 
 def calls(text: str) -> Iterator[list[str]]:
     """The arguments of each call of the tool in a shell script, without comments and quoted texts."""
     for line in text.replace("\\\n", " ").splitlines():
         for arguments in CALL.findall(re.sub(r"(?:^|\s)#.*", "", line)):
-            yield re.sub(r""""[^"]*"|'[^']*'""", "TEXT", arguments).partition(" -- ")[0].split()
+            # The words after `--` and `--exec` are not for the tool.
+            own = re.split(r" -- |(?<= --exec) ", re.sub(r"""\"[^"]*"|'[^']*'""", "TEXT", arguments))[0]
+            yield own.split()
 
 
 def documented(path: Path) -> Iterator[list[str]]:
@@ -49,8 +53,9 @@ def subcommand(command: Command, name: str | None) -> Command | None:
 def options(command: Command) -> set[str]:
     names = [name for one in command.get("arguments", []) for name in one.get("names", [])]
     own = {f"--{name['name']}" for name in names if name["kind"] == "long"}
+    # A group passes options on to its default subcommand, which `borealis upgrade` selects by itself.
     default = subcommand(command, command.get("defaultSubcommand"))
-    return own | (options(default) if default else set())
+    return own.union(*map(options, [default] if default else command.get("subcommands", [])))
 
 
 def missing(tool: Command, words: list[str]) -> Iterator[str]:
@@ -67,7 +72,7 @@ def missing(tool: Command, words: list[str]) -> Iterator[str]:
         command = child
     if command is not tool or words[0].startswith("-"):
         shown = re.findall(r"(?<![\w-])--[a-z][a-z0-9-]*", " ".join(words))
-        yield from (f"{path} {option}" for option in shown if option not in options(command))
+        yield from (f"{path} {option}" for option in shown if option not in {*options(command), BUILT_IN})
 
 
 def main(arguments: list[str]) -> int:
