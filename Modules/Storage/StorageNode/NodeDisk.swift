@@ -41,7 +41,7 @@ extension StorageNode {
   package var knownDisks: [NodeDisk] { store.state.disks }
 
   /// The members of all groups of which this node holds a segment.
-  package var knownMembers: [NodeID] {
+  @usableFromInline package var knownMembers: [NodeID] {
     var nodes: [NodeID] = []
     for segment in state.segments {
       for member in segment.configuration.members where !nodes.contains(member.node) { nodes.append(member.node) }

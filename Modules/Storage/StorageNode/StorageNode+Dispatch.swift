@@ -14,7 +14,7 @@ extension StorageNode {
   }
 
   /// Handles an encoded message; malformed messages are counted and dropped.
-  package mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
+  @usableFromInline package mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
     let header: MessageHeader
     let message: Message
     let pageList: PageList?

@@ -23,7 +23,7 @@ import BorealisWire
 ///     corruption                           Scrubber, FastScrub, FilePass, DamageList
 ///
 /// `StorageNode+Invariants` lists the invariants.
-package struct StorageNode: ~Copyable, Sendable {
+@usableFromInline package struct StorageNode: ~Copyable, Sendable {
   /// The ID of this node.
   package let id: NodeID
   /// The volume whose segments it holds.
@@ -125,9 +125,9 @@ package struct StorageNode: ~Copyable, Sendable {
   }
 
   /// Whether `nextJob(.log)` would return a job.
-  package var hasLogWork: Bool { logJob == nil && store.hasFlush }
+  @usableFromInline package var hasLogWork: Bool { logJob == nil && store.hasFlush }
   /// Whether `nextJob(.background)` is likely to return a job.
-  package var hasBackgroundWork: Bool {
+  @usableFromInline package var hasBackgroundWork: Bool {
     guard backgroundJob == nil else { return false }
     if store.hasBackgroundWork { return true }
     if store.pack.isCollecting { return !reader.reads.isReading(for: .coalescing) }
@@ -142,7 +142,7 @@ package struct StorageNode: ~Copyable, Sendable {
   }
 
   /// Returns the next job of a lane, or nil if the lane has no work or already has a job in progress.
-  package mutating func nextJob(_ lane: StorageLane, now: Instant) -> StorageJob? {
+  @usableFromInline package mutating func nextJob(_ lane: StorageLane, now: Instant) -> StorageJob? {
     let operations: [StorageOperation]?
     switch lane {
     case .log:
@@ -214,7 +214,7 @@ package struct StorageNode: ~Copyable, Sendable {
   private var hasNoJob: Bool { !store.hasBackgroundWork && store.pack.bytes.isEmpty }
 
   /// Handles the result of a job; `error` is nil if it succeeded.
-  package mutating func complete(
+  @usableFromInline package mutating func complete(
     _ job: StorageJob, error: StorageBackendError?, now: Instant, into out: inout [Outgoing]
   ) {
     switch job.lane {

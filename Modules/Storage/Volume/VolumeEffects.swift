@@ -2,9 +2,9 @@ public import BorealisCore
 public import BorealisWire
 
 /// The driver's identifier for a caller that waits for an LSN to become durable.
-package typealias WaiterID = UInt64
+@usableFromInline package typealias WaiterID = UInt64
 /// The driver's identifier for a page read, which must be unique among the reads in progress.
-package typealias ReadID = UInt64
+@usableFromInline package typealias ReadID = UInt64
 
 /// A page as of some read point.
 public struct PageImage: Hashable, Sendable {
@@ -20,13 +20,13 @@ public struct PageImage: Hashable, Sendable {
 }
 
 /// The result of a page read.
-package struct CompletedRead: Sendable {
+@usableFromInline package struct CompletedRead: Sendable {
   /// The ID with which the read was started.
   package var id: ReadID
   /// The page or the error.
   package var result: Result<PageImage, VolumeError>
   /// Creates the result of the read `id`.
-  package init(id: ReadID, result: Result<PageImage, VolumeError>) {
+  @usableFromInline package init(id: ReadID, result: Result<PageImage, VolumeError>) {
     self.id = id
     self.result = result
   }
@@ -65,7 +65,7 @@ public enum VolumeEvent: Sendable, Hashable {
 /// The output of one step of the writer's or reader's state machine, on which the driver must act.
 ///
 /// A driver that reuses the value must clear it before each step.
-package struct VolumeEffects: Sendable {
+@usableFromInline package struct VolumeEffects: Sendable {
   /// Messages to send, in order.
   package var sends: [Outgoing] = []
   /// Waiters whose LSN is durable now.
@@ -88,9 +88,9 @@ package struct VolumeEffects: Sendable {
   package var notices: [VolumeNotice] = []
 
   /// Creates an empty set of effects.
-  package init() {}
+  @usableFromInline package init() {}
   /// Clears everything, keeping capacity.
-  package mutating func removeAll() {
+  @usableFromInline package mutating func removeAll() {
     sends.removeAll(keepingCapacity: true)
     durable.removeAll(keepingCapacity: true)
     failedWaiters.removeAll(keepingCapacity: true)
@@ -103,7 +103,7 @@ package struct VolumeEffects: Sendable {
     notices.removeAll(keepingCapacity: true)
   }
   /// Whether there are no effects.
-  package var isEmpty: Bool {
+  @usableFromInline package var isEmpty: Bool {
     sends.isEmpty && durable.isEmpty && failedWaiters.isEmpty && reads.isEmpty && vdl == nil && !hasRoom
       && !isFenced && timer == nil && events.isEmpty && notices.isEmpty
   }

@@ -7,7 +7,7 @@ import BorealisWire
 // has been written since the reported read point.
 extension VolumeReader {
   /// Handles a message from the writer or a node, and drops it if it is malformed or belongs to another volume.
-  package mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
+  @usableFromInline package mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
     guard let (header, message) = try? Message.decode(bytes) else {
       counters.messagesDropped += 1
       return

@@ -21,7 +21,7 @@ struct ReaderGroup: ReadableGroup, Sendable {
 ///   reads at old read points, and the reader attaches again.
 ///
 /// Source: P17 §4.2.4, P18 §3.3 and §3.4.
-package struct VolumeReader: ~Copyable, Sendable {
+@usableFromInline package struct VolumeReader: ~Copyable, Sendable {
   enum Phase: Sendable, Equatable {
     case idle
     /// The reader is waiting for the writer's `attached` message.
@@ -95,9 +95,9 @@ package struct VolumeReader: ~Copyable, Sendable {
   }
 
   /// Whether the stream is being followed; reads wait otherwise.
-  package var isAttached: Bool { phase == .attached }
+  @usableFromInline package var isAttached: Bool { phase == .attached }
   /// Whether a newer writer has opened the volume; following that writer requires a new reader.
-  package var isFenced: Bool { phase == .fenced }
+  @usableFromInline package var isFenced: Bool { phase == .fenced }
   /// The latest known configuration of every group.
   package var configurations: [GroupConfiguration] { groups.map(\.configuration) }
 
@@ -119,12 +119,12 @@ package struct VolumeReader: ~Copyable, Sendable {
   // MARK: Read points
 
   /// Opens a read point at the applied VDL, which holds back garbage collection until it is closed or expires.
-  package mutating func openReadPoint() -> LSN {
+  @usableFromInline package mutating func openReadPoint() -> LSN {
     pages.readPoints.open(appliedVDL)
     return appliedVDL
   }
   /// Closes a read point that `openReadPoint` returned.
-  package mutating func closeReadPoint(_ lsn: LSN) {
+  @usableFromInline package mutating func closeReadPoint(_ lsn: LSN) {
     pages.readPoints.close(lsn)
     if phase == .attached { formerCatalogs.purge(pages.readPoints) }
   }
@@ -151,7 +151,8 @@ package struct VolumeReader: ~Copyable, Sendable {
   // MARK: Pages
 
   /// Copies a cached page at the applied VDL into `buffer` and returns its LSN, or returns nil if `read` is needed.
-  package mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
+  @usableFromInline package mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN?
+  {
     guard phase == .attached, buffer.count >= configuration.pageSize else { return nil }
     return pages.readCached(page, head: appliedVDL, into: buffer)
   }
@@ -172,7 +173,7 @@ package struct VolumeReader: ~Copyable, Sendable {
   /// The result is delivered in `VolumeEffects.reads`, and has the same errors as that of `VolumeWriter.read`. While
   /// the reader is not attached, a read at the applied VDL waits until the timeout, and a read at a read point fails
   /// immediately.
-  package mutating func read(
+  @usableFromInline package mutating func read(
     _ page: PageID, at readPoint: LSN?, id: ReadID, now: Instant, into e: inout VolumeEffects
   ) {
     if let error = refusal(page, readPoint) { return e.fail(id, with: error) }
@@ -218,7 +219,7 @@ package struct VolumeReader: ~Copyable, Sendable {
   /// Returns true once each time a sequential scan needs more pages prefetched.
   ///
   /// The driver then calls `readAhead` on a thread other than that of the scan.
-  package mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
+  @usableFromInline package mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
 
   /// Requests the next range of consecutive pages to prefetch, and returns whether more may be due.
   package mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {

@@ -20,7 +20,7 @@ extension VolumeWriter {
   ///   `VolumeEffects.hasRoom`; `.tooLarge`; `.unavailable` if the volume is full; `.fenced`; `.closed`; or
   ///   `.invalidArgument` for an empty mini-transaction, a different page size, a page index that is too high, or a
   ///   page of the catalog (object 0).
-  package mutating func commit(
+  @usableFromInline package mutating func commit(
     _ mtr: borrowing MiniTransaction, isAwaited: Bool = true, timestamp: UInt64, now: Instant,
     into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN {
@@ -61,7 +61,7 @@ extension VolumeWriter {
   // MARK: Planning, which `unplan` can undo
 
   /// Throws what `commit` would throw now, such as `.wouldBlock`; applies nothing.
-  package mutating func checkRoom(for mtr: borrowing MiniTransaction) throws(VolumeError) {
+  @usableFromInline package mutating func checkRoom(for mtr: borrowing MiniTransaction) throws(VolumeError) {
     _ = try admit(mtr, gap: 0)
     unplan()
   }

@@ -18,12 +18,12 @@ extension VolumeWriter {
   /// Opens a read point at the current VDL, which holds back garbage collection until it is closed.
   ///
   /// It expires after `readPointBytesMax` of further log, and reads at it then fail with `.readPointTooOld`.
-  package mutating func openReadPoint() -> LSN {
+  @usableFromInline package mutating func openReadPoint() -> LSN {
     pages.readPoints.open(vdl)
     return vdl
   }
   /// Closes a read point that `openReadPoint` returned.
-  package mutating func closeReadPoint(_ lsn: LSN) {
+  @usableFromInline package mutating func closeReadPoint(_ lsn: LSN) {
     pages.readPoints.close(lsn)
     updateMinReadPoint()
   }

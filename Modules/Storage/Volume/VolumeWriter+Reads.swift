@@ -6,7 +6,8 @@ extension VolumeWriter {
   ///
   /// `buffer` must hold a whole page. The version may be above the VDL, because the writer sees its own changes
   /// immediately.
-  package mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
+  @usableFromInline package mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN?
+  {
     guard isOpen, buffer.count >= configuration.pageSize else { return nil }
     if let lsn = pages.readCached(page, head: vdl, into: buffer) {
       ensure(lsn < nextLSN || configuration.plantedBug != nil, "the cache has a page with an LSN that was never issued")
@@ -32,7 +33,7 @@ extension VolumeWriter {
   /// The result is delivered in `VolumeEffects.reads`, possibly by this call. A page that was never written reads as
   /// zeros with LSN 0. The errors are `.unavailable` after the timeout, `.invalidArgument` for a read point above the
   /// VDL, `.readPointTooOld`, `.damaged`, `.fenced` and `.closed`.
-  package mutating func read(
+  @usableFromInline package mutating func read(
     _ page: PageID, at readPoint: LSN?, id: ReadID, now: Instant, into e: inout VolumeEffects
   ) {
     do throws(VolumeError) {
@@ -76,7 +77,7 @@ extension VolumeWriter {
   /// Returns true once each time a sequential scan needs more pages prefetched.
   ///
   /// The driver then calls `readAhead` on a thread other than that of the scan.
-  package mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
+  @usableFromInline package mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
 
   /// Requests the next run of pages to prefetch, and returns whether more may be due.
   package mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {

@@ -3,7 +3,7 @@ import BorealisWire
 
 extension VolumeWriter {
   /// Handles a message from a node or a reader, and drops it if it is malformed or belongs to another volume.
-  package mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
+  @usableFromInline package mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
     guard let (header, message) = try? Message.decode(bytes) else {
       counters.messagesDropped += 1
       return

@@ -17,7 +17,7 @@ import BorealisWire
 /// - The VDL is a consistency point, and every record at or below the VCL is on a write quorum of its group.
 ///
 /// Source: P17 §4, P18 §2 and §3.
-package struct VolumeWriter: ~Copyable, Sendable {
+@usableFromInline package struct VolumeWriter: ~Copyable, Sendable {
   /// A record above VDL.
   struct Outstanding: Sendable {
     var lsn: LSN
@@ -222,9 +222,9 @@ package struct VolumeWriter: ~Copyable, Sendable {
   }
 
   /// Whether commits and reads are accepted.
-  package var isOpen: Bool { loader.phase == .done && !fenced }
+  @usableFromInline package var isOpen: Bool { loader.phase == .done && !fenced }
   /// Whether another writer has opened the volume, which makes this one permanently unusable.
-  package var isFenced: Bool { fenced }
+  @usableFromInline package var isFenced: Bool { fenced }
   /// The error if the volume cannot be opened because its catalog is invalid or unreadable.
   package var openFailure: VolumeError? {
     guard loader.phase == .failed else { return pages.segments.catalogDamage }
@@ -260,7 +260,7 @@ package struct VolumeWriter: ~Copyable, Sendable {
   /// Returns true if `lsn` is durable, and otherwise registers `waiter` to be reported once in `VolumeEffects.durable`.
   ///
   /// - Throws: `.fenced` with an unknown outcome, or `.invalidArgument` for an LSN that was never issued.
-  package mutating func wait(
+  @usableFromInline package mutating func wait(
     for lsn: LSN, waiter: WaiterID, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> Bool {
     if lsn <= vdl { return true }
